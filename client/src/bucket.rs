@@ -2,6 +2,7 @@
 
 use crate::Client;
 use crate::error::{BucketError, GetError, PutError};
+use std::sync::atomic::Ordering;
 use types::label::Label;
 use types::wire::metadata::{
     Bucket, BucketSetting, CreateBucket, DeleteBucket, MetadataError, SetBucketSetting,
@@ -46,6 +47,24 @@ impl Client {
         let metadata = &self.context.metadata;
         let send = |request| metadata.create_bucket(new.clone().into_request(request));
         Ok(self.context.execute(send).await?)
+    }
+
+    /// Whether the cluster has reached a feature level, so that all gateways know what it adds. Once it has, this needs
+    /// no call.
+    ///
+    /// # Errors
+    /// When the metadata service does not answer.
+    pub async fn has_feature_level(&self, level: u32) -> Result<bool, BucketError> {
+        let (known, metadata) = (&self.context.feature_level, &self.context.metadata);
+        if known.load(Ordering::Relaxed) < level {
+            match metadata.call(|| metadata.feature_level()).await {
+                Ok(reported) => _ = known.fetch_max(reported, Ordering::Relaxed),
+                // Its build is older than every level that is asked for.
+                Err(MetadataError::NoSuchCall) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(known.load(Ordering::Relaxed) >= level)
     }
 
     /// Deletes an empty bucket.

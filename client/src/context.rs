@@ -14,6 +14,7 @@ use crate::session::lookup_batcher::LookupBatcher;
 use crate::session::named_keys::NamedKeyCache;
 use erasure::ErasureCoder;
 use std::collections::HashMap;
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 use types::id::{BucketId, RequestId, VersionId};
 use types::name::ObjectKey;
@@ -35,6 +36,8 @@ pub(crate) struct ClientContext {
     pub(crate) speed: ReadLatency,
     pub(crate) named_keys: NamedKeyCache,
     pub(crate) read_cache: ReadCache,
+    /// The highest feature level that the metadata service has reported.
+    pub(crate) feature_level: AtomicU32,
     coders: Mutex<HashMap<Profile, Arc<ErasureCoder>>>,
 }
 
@@ -53,6 +56,7 @@ impl ClientContext {
             speed: ReadLatency::default(),
             named_keys: NamedKeyCache::default(),
             read_cache: ReadCache::new(config.read_cache),
+            feature_level: AtomicU32::new(0),
             coders: Mutex::default(),
             lookups,
             config,

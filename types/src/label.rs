@@ -169,6 +169,32 @@ mod tests {
         }
     }
 
+    /// Dominance is what the manual says, for every pair of labels.
+    /// Method: 5 levels × 2⁶ sets of compartments × 2⁴ sets of nations, compared with the rule written in bits.
+    #[test]
+    fn dominance_follows_the_rule_for_all_pairs() {
+        let set = |bits: u16| (0..6).filter(|bit| bits >> bit & 1 == 1).collect();
+        let all: Vec<(u16, u16, Label)> = (0..5 << 10)
+            .map(|number: u16| {
+                let (compartments, nations) = (number >> 4 & 63, number & 15);
+                let label = Label {
+                    level: number >> 10,
+                    compartments: set(compartments),
+                    releasability: set(nations),
+                };
+                (compartments, nations, label)
+            })
+            .collect();
+        for (held, own_nations, key) in &all {
+            for (needed, nations, data) in &all {
+                let is_released =
+                    *nations == 0 || (*own_nations != 0 && own_nations & !nations == 0);
+                let expected = key.level >= data.level && needed & !held == 0 && is_released;
+                assert_eq!(key.dominates(data), expected, "{key} over {data}");
+            }
+        }
+    }
+
     /// Every displayed label is parsed as the same label. Incomplete labels are refused.
     #[test]
     fn displayed_labels_are_parsed_as_the_same_label() {

@@ -8,11 +8,11 @@ use types::Label;
 use types::wire::accounts::AccountService;
 use types::wire::policies::{PolicyChange, PolicyHolder};
 
-const ALL: &str = r#"{"Statement":{"Effect":"Allow","Action":"iam:*","Resource":"*"}}"#;
+pub(crate) const ALL: &str = r#"{"Statement":{"Effect":"Allow","Action":"iam:*","Resource":"*"}}"#;
 const READ: &str = r#"{"Statement":{"Effect":"Allow","Action":"s3:Get*","Resource":"*"}}"#;
 
 /// A request to IAM with these parameters, after the action.
-fn iam(key: &str, parameters: &[(&str, &str)]) -> Ask {
+pub(crate) fn iam(key: &str, parameters: &[(&str, &str)]) -> Ask {
     let mut form = "Version=2010-05-08".to_owned();
     for (name, value) in parameters {
         form += &format!("&{name}={}", encode(value, ""));
@@ -26,7 +26,7 @@ fn iam(key: &str, parameters: &[(&str, &str)]) -> Ask {
     )
 }
 
-async fn allow(world: &World, user: &str, document: &str) {
+pub(crate) async fn allow(world: &World, user: &str, document: &str) {
     let set = PolicyChange::SetPolicy {
         holder: PolicyHolder::User(user.to_owned()),
         name: "administrators".to_owned(),

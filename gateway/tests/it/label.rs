@@ -1,12 +1,15 @@
 //! Tenants and labels: a bucket that a key may not read does not exist for it, and a key writes only at its own label.
 
-use crate::cluster::{FOREIGN_KEY, HIGH_KEY, OTHER_KEY, World};
+use crate::cluster::{FOREIGN_KEY, HIGH_KEY, OTHER_KEY, SECRET, World};
 use crate::wire::{Ask, Reply, ask, exchange};
+use client::NewBucket;
 use types::label_catalogue::{LabelEntry, LabelKind};
+use types::wire::accounts::{AccessKeySecret, AccountService, NewAccessKey};
+use types::{Label, TenantId};
 
 const DELETIONS: &str = "<Delete><Object><Key>key</Key></Object></Delete>";
 
-fn by(key: &str, mut ask: Ask) -> Ask {
+pub(crate) fn by(key: &str, mut ask: Ask) -> Ask {
     ask.access_key = key.into();
     ask
 }
@@ -148,6 +151,74 @@ async fn keys_do_not_write_below_their_label() {
         assert_eq!(outcome(&reply), (403, "AccessDenied".to_owned()));
     }
     assert_eq!(ask("GET", "/low/key").send(at).await.body, b"hello");
+}
+
+/// A key sees exactly the buckets whose labels its own dominates, and writes only at its own.
+/// Method: a bucket at each of 5 levels × 2⁶ sets of compartments × 2⁴ sets of nations, and a key in the middle. Every
+/// bucket gets one of the operations in turn, and every operation meets buckets of both kinds.
+#[tokio::test]
+async fn every_label_is_dominated_or_hidden() {
+    const KEY: &str = "AKMIDDLE";
+    let label = |(level, compartments, nations): (u16, u32, u32)| {
+        let set = |bits: u32| (0..6).filter(|bit| bits >> bit & 1 == 1).collect();
+        Label {
+            level,
+            compartments: set(compartments),
+            releasability: set(nations),
+        }
+    };
+    let own = (2, 0b01_0101, 0b0010);
+    let world = World::new().await;
+    let at = world.address;
+    let key = world.service.add_key(NewAccessKey {
+        user: "tester".to_owned(),
+        label: label(own),
+        given: Some((KEY.to_owned(), AccessKeySecret::new(SECRET.to_owned()))),
+    });
+    let owner = key.await.expect("added").user.id;
+    let (mut visible, mut hidden) = (Vec::new(), 0);
+    for number in 0..5 << 10 {
+        let bits = (
+            u16::try_from(number >> 10).unwrap(),
+            number >> 4 & 63,
+            number & 15,
+        );
+        let name = format!("bucket-{number:04}");
+        let made = world.client.create_bucket(NewBucket {
+            tenant: TenantId::new(1),
+            owner: owner.clone(),
+            name: name.clone().try_into().expect("a name"),
+            label: label(bits),
+            profile: None,
+        });
+        made.await.expect("made");
+        let is_released = bits.2 == 0 || bits.2 & own.2 == own.2;
+        let is_dominated = bits.0 <= own.0 && bits.1 & !own.1 == 0 && is_released;
+        let (reads, writes) = (reads(&name), writes(&name));
+        let turn = if is_dominated { visible.len() } else { hidden } % (reads.len() + writes.len());
+        let is_write = turn >= reads.len();
+        let request = reads
+            .into_iter()
+            .chain(writes)
+            .nth(turn)
+            .expect("one of them");
+        let what = format!("{} {} {:?}", request.method, request.path, request.query);
+        let has_body = request.method != "HEAD";
+        let (status, code) = outcome(&by(KEY, request).send(at).await);
+        if is_dominated {
+            assert_ne!(code, "NoSuchBucket", "{what}");
+            assert_eq!(status == 403, is_write && bits != own, "{what}");
+            visible.push(name);
+        } else {
+            assert!(
+                status == 404 && (code == "NoSuchBucket" || !has_body),
+                "{what}"
+            );
+            hidden += 1;
+        }
+    }
+    assert_eq!(visible.len(), 3 * 8 * 9);
+    assert_eq!(by(KEY, ask("GET", "/")).send(at).await.all("Name"), visible);
 }
 
 /// Buckets at different labels can have the same name. A key reaches the one at its own label, or else the one below.

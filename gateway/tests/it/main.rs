@@ -28,6 +28,7 @@ mod listing;
 mod memory_log;
 mod metadata;
 mod multipart;
+mod non_interference;
 mod notifications;
 mod object;
 mod object_lock;

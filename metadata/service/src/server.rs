@@ -247,9 +247,14 @@ impl ServerCore {
         }
     }
 
+    /// The feature level of buckets and objects.
+    async fn feature_level(&self) -> Result<u32, MetadataError> {
+        self.read(feature_level::of_namespace).await
+    }
+
     /// Refuses a request while the feature level allows builds that cannot read its command.
     pub(crate) async fn require_level(&self, level: u32) -> Result<(), MetadataError> {
-        match self.read(feature_level::of_namespace).await? < level {
+        match self.feature_level().await? < level {
             true => Err(MetadataError::LevelTooLow(level)),
             false => Ok(()),
         }
@@ -361,6 +366,7 @@ impl<L: ReplicatedLog> MetadataService for MetadataServer<L> {
         drop_dataset(request: DropDataset) -> ();
         datasets(bucket: BucketId) -> Vec<Dataset>;
         signed_list(dataset: BucketId, after: Option<String>) -> String;
+        feature_level() -> u32;
     }
 }
 

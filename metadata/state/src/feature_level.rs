@@ -29,6 +29,7 @@
 //!         the log has the ends of the servers' audit trails
 //!         buckets may get another label
 //!         what was deleted may be destroyed
+//!         gateways write continuation tokens of version 2
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it

@@ -337,6 +337,7 @@ calls! {
     Idempotent drop_dataset(request: DropDataset) -> ();
     ReadOnly datasets(bucket: BucketId) -> Vec<Dataset>;
     ReadOnly signed_list(dataset: BucketId, after: Option<String>) -> String;
+    ReadOnly feature_level() -> u32;
 }
 
 calls! {

@@ -83,6 +83,7 @@ fn metadata_calls(line: &Line) {
     send(line.bucket(name()));
     send(line.buckets_named(name()));
     send(line.buckets());
+    send(line.feature_level());
     let [of_part, _]: [QuotaCheck; 2] = stored("fits");
     send(line.fits(of_part));
     send(line.commit_object(stored("commit-tagged")));

@@ -3,7 +3,7 @@
 //! The metadata service finds the entries. This file turns a request into a [`ListObjects`] call, and its page into a
 //! response. [`ContinuationTokens`] say where the next page begins.
 
-use super::continuation_token::ContinuationTokens;
+use super::continuation_token::{ContinuationTokens, TokenVersion};
 use super::entry::EntryFormat;
 use crate::auth::action::LIST_BUCKET;
 use crate::s3::Adapter;
@@ -55,10 +55,11 @@ pub(in crate::s3) async fn list_v2(
         .await?;
     let shows_owners = (input.fetch_owner == Some(true)).then_some(&request.extensions);
     let delimiter = input.delimiter.filter(|text| !text.is_empty());
-    let tokens = ContinuationTokens::new(bucket.id, input.prefix.as_deref(), delimiter.as_deref());
+    let named = (bucket.id, bucket.name.as_str());
+    let tokens = ContinuationTokens::new(named, input.prefix.as_deref(), delimiter.as_deref());
     let after = match input.continuation_token.as_deref() {
         None | Some("") => input.start_after.clone(),
-        Some(token) => Some(tokens.read(token)?),
+        Some(token) => Some(tokens.read(token, TokenVersion::in_use(adapter).await?)?),
     };
     let query = ListRequest {
         prefix: input.prefix.clone(),
@@ -68,6 +69,10 @@ pub(in crate::s3) async fn list_v2(
     };
     let page = list_page(adapter, &bucket, query, encoding, shows_owners).await?;
     let count = page.objects.len() + page.prefixes.len();
+    let next_continuation_token = match &page.last {
+        Some(last) => Some(tokens.write(last, TokenVersion::in_use(adapter).await?)),
+        None => None,
+    };
     Ok(S3Response::new(ListObjectsV2Output {
         name: Some(bucket.name.into()),
         prefix: Some(encoding.write(input.prefix.unwrap_or_default())),
@@ -78,7 +83,7 @@ pub(in crate::s3) async fn list_v2(
         start_after: input.start_after.map(|text| encoding.write(text)),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.last.is_some()),
-        next_continuation_token: page.last.map(|last| tokens.write(&last)),
+        next_continuation_token,
         contents: Some(page.objects),
         common_prefixes: Some(page.prefixes),
         ..Default::default()

@@ -17,12 +17,13 @@ use types::{BucketId, VersionId, codec};
 
 /// Calls that hand out nothing of a user's, and change nothing that a user or an operator decides. Servers make them all
 /// the time.
-const ROUTINE: [&str; 32] = [
+const ROUTINE: [&str; 33] = [
     "/metadata/open_session",
     "/metadata/renew_session",
     "/metadata/open_lease",
     "/metadata/close_lease",
     "/metadata/group_table",
+    "/metadata/feature_level",
     "/metadata/bucket",
     "/metadata/buckets_named",
     "/metadata/bucket_setting",

@@ -326,6 +326,10 @@ impl<L: ReplicatedLog> MetadataService for LabelScoped<L> {
         self.server.group_table(known)
     }
 
+    fn feature_level(&self) -> MetadataFuture<'_, u32> {
+        self.server.feature_level()
+    }
+
     fn create_bucket(&self, request: CreateBucket) -> MetadataFuture<'_, Bucket> {
         async move {
             self.own(request.request.session).await?;

@@ -28,7 +28,7 @@ impl ServerCore {
         let version = found.await?.ok_or(MetadataError::NoSuchBucket)?.dataset;
         let start = ListStart {
             list: version.name.as_str().to_owned(),
-            id: dataset.get(),
+            id: version.created.0,
             made: version.created.0 / 1000,
             prefix: version.prefix.map(|prefix| prefix.as_str().to_owned()),
             after: after.clone(),

@@ -279,6 +279,11 @@ pub trait MetadataService: Send + Sync + 'static {
         let _ = (dataset, after);
         unknown_call()
     }
+
+    /// The cluster's feature level. Every server runs a build that knows it. Linearizable.
+    fn feature_level(&self) -> MetadataFuture<'_, u32> {
+        unknown_call()
+    }
 }
 
 /// The answer of a service that does not know a call.

@@ -1,7 +1,7 @@
 //! The signed list of the objects in a data set version. Somebody keeps it in a file, and verifies it later.
 //!
 //! ```text
-//! {"list":"corpus--v3","id":12,"made":1766…,"after":null}         a page begins
+//! {"list":"corpus--v3","id":1766…,"made":1766…,"after":null}      a page begins
 //! {"key":"a","bytes":5,"etag":"…","checksums":{"CRC64NVME":"…"}}   its objects, in order
 //! {"until":null,"signed":1766…}                                     it ends; `null`: the list, too
 //! {"certificate":"…","signature":"…"}                               of all lines of the page above
@@ -31,7 +31,8 @@ pub enum ListLine {
 pub struct ListStart {
     /// The name of the version.
     pub list: String,
-    /// Its id, which no other version of the cluster ever has.
+    /// Tells it from earlier and later versions with this name: when it was made, in milliseconds. Its bucket's id would
+    /// say how many buckets there are at all labels.
     pub id: u64,
     /// When it was made, in seconds since 1970.
     pub made: u64,
