@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | `/raft/ring` | [`RingKeyTransfer`] | nothing, once it is durable |
 //! | `/raft/learnt` | [`KeyDisclosure`] | nothing, once it is in the log |
-//! | `/raft/trail` | [`TrailEnd`] | nothing, once it is in the log |
+//! | `/raft/trail`, `/raft/trail-begins` | [`TrailEnd`] | nothing, once it is in the log |
 //! | `/raft/erased` | [`RingErasure`] | nothing, once it is in the log |
 
 use metadata_raft::PeerChannel;
@@ -21,7 +21,16 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 pub(crate) const RING_PATH: &str = "/raft/ring";
 pub(crate) const KEY_DISCLOSURE_PATH: &str = "/raft/learnt";
 pub(crate) const TRAIL_PATH: &str = "/raft/trail";
+pub(crate) const TRAIL_BEGINS_PATH: &str = "/raft/trail-begins";
 pub(crate) const ERASED_PATH: &str = "/raft/erased";
+/// All of them.
+pub(crate) const PEER_PATHS: [&str; 5] = [
+    RING_PATH,
+    KEY_DISCLOSURE_PATH,
+    TRAIL_PATH,
+    TRAIL_BEGINS_PATH,
+    ERASED_PATH,
+];
 
 /// A ring key. The leader sends it to those who are left when a server is removed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
@@ -44,7 +53,7 @@ pub(crate) struct KeyDisclosure {
     pub(crate) key: String,
 }
 
-/// The end of a server's audit trail, which the leader puts into the log.
+/// Where a server's audit trail ends, or where it begins from now on, which the leader puts into the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TrailEnd {
     pub(crate) node: NodeId,

@@ -2,7 +2,7 @@
 //! have to change the rows of all of them.
 
 use super::{AuditMode, CallAudit};
-use crate::peer_calls::{TRAIL_PATH, TrailEnd};
+use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
 use crate::registrar::DowntimeOperator;
 use crate::server::{MetadataServer, ServerCore, unavailable};
 use metadata_raft::replicated_log::ReplicatedLog;
@@ -85,14 +85,7 @@ async fn anchor_regularly(core: Arc<ServerCore>, node: NodeId, mut stopped: watc
         if head == anchored {
             continue;
         }
-        let sent = async {
-            if core.log.leads() {
-                return core.anchor_trail(node, head).await;
-            }
-            let end = codec::encode(&TrailEnd { node, head });
-            let sent = core.log.call_leader(TRAIL_PATH, end, TIMEOUT).await;
-            sent.map(drop).map_err(unavailable)
-        };
+        let sent = core.report_trail_end(TRAIL_PATH, TrailEnd { node, head });
         match tokio::time::timeout(TIMEOUT, sent).await {
             Ok(Ok(())) => anchored = head,
             Ok(Err(error)) => tracing::debug!(%error, "the end of the audit trail was not noted"),
@@ -102,22 +95,32 @@ async fn anchor_regularly(core: Arc<ServerCore>, node: NodeId, mut stopped: watc
 }
 
 impl ServerCore {
-    /// Puts the end of a server's trail into the log.
-    pub(crate) async fn anchor_trail(
-        &self,
-        node: NodeId,
-        head: TrailHead,
-    ) -> Result<(), MetadataError> {
-        // A server of an earlier build could no longer read the log.
-        if self.read(feature_level::of_cluster).await? < feature_level::AUDIT_TRAILS {
-            return Ok(());
+    /// Has the leader put an end of this server's trail into the log. `path` says which end it is.
+    async fn report_trail_end(&self, path: &str, end: TrailEnd) -> Result<(), MetadataError> {
+        if self.log.leads() {
+            return self.note_trail_end(path, end).await;
         }
-        let anchor = ClusterCommand::AnchorTrail { node, head };
-        self.propose(Command::Cluster(anchor)).await.map(drop)
+        let sent = self.log.call_leader(path, codec::encode(&end), TIMEOUT);
+        sent.await.map(drop).map_err(unavailable)
     }
-}
 
-impl ServerCore {
+    /// Puts an end of a server's trail into the log.
+    pub(crate) async fn note_trail_end(
+        &self,
+        path: &str,
+        TrailEnd { node, head }: TrailEnd,
+    ) -> Result<(), MetadataError> {
+        let command = if path == TRAIL_BEGINS_PATH {
+            ClusterCommand::TrimTrail { node, begins: head }
+        } else if self.read(feature_level::of_cluster).await? >= feature_level::AUDIT_TRAILS {
+            ClusterCommand::AnchorTrail { node, head }
+        } else {
+            // A server of an earlier build could no longer read the log.
+            return Ok(());
+        };
+        self.propose(Command::Cluster(command)).await.map(drop)
+    }
+
     /// Removes files whose records are all older than so many days of running time. The log notes it first: a trail that
     /// begins later than the log says is not whole.
     async fn trim_trail(&self, node: NodeId, days: u64) -> Result<(), MetadataError> {
@@ -146,8 +149,8 @@ impl ServerCore {
         let Some((file, begins)) = first.map_err(failed)? else {
             return Ok(());
         };
-        let trim = ClusterCommand::TrimTrail { node, begins };
-        self.propose(Command::Cluster(trim)).await?;
+        let end = TrailEnd { node, head: begins };
+        self.report_trail_end(TRAIL_BEGINS_PATH, end).await?;
         audit.trail.remove_before(file).await.map_err(failed)?;
         tracing::info!(
             records = begins.records,

@@ -23,8 +23,8 @@ use crate::MetadataServer;
 use crate::endpoint::label_scoped::LabelScoped;
 use crate::endpoint::node_scoped::NodeScoped;
 use crate::peer_calls::{
-    ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, RING_PATH, RingKeyTransfer, TRAIL_PATH,
-    TrailEnd,
+    ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS, RING_PATH, RingKeyTransfer,
+    TRAIL_BEGINS_PATH, TRAIL_PATH,
 };
 use crate::registrar::{CallerEnrolment, DowntimeOperator, Registrar, RegistrarConfig};
 use ca::{Identity, PeerCertificate, Role, TrustList};
@@ -138,9 +138,7 @@ impl RequestRouter {
         if !is_allowed(caller.role, path) || !is_peer {
             return forbidden(caller, path);
         }
-        if path.starts_with("/raft/")
-            && ![RING_PATH, KEY_DISCLOSURE_PATH, TRAIL_PATH, ERASED_PATH].contains(&path)
-        {
+        if path.starts_with("/raft/") && !PEER_PATHS.contains(&path) {
             return match &self.raft {
                 Some(raft) => raft.answer(path, body).await,
                 None => forbidden(caller, path),
@@ -334,9 +332,9 @@ async fn note_for_peer(
             let KeyDisclosure { gateway, key } = codec::decode(body).map_err(malformed)?;
             server.record_key_disclosure(gateway, &key).await
         }
-        TRAIL_PATH => {
-            let TrailEnd { node, head } = codec::decode(body).map_err(malformed)?;
-            server.inner.anchor_trail(node, head).await
+        TRAIL_PATH | TRAIL_BEGINS_PATH => {
+            let end = codec::decode(body).map_err(malformed)?;
+            server.inner.note_trail_end(path, end).await
         }
         ERASED_PATH => {
             let erasure = codec::decode(body).map_err(malformed)?;
