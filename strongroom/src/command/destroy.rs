@@ -3,12 +3,12 @@
 mod targets;
 
 use super::downtime::{exact_duration, parse_duration, readable_duration};
-use super::signed_text::signer;
+use super::signed_text::read_signed_line;
 use super::{write_json, write_line};
 use crate::command::client::admin_client::Target;
 use crate::command::client::metadata_client::ask_metadata;
 use crate::command::output::display::{date, table};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use ca::Identity;
 use client::RemoteMetadata;
 use rustls::pki_types::CertificateDer;
@@ -21,7 +21,7 @@ use types::wire::Destructions;
 use types::wire::destruction::{
     Destruction, DestructionReceipt, DestructionRequest, DestructionStage, DestructionTarget,
 };
-use types::wire::metadata::{ListLine, WallTime};
+use types::wire::metadata::WallTime;
 
 pub(super) use targets::begin_command;
 
@@ -242,20 +242,7 @@ fn verify(path: &Path, ca: &Path, as_json: bool) -> Result<()> {
 }
 
 fn read(text: &str, ca: &CertificateDer<'_>) -> Result<(DestructionReceipt, Identity)> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
-    let [receipt, signature] = lines[..] else {
-        bail!("a receipt has two lines");
-    };
-    let found: DestructionReceipt =
-        serde_json::from_str(receipt).context("its first line is not from a receipt")?;
-    let ListLine::Signature(signature) =
-        ListLine::parse(signature).context("its second line is no signature")?
-    else {
-        bail!("its second line is no signature");
-    };
-    let signer = signer(&format!("{receipt}\n"), &signature, found.signed, ca)?;
-    Ok((found, signer))
+    read_signed_line("receipt", text, |it: &DestructionReceipt| it.signed, ca)
 }
 
 fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
@@ -307,7 +294,7 @@ mod tests {
     use std::time::{SystemTime, UNIX_EPOCH};
     use types::ClusterId;
     use types::wire::destruction::ErasedBy;
-    use types::wire::metadata::ListSignature;
+    use types::wire::metadata::{ListLine, ListSignature};
 
     /// A receipt counts only unchanged, and signed by a metadata server of this authority. How an editor saves lines makes
     /// no difference.

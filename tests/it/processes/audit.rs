@@ -14,6 +14,7 @@ use std::fs;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -389,6 +390,46 @@ async fn kills_lose_no_record_of_an_answered_read() {
             .filter(|id| !recorded.contains(id.as_str()))
             .collect();
         assert_eq!(missing, [] as [&String; 0], "of {}", answered.len());
+    });
+}
+
+/// Whoever owns all metadata servers can put log and trail back to an earlier day together. A checkpoint that was kept
+/// elsewhere shows it, and cannot be changed.
+/// Method: copy the only server's folder, take a checkpoint after more requests, and start the server from the copy.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kept_checkpoint_finds_a_rewritten_trail() {
+    let mut cluster = Joined::start_on("joined-audit-checkpoint", AUDITED, 1, 1, 1).unwrap();
+    let [home, copy, kept] = ["metadata-0", "copy", "kept.json"].map(|name| cluster.folder(name));
+    block_in_place(|| {
+        cluster.metadata[0].1.stop().unwrap();
+        let copied = Command::new("cp").arg("-a").args([&home, &copy]).status();
+        assert!(copied.unwrap().success());
+        cluster.metadata[0].1.start().unwrap();
+        cluster.command(&["user", "add", "intruder"]).unwrap();
+        let checkpoint = cluster.command(&["audit", "verify", "--json"]).unwrap();
+        let checkpoint = String::from_utf8(checkpoint.stdout).unwrap();
+        let verify_by = |cluster: &Joined, text: &str| {
+            fs::write(&kept, text).unwrap();
+            let arguments = ["audit", "verify", "--earlier", kept.to_str().unwrap()];
+            String::from_utf8(cluster.attempt(&arguments).unwrap().stderr).unwrap()
+        };
+        let saved = format!("\u{feff}{}", checkpoint.replace('\n', "\r\n"));
+        assert_eq!(verify_by(&cluster, &saved), "");
+        let forged = checkpoint.replace(r#"audit_records\":"#, r#"audit_records\":1"#);
+        let refused = verify_by(&cluster, &forged);
+        assert!(refused.contains("does not belong to the text"), "{refused}");
+
+        cluster.metadata[0].1.stop().unwrap();
+        fs::remove_dir_all(&home).unwrap();
+        fs::rename(&copy, &home).unwrap();
+        cluster.metadata[0].1.start().unwrap();
+        assert_eq!(
+            verify(&cluster).0,
+            Some(0),
+            "the cluster agrees with itself"
+        );
+        let found = verify_by(&cluster, &checkpoint);
+        assert!(found.contains("is not whole: server 1, record "), "{found}");
     });
 }
 

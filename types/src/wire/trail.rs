@@ -121,6 +121,27 @@ pub struct TrailPage {
     pub next: Option<TrailPosition>,
     /// The end of the trail when the page was read, as the server remembers it.
     pub head: TrailHead,
+    /// In the first page: `head` as a [`TrailCheckpoint`], and a line with the server's signature of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<String>,
+}
+
+/// What a server says about the end of its trail. Whoever keeps it, signed, can prove that the trail was changed later.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrailCheckpoint {
+    /// How many records there were.
+    pub audit_records: u64,
+    /// The hash of the last frame, in hex.
+    pub hash: String,
+    /// When it was signed, in seconds since 1970.
+    pub signed: u64,
+}
+
+impl TrailCheckpoint {
+    /// The line that is signed, with its end.
+    pub fn to_text(&self) -> String {
+        serde_json::to_string(self).expect("numbers and a text") + "\n"
+    }
 }
 
 impl TrailPage {

@@ -66,6 +66,7 @@ fn trails() {
             ],
             next: Some(position()),
             head,
+            checkpoint: None,
         },
     );
     let anchor = TrailAnchor {

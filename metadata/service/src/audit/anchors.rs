@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use types::wire::AuditTrails;
 use types::wire::metadata::{MetadataError, MetadataFuture};
 use types::wire::trail::{
-    AuditKind, AuditRecord, TrailAnchor, TrailHead, TrailPage, TrailPosition,
+    AuditKind, AuditRecord, TrailAnchor, TrailCheckpoint, TrailHead, TrailPage, TrailPosition,
 };
 use types::{NodeId, codec};
 
@@ -170,6 +170,16 @@ impl AuditTrails for DowntimeOperator {
             let page = audit.trail.read(from).await;
             let mut page = page.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
             page.on = audit.mode == AuditMode::On;
+            if from.is_none() {
+                let checkpoint = TrailCheckpoint {
+                    audit_records: page.head.records,
+                    hash: hex::encode(page.head.hash),
+                    signed: self.core().log.wall_now().0 / 1000,
+                };
+                let text = checkpoint.to_text();
+                let signature = self.core().sign(&text)?.to_text();
+                page.checkpoint = Some(text + &signature);
+            }
             Ok(page)
         })
     }

@@ -1,5 +1,6 @@
 //! `strongroom audit`: proves that the audit trails of the metadata servers are whole, and answers who did what.
 
+mod checkpoints;
 mod reader;
 mod report;
 
@@ -7,9 +8,11 @@ use super::{write_json, write_line};
 use crate::command::client::admin_client::Target;
 use crate::command::output::display::{date, table};
 use anyhow::{Result, bail};
+use checkpoints::Checkpoints;
 use reader::{TrailCheck, read_trails};
 use report::{Filter, ReportArgs};
 use serde_json::json;
+use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -22,7 +25,11 @@ pub(crate) struct Options {
 #[derive(clap::Subcommand)]
 enum Action {
     /// Prove that no record of any metadata server was changed, removed, moved or cut off; else name the first one
-    Verify,
+    Verify {
+        /// Also prove that the trails still have what their servers signed in this earlier output of `verify --json`
+        #[arg(long, value_name = "FILE")]
+        earlier: Option<PathBuf>,
+    },
     /// Show who has read or changed an object, a bucket or a data set, or what a user has done
     Report(ReportArgs),
 }
@@ -31,19 +38,31 @@ enum Action {
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { target, action } = options;
     match action {
-        Action::Verify => verify(&target),
+        Action::Verify { earlier } => verify(&target, earlier.as_deref()),
         Action::Report(arguments) => {
             let filter = Filter::new(&arguments)?;
             let mut found = report::Report::new(filter);
-            let checks = read_trails(&target, |server, record| found.add(server, record))?;
+            let add = |server, record| found.add(server, record);
+            let checks = read_trails(&target, &Checkpoints::new(), add)?;
             found.print(&target, arguments.csv)?;
             refuse_broken(&checks)
         }
     }
 }
 
-fn verify(target: &Target) -> Result<()> {
-    let checks = read_trails(target, |_, _| ())?;
+fn verify(target: &Target, earlier: Option<&Path>) -> Result<()> {
+    let earlier = match earlier {
+        Some(file) => checkpoints::read(file, &target.profile()?.ca)?,
+        None => Checkpoints::new(),
+    };
+    let checks = read_trails(target, &earlier, |_, _| ())?;
+    for server in earlier.keys().map(|server| server.get()) {
+        if checks.iter().all(|check| check.server != server) {
+            eprintln!(
+                "strongroom: metadata server {server} has left the cluster: its trail was not verified"
+            );
+        }
+    }
     if target.json {
         let servers = checks.iter().map(|check| {
             let broken = check.broken.as_ref();
@@ -55,6 +74,7 @@ fn verify(target: &Target) -> Result<()> {
                 "first": check.first,
                 "last": check.last,
                 "anchored": check.anchored,
+                "checkpoint": check.checkpoint,
                 "whole": broken.is_none(),
                 "first_bad_record": broken.map(|broken| broken.record),
                 "what": broken.map(|broken| &broken.what),

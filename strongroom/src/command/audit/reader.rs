@@ -3,6 +3,7 @@
 //! The servers send their frames as they are, and everything is verified here. A server cannot hide that its trail was
 //! changed unless the log of all metadata servers was changed as well.
 
+use super::checkpoints::Checkpoints;
 use crate::command::client::admin_client::Target;
 use crate::command::client::metadata_client::ask_metadata;
 use crate::metadata_connection::{MEMBERS, address_book};
@@ -31,6 +32,8 @@ pub(super) struct TrailCheck {
     pub(super) removed: u64,
     /// How many of the records the log of the metadata servers vouches for.
     pub(super) anchored: u64,
+    /// Its end, signed by the server.
+    pub(super) checkpoint: Option<String>,
     /// What is wrong first.
     pub(super) broken: Option<ChainBreak>,
 }
@@ -62,6 +65,7 @@ impl Transport for OneServer {
 /// Verifies the trails of all metadata servers, and hands each record to `take`, with the number of its server.
 pub(super) fn read_trails(
     target: &Target,
+    earlier: &Checkpoints,
     mut take: impl FnMut(u64, AuditRecord),
 ) -> Result<Vec<TrailCheck>> {
     let profile = target.profile()?;
@@ -73,7 +77,8 @@ pub(super) fn read_trails(
         for member in servers.members().await.context("asking for the servers")? {
             let (node, address) = (member.node, &member.address);
             let anchor = anchors.iter().find(|anchor| anchor.node == node);
-            let check = read_trail(&own, node, address, anchor, &mut take).await;
+            let signed = earlier.get(&node).copied();
+            let check = read_trail(&own, node, address, anchor, signed, &mut take).await;
             checks.push(check.with_context(|| {
                 format!("reading the audit trail of metadata server {node} at {address}")
             })?);
@@ -87,6 +92,7 @@ async fn read_trail(
     node: NodeId,
     address: &str,
     anchor: Option<&TrailAnchor>,
+    signed: Option<TrailHead>,
     take: &mut impl FnMut(u64, AuditRecord),
 ) -> Result<TrailCheck> {
     let address: HostAddress = address.parse().context("reading its address")?;
@@ -99,7 +105,7 @@ async fn read_trail(
     let known = anchor.map(|anchor| [Some(anchor.head), anchor.lost]);
     let known = known.into_iter().flatten().flatten();
     let begins = anchor.map_or_else(TrailHead::default, |anchor| anchor.begins);
-    let mut check = ChainCheck::new(known.chain([page.head])).from(begins);
+    let mut check = ChainCheck::new(known.chain(signed).chain([page.head])).from(begins);
     let mut found = TrailCheck {
         server: node.get(),
         removed: begins.records,
@@ -108,6 +114,7 @@ async fn read_trail(
         first: None,
         last: None,
         anchored: anchor.map_or(0, |anchor| anchor.head.records),
+        checkpoint: page.checkpoint.take(),
         broken: None,
     };
     loop {
