@@ -4,8 +4,12 @@
 use super::metadata::{Busy, client_of};
 use super::{SOON, content};
 use crate::support::{self, MIB, make_bucket};
+use aws_sdk_s3::Client;
 use serde_json::Value;
+use std::path::Path;
+use strongroom_tests::roles::Server;
 use strongroom_tests::{Joined, place, wait_until};
+use tokio::task::block_in_place;
 
 const BUCKET: &str = "upgraded";
 
@@ -28,21 +32,45 @@ fn refused(cluster: &Joined, arguments: &[&str], why: &str) {
     );
 }
 
-/// Servers of two builds work as one cluster. Metadata servers are upgraded one after the other, and one of them goes
+/// Lists the bucket with one object a page, from the gateways in turn.
+async fn list_in_turns(clients: [&Client; 2]) -> usize {
+    let (mut token, mut pages) = (None, 0);
+    loop {
+        let page = clients[pages % 2]
+            .list_objects_v2()
+            .bucket(BUCKET)
+            .max_keys(1);
+        let page = page.set_continuation_token(token).send().await.unwrap();
+        (token, pages) = (page.next_continuation_token, pages + 1);
+        if token.is_none() {
+            return pages;
+        }
+    }
+}
+
+/// Restarts a server with another program.
+fn upgrade(server: &mut Server, program: &Path) {
+    server.stop().unwrap();
+    server.becomes(program);
+    server.start().unwrap();
+}
+
+/// Servers of two builds work as one cluster. All servers are upgraded one after the other, and a metadata server goes
 /// back to the earlier build and forward again, without a failed request. New features are refused until every server
 /// knows them and an operator has raised the feature level. Then they work, and the rows of all servers are equal.
-/// Method: a client that never retries writes, reads and lists all the time, through a gateway of the earlier build.
+/// Method: clients that never retry write, read, compare and list all the time, through a gateway of each build. The
+/// client of the earlier gateway ends before that is restarted, as if a load balancer had moved it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn servers_of_two_builds_work_as_one_cluster() {
     let (older, newer) = (place::older().unwrap(), place::program().unwrap());
-    let mut cluster = Joined::start_older("joined-upgrade", 3, 2, 1).unwrap();
+    let mut cluster = Joined::start_older("joined-upgrade", 3, 4, 2).unwrap();
     let client = client_of(&cluster, &cluster.gateway);
     make_bucket(&client, BUCKET).await;
     support::put(&client, BUCKET, "large", content(5 * MIB))
         .await
         .unwrap();
     let busy = Busy::start(&client, BUCKET, "upgrade");
-    tokio::task::block_in_place(|| {
+    block_in_place(|| {
         busy.after(20);
         cluster.commands_become(&newer);
         let steps = [
@@ -63,7 +91,29 @@ async fn servers_of_two_builds_work_as_one_cluster() {
             cluster.restart_as(at, program).unwrap();
             busy.after(20);
         }
-        // The leader is of this build by now.
+    });
+
+    let further = block_in_place(|| cluster.further_gateway()).unwrap();
+    let further_client = client_of(&cluster, &further);
+    let further_busy = Busy::start(&further_client, BUCKET, "further");
+    block_in_place(|| {
+        for at in 0..cluster.storage.len() {
+            upgrade(&mut cluster.storage[at], &newer);
+            // As `strongroom upgrade` does.
+            wait_until("all disks serve", SOON, || {
+                cluster.attempt(&["status"]).unwrap().status.success()
+            });
+            busy.after(20);
+            further_busy.after(20);
+        }
+    });
+    assert!(list_in_turns([&client, &further_client]).await > 10);
+    let rounds = busy.end().await;
+    let busy = further_busy;
+
+    block_in_place(|| {
+        upgrade(&mut cluster.gateway, &newer);
+        cluster.find_gateway().unwrap();
         let (level, highest) = levels(&cluster).unwrap();
         let later: [(u64, &[&str]); 2] = [
             (2, &["metadata", "audit"]),
@@ -89,16 +139,9 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         });
         busy.after(20);
     });
-    busy.end().await;
+    let rounds = rounds + busy.end().await;
+    eprintln!("a rolling upgrade: {rounds} rounds of three requests");
 
-    tokio::task::block_in_place(|| {
-        for server in cluster.storage.iter_mut().chain([&mut cluster.gateway]) {
-            server.stop().unwrap();
-            server.becomes(&newer);
-            server.start().unwrap();
-        }
-        cluster.find_gateway().unwrap();
-    });
     let client = client_of(&cluster, &cluster.gateway);
     support::check(&client, BUCKET, "large", content(5 * MIB))
         .await
