@@ -15,6 +15,7 @@
 
 use crate::run::{cargo, run};
 use crate::workspace::Workspace;
+use crate::{chart, debian};
 use anyhow::{Context, Result, ensure};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -40,13 +41,14 @@ pub(crate) struct Options {
     /// signature]
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Also check the Helm chart: Kubernetes' schemas accept it, and its commands make a cluster. Installs `helm` first
+    /// Also make a cluster from the bundle on machines without a network, and check the Helm chart. Needs root, and
+    /// installs tools first
     #[arg(long)]
-    pub(crate) check: bool,
+    check: bool,
 }
 
-/// Writes the archive, and returns the path of the program that it contains.
-pub(crate) fn write(options: &Options) -> Result<PathBuf> {
+/// Writes the archive.
+pub(crate) fn write(options: &Options) -> Result<()> {
     let workspace = Workspace::read()?;
     let program = match &options.program {
         Some(program) => program.clone(),
@@ -82,7 +84,40 @@ pub(crate) fn write(options: &Options) -> Result<PathBuf> {
         None => eprintln!("\nThe archive is not signed; --key FILE signs it."),
     }
     eprintln!("\n{}", archive.display());
-    Ok(packed)
+    if options.check {
+        check_offline(&workspace, &archive)?;
+        chart::check(&packed)?;
+    }
+    Ok(())
+}
+
+/// Follows the manual from the archive to a cluster, with a signature that is made for it (`tests/offline/`).
+fn check_offline(workspace: &Workspace, archive: &Path) -> Result<()> {
+    debian::program("debootstrap", &["debootstrap"])?;
+    debian::program("systemd-nspawn", &["systemd-container"])?;
+    let folder = workspace.target().join("offline");
+    let carried = folder.join("carried");
+    if carried.exists() {
+        fs::remove_dir_all(&carried)?;
+    }
+    fs::create_dir_all(&carried)?;
+    copy(archive, &carried)?;
+    let archive = carried.join(archive.file_name().context("the archive has a name")?);
+    let (key, signers) = make_key(&carried)?;
+    sign(&archive, &key)?;
+    let mut check = Command::new("python3");
+    check.arg(workspace.root().join("tests/offline/check.py"));
+    run(check.args([folder, archive, signers]))
+}
+
+/// Makes a key for a test in a folder. Returns its file, and the file `signers` that names it.
+fn make_key(folder: &Path) -> Result<(PathBuf, PathBuf)> {
+    let (key, signers) = (folder.join("release"), folder.join("signers"));
+    let mut make = Command::new("ssh-keygen");
+    run(make.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(&key))?;
+    let public = fs::read_to_string(folder.join("release.pub"))?;
+    fs::write(&signers, format!("strongroom {public}"))?;
+    Ok((key, signers))
 }
 
 fn build(workspace: &Workspace) -> Result<PathBuf> {
@@ -240,14 +275,8 @@ mod tests {
         let archive = folder.join("small.tar");
         fs::write(&archive, packed.unwrap().stdout).unwrap();
 
-        let key = folder.join("release");
-        let mut make = Command::new("ssh-keygen");
-        make.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(&key);
-        run(&mut make).unwrap();
+        let (key, signers) = make_key(&folder).unwrap();
         sign(&archive, &key).unwrap();
-        let public = fs::read_to_string(folder.join("release.pub")).unwrap();
-        let signers = folder.join("signers");
-        fs::write(&signers, format!("strongroom {public}")).unwrap();
         let verified = || {
             let mut verify = Command::new("ssh-keygen");
             verify.args(["-Y", "verify", "-I", "strongroom", "-n", "strongroom", "-f"]);

@@ -188,12 +188,7 @@ fn main() -> ExitCode {
         Command::Bench { what } => bench::run(what),
         Command::Upgrade => upgrade::test(),
         Command::Install { optimised } => install::test(optimised),
-        Command::Bundle(options) => {
-            bundle::write(&options).and_then(|program| match options.check {
-                true => chart::check(&program),
-                false => Ok(()),
-            })
-        }
+        Command::Bundle(options) => bundle::write(&options),
         Command::Soak {
             what,
             minutes,
