@@ -351,3 +351,13 @@ groups:
           summary: '{{ $labels.job }} has no backup of its metadata that is younger than a week'
           description: Run `strongroom metadata backup NAME`, and copy the folder to another machine.
           runbook: docs/operating/backup.md
+
+      - alert: StrongroomRecordsNotSent
+        expr: strongroom_audit_export_failing == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} cannot send its audit records to the {{ $labels.to }}'
+          description: The server's log says why. The records wait in its trail.
+          runbook: docs/audit.md

@@ -234,6 +234,8 @@ tests:
         values: 0x30
       - series: strongroom_metadata_backup_timestamp_seconds{job="strongroom", instance="m"}
         values: 0x30
+      - series: strongroom_audit_export_failing{job="strongroom", instance="m", to="archive"}
+        values: 1x30
     promql_expr_test:
       - expr: count by (alertname, server) (ALERTS{alertstate="firing"})
         eval_time: 1h
@@ -245,6 +247,8 @@ tests:
           - labels: '{alertname="StrongroomClusterTimeWrong"}'
             value: 1
           - labels: '{alertname="StrongroomMetadataRowsDiffer", server="3"}'
+            value: 1
+          - labels: '{alertname="StrongroomRecordsNotSent"}'
             value: 1
       # The audit is too old to say anything of the rows.
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~".*(Audit|Rows).*"})

@@ -13,21 +13,21 @@ use types::wire::trail::AuditRecord;
 pub(crate) struct AuditRow {
     pub(crate) time: String,
     pub(crate) user: String,
-    access_key: String,
+    pub(crate) access_key: String,
     pub(crate) address: String,
     pub(crate) operation: String,
     pub(crate) bucket: String,
     pub(crate) object: String,
-    version: String,
+    pub(crate) version: String,
     /// Where the range that was handed out begins.
-    first_byte: Option<u64>,
+    pub(crate) first_byte: Option<u64>,
     pub(crate) bytes: Option<u64>,
-    label: String,
+    pub(crate) label: String,
     pub(crate) result: String,
-    request: String,
+    pub(crate) request: String,
     pub(crate) detail: String,
-    caller: String,
-    server: u64,
+    pub(crate) caller: String,
+    pub(crate) server: u64,
 }
 
 impl AuditRow {
@@ -105,7 +105,7 @@ impl AuditRow {
 }
 
 /// To the millisecond, in UTC.
-fn shown_time(time: WallTime) -> String {
+pub(crate) fn shown_time(time: WallTime) -> String {
     let nanos = i128::from(time.0) * 1_000_000;
     let time = OffsetDateTime::from_unix_timestamp_nanos(nanos);
     let shown = time.ok().and_then(|time| time.format(&Rfc3339).ok());

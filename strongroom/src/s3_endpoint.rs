@@ -8,13 +8,14 @@
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Certificate, Client, Method, Url};
+use reqwest::{Certificate, Client, Method, StatusCode, Url};
 use s3s_sigv4::{AmzDate, Payload};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use time::OffsetDateTime;
 use time::macros::format_description;
+use types::wire::accounts::Credential;
 use zeroize::Zeroizing;
 
 /// Longest wait for a connection.
@@ -46,6 +47,14 @@ pub(crate) struct S3Answer {
     pub(crate) body: Bytes,
 }
 
+/// An answer that is no success, with its message.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct S3Refusal {
+    pub(crate) status: StatusCode,
+    message: String,
+}
+
 /// A variable of the environment that is not empty.
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
@@ -64,19 +73,42 @@ impl S3Endpoint {
             ["http", "https"].contains(&endpoint.scheme()) && endpoint.host_str().is_some(),
             "AWS_ENDPOINT_URL does not begin with https:// or http://: {endpoint}"
         );
+        Self::new(endpoint, find_credentials()?, None)
+    }
+
+    /// A gateway of this cluster, asked with one of its access keys. `ca` is the file with the cluster's authority.
+    pub(crate) fn of_cluster(gateway: Url, ca: &Path, key: &Credential) -> Result<Self> {
+        let credentials = AwsCredentials {
+            key: key.key.id.clone(),
+            secret: Zeroizing::new(key.secret.expose().to_owned()),
+            token: None,
+        };
+        Self::new(gateway, credentials, Some(ca))
+    }
+
+    /// Trusts `ca` and `AWS_CA_BUNDLE`. Without either, it trusts what the system does.
+    fn new(endpoint: Url, credentials: AwsCredentials, ca: Option<&Path>) -> Result<Self> {
         let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
         let mut http = Client::builder()
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(TIMEOUT);
-        if let Some(path) = variable("AWS_CA_BUNDLE") {
-            let read = || -> Result<_> { Ok(Certificate::from_pem_bundle(&fs::read(&path)?)?) };
-            let roots = read().with_context(|| format!("reading AWS_CA_BUNDLE, {path}"))?;
+        let bundle = variable("AWS_CA_BUNDLE").map(PathBuf::from);
+        let mut roots = Vec::new();
+        for (name, path) in [
+            ("AWS_CA_BUNDLE", bundle.as_deref()),
+            ("the cluster's authority", ca),
+        ] {
+            let Some(path) = path else { continue };
+            let read = || -> Result<_> { Ok(Certificate::from_pem_bundle(&fs::read(path)?)?) };
+            roots.extend(read().with_context(|| format!("reading {name}, {}", path.display()))?);
+        }
+        if bundle.is_some() || ca.is_some() {
             http = http.tls_certs_only(roots);
         }
         Ok(Self {
             endpoint,
             region: region.unwrap_or_else(|| "us-east-1".to_owned()),
-            credentials: find_credentials()?,
+            credentials,
             http: http.build()?,
         })
     }
@@ -89,13 +121,26 @@ impl S3Endpoint {
         query: &[(&str, &str)],
         body: Bytes,
     ) -> Result<S3Answer> {
+        self.send_with(method, path, query, &[], body).await
+    }
+
+    /// The same with further headers, whose names are in lower case.
+    pub(crate) async fn send_with(
+        &self,
+        method: &Method,
+        path: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<S3Answer> {
         let mut url = self.endpoint.clone();
         url.set_path(&format!("/{path}"));
         url.query_pairs_mut().clear().extend_pairs(query);
         // A form has a plus for a space. In a signed query it is a plus.
         let encoded = url.query().unwrap_or_default().replace('+', "%20");
         url.set_query(Some(&encoded));
-        let headers = self.signed_headers(method, &url, query, OffsetDateTime::now_utc())?;
+        let headers =
+            self.signed_headers(method, &url, query, headers, OffsetDateTime::now_utc())?;
         let request = self.http.request(method.clone(), url).headers(headers);
         let answer = async {
             let response = request.body(body).send().await?;
@@ -110,9 +155,8 @@ impl S3Endpoint {
         }
         let body = String::from_utf8_lossy(&body);
         let message = element(&body, "Message").or_else(|| element(&body, "Code"));
-        Err(anyhow!(message.unwrap_or_else(|| format!(
-            "the gateway answered {status}"
-        ))))
+        let message = message.unwrap_or_else(|| format!("the gateway answered {status}"));
+        Err(S3Refusal { status, message }.into())
     }
 
     fn signed_headers(
@@ -120,6 +164,7 @@ impl S3Endpoint {
         method: &Method,
         url: &Url,
         query: &[(&str, &str)],
+        further: &[(&str, &str)],
         now: OffsetDateTime,
     ) -> Result<HeaderMap> {
         let format = format_description!("[year][month][day]T[hour][minute][second]Z");
@@ -137,6 +182,8 @@ impl S3Endpoint {
         if let Some(token) = &self.credentials.token {
             signed.push(("x-amz-security-token", token));
         }
+        signed.extend(further);
+        signed.sort_unstable();
         let names: Vec<&str> = signed.iter().map(|(name, _)| *name).collect();
         let request = s3s_sigv4::create_canonical_request(
             method.as_str(),

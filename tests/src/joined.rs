@@ -119,6 +119,13 @@ impl Joined {
         cluster.complete(metadata, storage, &format!("{data}+{parity}"))
     }
 
+    /// A cluster of this program with one server of each role, and six disks.
+    pub fn start_program(program: PathBuf, name: &str, machines: Machines) -> Result<Self> {
+        let mut cluster = Self::begin(program, name, machines)?;
+        cluster.disks = 6;
+        cluster.complete(1, 1, "4+2")
+    }
+
     fn start_of(
         program: PathBuf,
         name: &str,
@@ -347,6 +354,14 @@ impl Joined {
         Ok(gateway)
     }
 
+    /// Restarts the gateway, which then also serves https at its address `s3-tls`.
+    pub fn serve_tls(&mut self) -> Result<()> {
+        self.gateway.stop()?;
+        self.gateway.set("STRONGROOM_S3_TLS", ANY);
+        self.gateway.start()?;
+        self.find_gateway()
+    }
+
     /// Writes the gateway's current admin address into the operator's profile.
     pub fn find_gateway(&self) -> Result<()> {
         let profile = self.profile_of(&self.gateway)?;
@@ -399,7 +414,16 @@ impl Joined {
 
     /// The first access key.
     pub fn credentials(&self) -> Result<Credentials> {
-        let output = self.command(&["key", "add", "steward", "--json"])?;
+        self.add_key(&["steward"])
+    }
+
+    /// A new access key of a user, at a label.
+    pub fn credentials_of(&self, user: &str, label: &str) -> Result<Credentials> {
+        self.add_key(&[user, "--label", label])
+    }
+
+    fn add_key(&self, arguments: &[&str]) -> Result<Credentials> {
+        let output = self.command(&[&["key", "add", "--json"], arguments].concat())?;
         let made: Value = serde_json::from_slice(&output.stdout)?;
         let field = |name: &str| {
             made.pointer(name)
@@ -454,6 +478,19 @@ impl Joined {
     pub fn metadata_metric(&self, at: usize, name: &str) -> Result<f64> {
         let output = self.command_at(&self.metadata[at].1, &["metrics"])?;
         sum_in(output.stdout, name)
+    }
+
+    /// The processor time of all servers so far.
+    pub fn processor_seconds(&self) -> Result<f64> {
+        let metadata = self.metadata.iter().map(|(_, server)| server);
+        let all = metadata.chain(&self.storage).chain([&self.gateway]);
+        let seconds = |server| {
+            sum_in(
+                self.command_at(server, &["metrics"])?.stdout,
+                "process_cpu_seconds_total",
+            )
+        };
+        all.map(seconds).sum()
     }
 
     /// Runs a command with the profile of a storage server; it must succeed.

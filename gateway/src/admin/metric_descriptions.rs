@@ -197,6 +197,10 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "When this server wrote its last backup of the metadata; 0: it has none",
     ),
     (
+        "strongroom_audit_export_failing",
+        "1 while audit records cannot be sent to the syslog server or the archive",
+    ),
+    (
         "strongroom_lifecycle_removed_total",
         "Objects, old versions, delete markers and uploads that a bucket's lifecycle rules have removed",
     ),

@@ -7,13 +7,13 @@
 //! The log says which servers are members. A server that has joined waits until an operator adds it. On shutdown it
 //! hands over leadership first. If its part in Raft stops for good, the process ends, so that systemd starts it again.
 
+use super::audit_sinks::{ArchiveConfig, ArchiveSink, SyslogConfig, SyslogSink};
 use super::backup_copies::BackupCopies;
 use super::backup_schedule::BackupSchedule;
 use super::metadata_settings::{
     LogSizes, MetadataArgs, MetadataSettings, ScheduledBackups, server_config,
 };
 use super::process_config::credentials;
-use super::syslog::{SyslogConfig, SyslogSink};
 use crate::admin::OPERATORS;
 use crate::admin::report::{HealthEndpoint, ReadyWhen, Report};
 use crate::background_task::BackgroundTask;
@@ -155,6 +155,16 @@ impl RunningMetadataServer {
             let file = self.home.audit().join("syslog-arrived");
             let sink = SyslogSink::new(&config, self.replica.node().id(), file)?;
             self.replica.server().export_audit(Box::new(sink));
+        }
+        Ok(())
+    }
+
+    /// Starts to archive audit records, if the configuration names a bucket.
+    fn start_archive(&self, config: Option<ArchiveConfig>) -> Result<()> {
+        if let Some(config) = config {
+            let (server, file) = (self.replica.server(), self.home.audit().join("archived"));
+            let sink = ArchiveSink::new(config, self.home.ca(), Arc::clone(server), file)?;
+            server.export_audit(Box::new(sink));
         }
         Ok(())
     }
@@ -322,6 +332,7 @@ async fn serve(options: Options) -> Result<()> {
     let _renewal = running.start_renewal(config.renew_before_days);
     let _backups = running.start_backups(config.scheduled_backups)?;
     running.start_syslog(config.syslog)?;
+    running.start_archive(config.archive)?;
     let _reporting = operator_certificates::start_reporting(
         &running.home,
         &running.credentials,

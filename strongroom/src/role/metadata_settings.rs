@@ -1,8 +1,8 @@
 //! Configuration of a metadata server.
 
+use super::audit_sinks::{ArchiveConfig, SyslogConfig};
 use super::process_config::required;
 use super::read_config;
-use super::syslog::SyslogConfig;
 use crate::certificates::renewal;
 use crate::server_folder::ServerFolder;
 use anyhow::{Result, bail, ensure};
@@ -90,6 +90,13 @@ pub(crate) struct MetadataArgs {
     /// The certificate to show to the syslog server, with its key, in PEM [default: none]
     #[arg(long, value_name = "FILE", env = "STRONGROOM_AUDIT_SYSLOG_CERTIFICATE")]
     pub(crate) audit_syslog_certificate: Option<PathBuf>,
+    /// Archive them as locked Parquet files in this bucket of the cluster, such as `https://node1:9443/audit` [default:
+    /// nowhere]
+    #[arg(long, value_name = "URL", env = "STRONGROOM_AUDIT_ARCHIVE")]
+    pub(crate) audit_archive: Option<String>,
+    /// The user who owns that bucket. The archive gets the label of this user's access key
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_AUDIT_ARCHIVE_USER")]
+    pub(crate) audit_archive_user: Option<String>,
 }
 
 impl MetadataArgs {
@@ -141,7 +148,8 @@ pub(crate) struct MetadataSettings {
     pub(crate) sizes: LogSizes,
     pub(crate) renew_before_days: u32,
     pub(crate) audit: AuditConfig,
-    pub(crate) syslog: Option<SyslogConfig>,
+    pub(super) syslog: Option<SyslogConfig>,
+    pub(super) archive: Option<ArchiveConfig>,
 }
 
 impl MetadataSettings {
@@ -172,6 +180,14 @@ impl MetadataSettings {
                 certificate: certificate.or(file.audit_syslog_certificate),
             })
         });
+        let archive = keys.audit_archive.or(file.audit_archive).map(|url| {
+            let user = keys.audit_archive_user.or(file.audit_archive_user);
+            ensure!(
+                audit.mode == AuditMode::On,
+                "audit_archive needs `audit = true`"
+            );
+            ArchiveConfig::new(&url, required("audit_archive_user", user)?, audit.keep_days)
+        });
         Ok(Self {
             health: keys.health.or(file.health),
             backups: keys.backups.or(file.backups),
@@ -192,6 +208,7 @@ impl MetadataSettings {
                 .unwrap_or(renewal::DEFAULT_RENEW_BEFORE_DAYS),
             audit,
             syslog: syslog.transpose()?,
+            archive: archive.transpose()?,
             home: ServerFolder::at(&required("data", keys.data.or(file.data))?)?,
             listen: required("listen", keys.listen.or(file.listen))?,
             admin: required("admin", keys.admin.or(file.admin))?,

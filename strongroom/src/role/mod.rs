@@ -16,6 +16,7 @@
 //! A server gets its id, its certificate and the addresses of others when it joins (`strongroom join`), or from the
 //! operator of a `strongroom dev --metadata 3`.
 
+mod audit_sinks;
 mod backup_copies;
 mod backup_schedule;
 pub(crate) mod event_targets;
@@ -29,7 +30,6 @@ mod process_config;
 mod remembered_servers;
 pub(crate) mod storage;
 pub(crate) mod storage_part;
-pub(crate) mod syslog;
 
 pub(crate) use process_config::credentials;
 

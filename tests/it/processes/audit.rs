@@ -21,15 +21,15 @@ use std::time::Duration;
 use strongroom_tests::{Joined, Machines, wait_until};
 use tokio::task::block_in_place;
 
-const AUDITED: Machines = Machines {
+pub(super) const AUDITED: Machines = Machines {
     apart: false,
     clocks: false,
     log_mib: None,
     keys: &["audit = true", "log_file_mib = 1"],
 };
-const BUCKET: &str = "corpus";
+pub(super) const BUCKET: &str = "corpus";
 
-fn report(cluster: &Joined, further: &[&str]) -> Vec<Value> {
+pub(super) fn report(cluster: &Joined, further: &[&str]) -> Vec<Value> {
     let arguments = [&["audit", "report", "--json"], further].concat();
     let output = cluster.command(&arguments).unwrap();
     serde_json::from_slice(&output.stdout).unwrap()
@@ -61,13 +61,8 @@ async fn refused_requests_are_recorded() {
     let client_with = |key: &str, secret: &str| {
         support::client_at(url.clone(), Builder::new().build_http(), key, secret)
     };
-    let made = ["key", "add", "steward", "--label", "level 2", "--json"];
-    let made: Value =
-        serde_json::from_slice(&block_in_place(|| cluster.command(&made)).unwrap().stdout).unwrap();
-    let above = client_with(
-        made["id"].as_str().unwrap(),
-        made["secret"].as_str().unwrap(),
-    );
+    let made = block_in_place(|| cluster.credentials_of("steward", "level 2")).unwrap();
+    let above = client_with(&made.access_key, &made.secret_key);
     make_bucket(&above, "plans").await;
     let policy = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*",
         "Action":"s3:GetObject","Resource":"arn:aws:s3:::corpus/closed"}]}"#;

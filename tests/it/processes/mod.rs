@@ -1,6 +1,7 @@
 //! Clusters with a process for each role: metadata servers, storage servers and gateways.
 
 mod audit;
+mod audit_archive;
 mod backups;
 mod clock;
 mod commands;

@@ -21,12 +21,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Gets the records of a trail in their order, each at least once.
 pub trait AuditSink: Send + 'static {
-    /// Begins to send, at first and after each error. Returns how many records have arrived for good. The trail has
-    /// `written` records; a new sink gets only later ones.
+    /// What metrics call it.
+    fn name(&self) -> &'static str;
+
+    /// Begins to send, at first and after each error. Returns how many records it does not need again. The trail has
+    /// `written` records.
     fn resume(&mut self, written: u64) -> u64;
 
     /// Sends records. `before` is how many there are before them, and `names` are those of their labels. Without
-    /// records, it only checks the connection. After an error, everything that has not arrived is sent again.
+    /// records, it is called every few seconds. After an error, everything that has not arrived is sent again.
     fn send<'s>(
         &'s mut self,
         before: u64,
@@ -54,14 +57,10 @@ async fn export(core: Arc<ServerCore>, mut sink: Box<dyn AuditSink>) {
     let Some(audit) = core.audit.get() else {
         return;
     };
-    // An outage is one line in the log, and so is its end.
-    let mut fails = false;
+    let mut outage = Outage::new(sink.name());
     loop {
-        let Err(error) = export_until_error(&core, audit, &mut *sink, &mut fails).await;
-        if !fails {
-            fails = true;
-            tracing::warn!(error, "records of the audit trail wait to be sent");
-        }
+        let Err(error) = export_until_error(&core, audit, &mut *sink, &mut outage).await;
+        outage.begin(&*error);
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
@@ -70,7 +69,7 @@ async fn export_until_error(
     core: &ServerCore,
     audit: &CallAudit,
     sink: &mut dyn AuditSink,
-    fails: &mut bool,
+    outage: &mut Outage,
 ) -> Result<Infallible, Box<dyn Error + Send + Sync>> {
     let arrived = sink.resume(audit.trail.head().records);
     let mut follower = audit.trail.follow(arrived);
@@ -83,16 +82,51 @@ async fn export_until_error(
                     Ok(next) => break next?,
                     Err(_) => sink.send(0, &[], &LabelCatalogue::default()).await?,
                 }
+                outage.end();
             }
         };
         let records = records.iter().map(|record| codec::decode(record));
         let records = records.collect::<Result<Vec<AuditRecord>, _>>()?;
         let names = label_names(core, &records).await?;
         sink.send(before, &records, &names).await?;
-        if *fails {
-            *fails = false;
-            tracing::info!("records of the audit trail are sent again");
+        outage.end();
+    }
+}
+
+/// Whether a sink fails. An outage is one line in the log, and so is its end.
+struct Outage {
+    sink: &'static str,
+    lasts: bool,
+}
+
+impl Outage {
+    fn new(sink: &'static str) -> Self {
+        let mut outage = Self { sink, lasts: false };
+        outage.set(false);
+        outage
+    }
+
+    fn begin(&mut self, error: &(dyn Error + 'static)) {
+        if !self.set(true) {
+            tracing::warn!(
+                to = self.sink,
+                error,
+                "records of the audit trail wait to be sent"
+            );
         }
+    }
+
+    fn end(&mut self) {
+        if self.lasts {
+            self.set(false);
+            tracing::info!(to = self.sink, "records of the audit trail are sent again");
+        }
+    }
+
+    /// Returns whether it lasted before.
+    fn set(&mut self, lasts: bool) -> bool {
+        metrics::gauge!("strongroom_audit_export_failing", "to" => self.sink).set(u8::from(lasts));
+        std::mem::replace(&mut self.lasts, lasts)
     }
 }
 

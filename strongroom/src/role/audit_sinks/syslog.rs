@@ -8,9 +8,9 @@
 //! So records have arrived at the other machine if their connection still works [`SETTLED`] later. After a failure,
 //! everything since is sent again. A file remembers how many have arrived.
 
-use super::process_config::certificate_chain;
+use super::ArrivedCount;
 use crate::audit_row::AuditRow;
-use crate::files::{self, FileAccess};
+use crate::role::process_config::certificate_chain;
 use anyhow::{Context, Result, bail};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -53,14 +53,12 @@ pub(crate) struct SyslogConfig {
 }
 
 /// A connection to the syslog server, and what has arrived there.
-pub(super) struct SyslogSink {
+pub(crate) struct SyslogSink {
     address: HostAddress,
     tls: TlsConnector,
     host: String,
     server: NodeId,
-    /// Says how many records have arrived.
-    file: PathBuf,
-    arrived: Option<u64>,
+    arrived: ArrivedCount,
     connection: Option<TlsStream<TcpStream>>,
     /// When the first of some records was sent, and how many there were in all. Without those that have arrived.
     sent: VecDeque<(Instant, u64)>,
@@ -68,22 +66,13 @@ pub(super) struct SyslogSink {
 
 impl SyslogSink {
     /// The sink of one server, which remembers its state in `file`.
-    pub(super) fn new(config: &SyslogConfig, server: NodeId, file: PathBuf) -> Result<Self> {
-        let arrived = match fs::read_to_string(&file) {
-            Ok(text) => Some(text.trim().parse().with_context(|| {
-                let file = file.display();
-                format!("{file} does not say how many audit records have arrived; remove it, and only later ones are sent")
-            })?),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
-            Err(error) => return Err(error).with_context(|| format!("reading {}", file.display())),
-        };
+    pub(crate) fn new(config: &SyslogConfig, server: NodeId, file: PathBuf) -> Result<Self> {
         Ok(Self {
             address: config.address.clone(),
             tls: tls(config)?,
             host: host_name(),
             server,
-            file,
-            arrived,
+            arrived: ArrivedCount::read(file)?,
             connection: None,
             sent: VecDeque::new(),
         })
@@ -143,15 +132,9 @@ impl SyslogSink {
             arrived = Some(records);
         }
         match arrived {
-            Some(records) => self.save(records),
+            Some(records) => self.arrived.save(records),
             None => Ok(()),
         }
-    }
-
-    fn save(&mut self, arrived: u64) -> Result<()> {
-        self.arrived = Some(arrived);
-        let text = format!("{arrived}\n");
-        files::write(&self.file, text.as_bytes(), FileAccess::Private)
     }
 
     fn message(&self, number: u64, record: &AuditRecord, names: &LabelCatalogue) -> Vec<u8> {
@@ -184,16 +167,20 @@ impl SyslogSink {
 }
 
 impl AuditSink for SyslogSink {
+    fn name(&self) -> &'static str {
+        "syslog"
+    }
+
     fn resume(&mut self, written: u64) -> u64 {
         self.connection = None;
         self.sent.clear();
-        let arrived = match self.arrived {
+        let arrived = match self.arrived.records {
             Some(arrived) if arrived <= written => return arrived,
             // The trail was removed, and has begun anew.
             Some(_) => 0,
             None => written,
         };
-        if let Err(error) = self.save(arrived) {
+        if let Err(error) = self.arrived.save(arrived) {
             tracing::warn!(%error, "records may be left out or sent again after a restart");
         }
         arrived
