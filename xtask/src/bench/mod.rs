@@ -15,9 +15,11 @@
 //! compare.rs    two runs                  ratios.rs    a short run and the kept ratios
 //! document.rs   docs/performance.md
 //! epochs.rs     the read cache while a data set is read again and again
+//! audit.rs      what labels, TLS and the audit cost
 //! training.rs   what a training job gets
 //! ```
 
+mod audit;
 mod chart;
 mod compare;
 mod disk;
@@ -76,6 +78,8 @@ pub(crate) enum Bench {
     S3(s3::Options),
     /// Read data sets of several sizes again and again, and show what the read cache serves
     Epochs,
+    /// Measure what labels, TLS and the audit cost a request, and how long a million audit records take to read
+    Audit(audit::Options),
     /// Measure random samples a second through several clients, or how many accelerators are kept busy
     Training(training::Options),
     /// Print what got slower from one run of `bench s3` to another, beyond noise
@@ -109,6 +113,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         }
         Bench::S3(options) => s3::run(&Workspace::read()?, &options),
         Bench::Epochs => epochs::run(&Workspace::read()?),
+        Bench::Audit(options) => audit::run(&Workspace::read()?, &options),
         Bench::Training(options) => training::run(&Workspace::read()?, options),
         Bench::Compare { old, new } => compare::print(&old, &new),
         Bench::Report { run } => document::write(Workspace::read()?.root(), &run),
