@@ -38,7 +38,7 @@ mod registrar;
 mod roles;
 mod server;
 pub mod server_secrets;
-mod sessions;
+mod temporary_keys;
 mod upkeep;
 mod usage;
 
