@@ -93,7 +93,7 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
 
 /// Writes a snapshot, and waits for its end.
 fn snapshot(runtime: &Runtime, load: &Load) -> Result<()> {
-    let node = load.running.server.log();
+    let node = &load.running.node;
     let applied = node.status().applied;
     // This waits only for a limited time, but the whole duration is measured.
     drop(runtime.block_on(node.snapshot_now()));

@@ -42,7 +42,7 @@ const WARMS: usize = 8;
 /// Size of sled's cache while names are created.
 const FILLS_WITH: u64 = 4 << 30;
 
-pub(crate) type Service = Arc<MetadataServer<Arc<RaftNode>>>;
+pub(crate) type Service = Arc<MetadataServer>;
 
 /// The same secrets in every process, so that each can read the data of the others.
 pub(crate) fn slot() -> ServerSecrets {
@@ -95,6 +95,7 @@ pub(crate) fn rows_of(folder: &Path) -> PathBuf {
 /// A running server.
 pub(crate) struct Running {
     pub(crate) server: Service,
+    pub(crate) node: Arc<RaftNode>,
     /// Time to open its store.
     pub(crate) opened: Duration,
 }
@@ -133,8 +134,13 @@ impl Running {
         node.initialize([(SERVER, "alone".to_owned())]).await?;
         node.leader().await?;
         let keys = Keyring::new(provider, slot.rings);
-        let server = MetadataServer::start(Arc::new(node), keys, ServerConfig::new(profile()));
-        Ok(Self { server, opened })
+        let node = Arc::new(node);
+        let server = MetadataServer::start(Arc::clone(&node), keys, ServerConfig::new(profile()));
+        Ok(Self {
+            server,
+            node,
+            opened,
+        })
     }
 
     /// Adds disks, creates groups, and creates the bucket.
@@ -187,7 +193,7 @@ impl Running {
     /// Stops the server cleanly. Its folder is free a moment after this was dropped.
     pub(crate) async fn stop(&self) {
         self.server.shutdown().await;
-        self.server.log().shutdown().await;
+        self.node.shutdown().await;
     }
 }
 

@@ -1,7 +1,6 @@
 //! The admin API: users, access keys, disks and quotas.
 
 use crate::cluster::{World, service};
-use crate::memory_log::MemoryLog;
 use crate::server::Tls;
 use metadata::MetadataServer;
 use std::net::SocketAddr;
@@ -18,7 +17,7 @@ use types::{BucketName, Label, NodeId, TenantId};
 struct AdminClient {
     tls: Tls,
     at: SocketAddr,
-    service: Arc<MetadataServer<MemoryLog>>,
+    service: Arc<MetadataServer>,
     node: NodeId,
     _world: World,
 }

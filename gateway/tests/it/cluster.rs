@@ -39,7 +39,7 @@ pub(crate) struct World {
     pub(crate) client: Arc<Client>,
     pub(crate) disks: Arc<Disks>,
     /// The metadata service, for users and keys.
-    pub(crate) service: Arc<MetadataServer<MemoryLog>>,
+    pub(crate) service: Arc<MetadataServer>,
     pub(crate) address: SocketAddr,
 }
 
@@ -136,7 +136,7 @@ fn profile() -> Profile {
 }
 
 /// A metadata service with groups on its disks, and the id of the gateway's process.
-pub(crate) async fn service() -> (Arc<MetadataServer<MemoryLog>>, NodeId) {
+pub(crate) async fn service() -> (Arc<MetadataServer>, NodeId) {
     service_over(MemoryLog::new()).await
 }
 
@@ -145,7 +145,7 @@ pub(crate) fn keyring() -> Keyring {
     Keyring::new(seal::provider::default(), vec![RingKey::new(1, [7; 32])])
 }
 
-async fn service_over(log: MemoryLog) -> (Arc<MetadataServer<MemoryLog>>, NodeId) {
+async fn service_over(log: MemoryLog) -> (Arc<MetadataServer>, NodeId) {
     let server = MetadataServer::start(log, keyring(), ServerConfig::new(profile()));
     let node = server.admit_node().await.expect("admitted");
     for _ in 0..profile().total_shards() {

@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use metadata_state::command::Proposal;
 use metadata_state::reply::Reply;
 use metadata_state::store::Store;
+use std::any::Any;
 use std::time::Duration;
 use types::wire::metadata::WallTime;
 
@@ -27,7 +28,7 @@ pub enum LogError {
 pub type RowRead = Box<dyn FnOnce(&Store) + Send>;
 
 /// The replicated log and the state machine behind it.
-pub trait ReplicatedLog: Send + Sync + 'static {
+pub trait ReplicatedLog: Any + Send + Sync {
     /// Proposes a command. Returns once this server has applied it.
     fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Reply, LogError>>;
 

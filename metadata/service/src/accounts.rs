@@ -8,11 +8,8 @@
 //! user.
 
 use crate::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
-use crate::server::{
-    MetadataServer, ServerCore, lock, pass_to_core, unavailable, unexpected_reply,
-};
+use crate::server::{MetadataServer, boxed_calls, lock, unavailable, unexpected_reply};
 use bytes::Bytes;
-use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::policies::{AppliedPolicy, policies_for_user};
@@ -48,8 +45,8 @@ pub(crate) fn cluster(command: ClusterCommand) -> Command {
     Command::Cluster(command)
 }
 
-impl<L: ReplicatedLog> AccountService for MetadataServer<L> {
-    pass_to_core! {
+impl AccountService for MetadataServer {
+    boxed_calls! {
         add_user(name: String, tenant: TenantId) -> User;
         remove_user(name: String) -> ();
         add_key(new: NewAccessKey) -> Credential;
@@ -71,24 +68,24 @@ impl<L: ReplicatedLog> AccountService for MetadataServer<L> {
     }
 
     fn users(&self) -> MetadataFuture<'_, Vec<User>> {
-        Box::pin(self.inner.read(all_users))
+        Box::pin(self.read(all_users))
     }
 
     fn keys(&self, user: Option<String>) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
-        Box::pin(async { self.inner.read(move |store| keys(store, user)).await? })
+        Box::pin(async { self.read(move |store| keys(store, user)).await? })
     }
 
     fn set_key_state(&self, id: String, state: AccessKeyState) -> MetadataFuture<'_, ()> {
         Box::pin(async move {
             let set = ClusterCommand::SetKeyState { id, state };
-            self.inner.propose(cluster(set)).await.map(drop)
+            self.propose(cluster(set)).await.map(drop)
         })
     }
 
     fn remove_key(&self, id: String) -> MetadataFuture<'_, ()> {
         Box::pin(async move {
             let remove = ClusterCommand::RemoveKey { id };
-            self.inner.propose(cluster(remove)).await.map(drop)
+            self.propose(cluster(remove)).await.map(drop)
         })
     }
 
@@ -97,38 +94,33 @@ impl<L: ReplicatedLog> AccountService for MetadataServer<L> {
         name: String,
         after: Option<(BucketId, ObjectKey)>,
     ) -> MetadataFuture<'_, NamedKeyUses> {
-        Box::pin(self.inner.named_key_uses(name, after))
+        Box::pin(self.named_key_uses(name, after))
     }
 
     fn groups(&self) -> MetadataFuture<'_, Vec<UserGroup>> {
-        Box::pin(self.inner.read(crate::policies::all_groups))
+        Box::pin(self.read(crate::policies::all_groups))
     }
 }
 
-impl<L: ReplicatedLog> MetadataServer<L> {
+impl MetadataServer {
     /// Gives every bucket of `from` to `to`, and returns how many there were. Both are values of `Bucket::owner`.
     ///
     /// # Errors
     /// When the service does not answer. Some buckets have changed then, and another call changes the rest.
     pub async fn change_owner(&self, from: String, to: String) -> Result<usize, MetadataError> {
         let owner = from.clone();
-        let owned = self
-            .inner
-            .read(move |store| owned_by(store, &owner))
-            .await?;
+        let owned = self.read(move |store| owned_by(store, &owner)).await?;
         for bucket in &owned {
             let change = NamespaceCommand::ChangeOwner {
                 bucket: *bucket,
                 from: from.clone(),
                 to: to.clone(),
             };
-            self.inner.propose(Command::Namespace(change)).await?;
+            self.propose(Command::Namespace(change)).await?;
         }
         Ok(owned.len())
     }
-}
 
-impl ServerCore {
     async fn add_user(&self, name: String, tenant: TenantId) -> Result<User, MetadataError> {
         if !is_user_name(&name) {
             let text = "a user's name has 1 to 64 letters, digits and +=,.@_-";

@@ -5,7 +5,7 @@
 //! removes the key; while deletions are held after a restore, none is removed.
 
 use crate::keyring::named_keys::NamedKeyContext;
-use crate::server::{ServerCore, report_damaged};
+use crate::server::{MetadataServer, report_damaged};
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, Command, NamedKeyCommand};
 use metadata_state::queries::datasets::{KeptObject, kept_objects, storing_bucket};
@@ -50,7 +50,7 @@ fn propose(command: NamedKeyCommand) -> Command {
     Command::Cluster(ClusterCommand::NamedKey(command))
 }
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn add_named_key(&self, new: NewNamedKey) -> Result<(), MetadataError> {
         if !is_key_name(&new.name) {
             let text = format!("a key's name has 1 to {MAX_KEY_NAME} letters, digits, _, . and -");

@@ -1,7 +1,7 @@
 //! Groups of users, and policies. Documents are sealed on their way into the log, and opened when they are read.
 
 use crate::accounts::{cluster, random_user_id};
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, PolicyCommand, SealedPolicy};
 use metadata_state::queries::policies::{
@@ -17,7 +17,7 @@ use types::wire::policies::{
     PolicyRefusal, UserGroup, is_policy_name, is_provider_name,
 };
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn change_policies(&self, change: PolicyChange) -> Result<(), MetadataError> {
         let command = match change {
             PolicyChange::AddGroup { name, tenant } => PolicyCommand::AddGroup {

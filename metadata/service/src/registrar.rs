@@ -64,7 +64,8 @@ pub struct RegistrarConfig {
 
 /// The calls of operators and of joining servers.
 pub struct Registrar {
-    server: Arc<MetadataServer<Arc<RaftNode>>>,
+    server: Arc<MetadataServer>,
+    node: Arc<RaftNode>,
     /// `None`: servers do not join through this server.
     config: Option<Arc<RegistrarConfig>>,
     backups: LastBackup,
@@ -76,9 +77,10 @@ pub struct Registrar {
 }
 
 impl Registrar {
-    /// Starts the registrar of a server. It keeps `trust` up to date.
+    /// Starts the registrar of a server whose log is `node`. It keeps `trust` up to date.
     pub fn start(
-        server: Arc<MetadataServer<Arc<RaftNode>>>,
+        server: Arc<MetadataServer>,
+        node: Arc<RaftNode>,
         config: Option<Arc<RegistrarConfig>>,
         trust: &TrustList,
     ) -> Arc<Self> {
@@ -87,17 +89,18 @@ impl Registrar {
             backups::record_last_backup(&config.backups);
         }
         // The gate has to know who may be admitted before anybody calls.
-        if let Err(error) = gate.learn(&server.log().applied_rows()) {
+        if let Err(error) = gate.learn(&node.applied_rows()) {
             tracing::debug!(%error, "the servers cannot be read now");
         }
         let look = applied_rows::watch_applied_rows(
-            Arc::downgrade(server.log()),
+            Arc::downgrade(&node),
             trust.clone(),
             config.is_some(),
             Arc::clone(&gate),
         );
         Arc::new_cyclic(|registrar| Self {
             server,
+            node,
             config,
             backups: LastBackup::default(),
             trust: trust.clone(),
@@ -109,7 +112,7 @@ impl Registrar {
     }
 
     /// The service behind it.
-    pub fn server(&self) -> &Arc<MetadataServer<Arc<RaftNode>>> {
+    pub fn server(&self) -> &Arc<MetadataServer> {
         &self.server
     }
 
@@ -135,13 +138,14 @@ impl Registrar {
         self.gate.keeps_out(caller)
     }
 
-    fn node(&self) -> &RaftNode {
-        self.server.log()
+    /// The server's part in Raft.
+    pub fn node(&self) -> &Arc<RaftNode> {
+        &self.node
     }
 
     async fn propose(&self, command: ClusterCommand) -> Result<Reply, MetadataError> {
         let command = Command::Cluster(command);
-        self.server.inner.propose(command).await
+        self.server.propose(command).await
     }
 
     fn require_config(&self) -> Result<&Arc<RegistrarConfig>, MetadataError> {
@@ -153,7 +157,7 @@ impl Registrar {
 
     /// The row of a server that is in the cluster.
     async fn row(&self, node: NodeId) -> Result<NodeRow, MetadataError> {
-        let row = self.server.inner.read(move |store| NODES.get(store, &node));
+        let row = self.server.read(move |store| NODES.get(store, &node));
         let row = row.await?;
         let row = row.filter(|row| row.removed.is_none() && !row.held);
         row.ok_or(MetadataError::NoSuchServer)

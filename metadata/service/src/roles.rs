@@ -1,7 +1,7 @@
 //! Roles. Their texts are sealed like policies.
 
 use crate::accounts::{cluster, owned_by, random_user_id};
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, PolicyCommand, RoleCommand};
 use metadata_state::store::{Store, StoreError};
@@ -20,7 +20,7 @@ pub(crate) const DESCRIPTION: &str = "role description";
 /// The range of a role's limit for its sessions, as on AWS.
 const SESSION_LIMITS: std::ops::RangeInclusive<u32> = 3600..=MAX_ROLE_SESSION_SECONDS;
 
-impl ServerCore {
+impl MetadataServer {
     /// Creates, changes or removes a role.
     pub(crate) async fn change_role(&self, change: PolicyChange) -> Result<(), MetadataError> {
         let command = match change {

@@ -1,4 +1,4 @@
-//! The core of the metadata service, on top of the replicated log.
+//! The metadata service, on top of the replicated log.
 //!
 //! The service seals and opens values, and the log and the rows only contain sealed ones. A commit arrives with its
 //! data key in the wrap that was issued. It goes into the log with the key wrapped for the new version. A lookup reads
@@ -22,9 +22,10 @@ use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, BucketRow, KEKS};
+use std::any::Any;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -74,17 +75,8 @@ impl ServerConfig {
     }
 }
 
-/// The metadata service.
-pub struct MetadataServer<L> {
-    pub(crate) inner: Arc<ServerCore>,
-    pub(crate) log: Arc<L>,
-    pub(crate) stop: watch::Sender<bool>,
-    pub(crate) tasks: Mutex<Vec<JoinHandle<()>>>,
-}
-
-/// The part that does not depend on the type of the log. It is compiled once, and not in each crate with a log of its
-/// own.
-pub(crate) struct ServerCore {
+/// The metadata service. Its log is a trait object, so that the service is compiled once.
+pub struct MetadataServer {
     pub(crate) log: Arc<dyn ReplicatedLog>,
     pub(crate) keys: Arc<Keyring>,
     pub(crate) config: ServerConfig,
@@ -118,14 +110,22 @@ pub(crate) struct ServerCore {
     pub(crate) audit: OnceLock<CallAudit>,
     /// Held while the slots of a lost disk move to another one.
     pub(crate) replacing: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) stop: watch::Sender<bool>,
+    pub(crate) tasks: Mutex<Vec<JoinHandle<()>>>,
+    this: Weak<Self>,
 }
 
-impl<L: ReplicatedLog> MetadataServer<L> {
+impl MetadataServer {
     /// Starts the service on a running log. Cluster time moves on while this server leads.
-    pub fn start(log: L, keys: Keyring, config: ServerConfig) -> Arc<Self> {
-        let log = Arc::new(log);
-        let inner = Arc::new(ServerCore {
-            log: Arc::clone(&log) as Arc<dyn ReplicatedLog>,
+    pub fn start(log: impl ReplicatedLog, keys: Keyring, config: ServerConfig) -> Arc<Self> {
+        Self::start_on(Arc::new(log), keys, config)
+    }
+
+    /// This is not generic, so that the tasks are compiled once.
+    fn start_on(log: Arc<dyn ReplicatedLog>, keys: Keyring, config: ServerConfig) -> Arc<Self> {
+        let (stop, stopped) = watch::channel(false);
+        let server = Arc::new_cyclic(|this| Self {
+            log,
             keys: Arc::new(keys),
             config,
             buckets: Arc::default(),
@@ -144,35 +144,32 @@ impl<L: ReplicatedLog> MetadataServer<L> {
             credentials: OnceLock::new(),
             audit: OnceLock::new(),
             replacing: Arc::default(),
-        });
-        let (stop, stopped) = watch::channel(false);
-        let tasks = start_tasks(&inner, &stopped);
-        Arc::new(Self {
-            inner,
-            log,
             stop,
-            tasks: Mutex::new(tasks),
-        })
+            tasks: Mutex::default(),
+            this: Weak::clone(this),
+        });
+        lock(&server.tasks).extend([
+            tokio::spawn(leader::clock::run(server.clone(), stopped.clone())),
+            tokio::spawn(leader::lifecycle::run(server.clone(), stopped.clone())),
+            tokio::spawn(upkeep::slot_moves::run(server.clone(), stopped)),
+        ]);
+        server
     }
 
-    /// The log under the service.
-    pub fn log(&self) -> &L {
-        &self.log
+    /// The log under the service, for tests that look into theirs. `None`: it is of another type.
+    pub fn log_as<L: ReplicatedLog>(&self) -> Option<&L> {
+        (&*self.log as &dyn Any).downcast_ref()
+    }
+
+    /// This server, for work that goes on in a task of its own.
+    pub(crate) fn shared(&self) -> Arc<Self> {
+        self.this.upgrade().expect("a server exists only in an Arc")
     }
 
     /// From now on, this server signs lists with this certificate.
     pub fn sign_with(&self, credentials: Credentials) {
         // There is one certificate for the life of a server.
-        let _already_set = self.inner.credentials.set(credentials);
-    }
-
-    /// Records a disclosure for a server that does not lead.
-    pub(crate) async fn record_key_disclosure(
-        &self,
-        gateway: NodeId,
-        key: &str,
-    ) -> Result<(), MetadataError> {
-        self.inner.record_key_disclosure(gateway, key).await
+        let _already_set = self.credentials.set(credentials);
     }
 
     /// Stops the periodic tasks. The log goes on until its owner stops it.
@@ -185,18 +182,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
             }
         }
     }
-}
 
-/// Starts what the service does by itself. This is not generic, so that it is compiled once.
-fn start_tasks(core: &Arc<ServerCore>, stopped: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
-    vec![
-        tokio::spawn(leader::clock::run(core.clone(), stopped.clone())),
-        tokio::spawn(leader::lifecycle::run(core.clone(), stopped.clone())),
-        tokio::spawn(upkeep::slot_moves::run(core.clone(), stopped.clone())),
-    ]
-}
-
-impl ServerCore {
     /// Proposes a command. A refusal becomes an error.
     pub(crate) async fn propose(&self, command: Command) -> Result<Reply, MetadataError> {
         self.propose_raw(command).await?.into_result()
@@ -302,22 +288,18 @@ pub(crate) async fn run_to_completion<T: Send + 'static>(
     }
 }
 
-/// Calls that the core answers as they are.
-macro_rules! pass_to_core {
+/// Implements calls of a service's trait, which returns boxed futures, by the server's `async fn`s of the same names.
+macro_rules! boxed_calls {
     ($($name:ident($($argument:ident: $type:ty),*) -> $output:ty;)*) => {
         $(fn $name(&self, $($argument: $type),*) -> MetadataFuture<'_, $output> {
-            // This function is not generic, so it is compiled once and not for each log.
-            fn call(core: &ServerCore, $($argument: $type),*) -> MetadataFuture<'_, $output> {
-                Box::pin(core.$name($($argument),*))
-            }
-            call(&self.inner, $($argument),*)
+            Box::pin(Self::$name(self, $($argument),*))
         })*
     };
 }
-pub(crate) use pass_to_core;
+pub(crate) use boxed_calls;
 
-impl<L: ReplicatedLog> MetadataService for MetadataServer<L> {
-    pass_to_core! {
+impl MetadataService for MetadataServer {
+    boxed_calls! {
         open_session(gateway: NodeId) -> Session;
         renew_session(session: SessionId) -> Session;
         open_lease(session: SessionId) -> WriteLease;

@@ -4,7 +4,7 @@
 //! change it or use it with another key. What may end a session early is looked up each time: its user or role, and the
 //! access key that asked for it. So replacing the keys that a captured gateway has learnt ends their sessions, too.
 
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use metadata_state::feature_level;
@@ -57,7 +57,7 @@ struct Asker {
     is_session: bool,
 }
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn issue_session(
         &self,
         new: NewSession,

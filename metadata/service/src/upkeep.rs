@@ -13,8 +13,7 @@ pub(crate) mod sealed_access;
 pub(crate) mod slot_moves;
 pub(crate) mod unreadable_objects;
 
-use crate::server::{MetadataServer, ServerCore, pass_to_core};
-use metadata_raft::replicated_log::ReplicatedLog;
+use crate::server::{MetadataServer, boxed_calls};
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -31,7 +30,7 @@ use types::wire::upkeep::{
     MoveTask, RepairTask, RunSlot, SealedAccess,
 };
 
-impl ServerCore {
+impl MetadataServer {
     async fn deletes(
         &self,
         disk: DiskId,
@@ -202,8 +201,8 @@ fn unrecorded(store: &Store, shard: &ShardKey) -> Result<Option<RunSlot>, StoreE
     }))
 }
 
-impl<L: ReplicatedLog> UpkeepService for MetadataServer<L> {
-    pass_to_core! {
+impl UpkeepService for MetadataServer {
+    boxed_calls! {
         deletes(disk: DiskId, after: Option<RunSlot>) -> Vec<DeleteTask>;
         deleted(disk: DiskId, done: Vec<RunSlot>) -> ();
         repaired(disk: DiskId, done: Vec<CompletedRepair>) -> ();
@@ -214,32 +213,32 @@ impl<L: ReplicatedLog> UpkeepService for MetadataServer<L> {
     }
 
     fn repairs(&self, disk: DiskId, after: Option<RunSlot>) -> MetadataFuture<'_, Vec<RepairTask>> {
-        Box::pin(self.inner.repairs(disk, after))
+        Box::pin(async move { self.shared().repairs(disk, after).await })
     }
 
     fn health(&self, away: Vec<DiskId>) -> MetadataFuture<'_, ClusterHealth> {
-        Box::pin(self.inner.health(away))
+        Box::pin(async move { self.shared().health(away).await })
     }
 
     fn replace_disk(&self, lost: DiskId, new: Disk) -> MetadataFuture<'_, ()> {
-        Box::pin(self.inner.replace_disk(lost, new))
+        Box::pin(async move { self.shared().replace_disk(lost, new).await })
     }
 
     fn access(&self, known: Option<u64>) -> MetadataFuture<'_, Option<SealedAccess>> {
-        Box::pin(self.inner.access(known))
+        Box::pin(async move { self.shared().access(known).await })
     }
 
     fn table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>> {
-        Box::pin(self.inner.group_table(known))
+        Box::pin(self.group_table(known))
     }
 
     fn moved(&self, disk: DiskId, done: MoveTask) -> MetadataFuture<'_, ()> {
-        self.inner.moved(disk, done);
+        self.moved(disk, done);
         Box::pin(std::future::ready(Ok(())))
     }
 
     fn note_disks(&self, notes: Vec<DiskCapacityReport>) -> MetadataFuture<'_, ()> {
-        let noted = bounded(notes.len()).map(|()| self.inner.note_disks(&notes));
+        let noted = bounded(notes.len()).map(|()| self.note_disks(&notes));
         Box::pin(std::future::ready(noted))
     }
 

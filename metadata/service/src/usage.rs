@@ -4,8 +4,7 @@
 
 use crate::leader::key_rotation::key_versions;
 use crate::objects::read::buckets_named;
-use crate::server::{MetadataServer, ServerCore, pass_to_core, unexpected_reply};
-use metadata_raft::replicated_log::ReplicatedLog;
+use crate::server::{MetadataServer, boxed_calls, unexpected_reply};
 use metadata_state::apply;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::reply::{Refusal, Reply};
@@ -24,23 +23,23 @@ use types::wire::usage::{
     TenantUsage, UsageCount,
 };
 
-impl<L: ReplicatedLog> UsageService for MetadataServer<L> {
-    pass_to_core! {
+impl UsageService for MetadataServer {
+    boxed_calls! {
         set_quota(holder: QuotaHolder, change: QuotaChange) -> Quota;
         rotate_key(bucket: BucketId, from: u32) -> BucketKeyVersions;
     }
 
     fn bucket_usages(&self, name: Option<BucketName>) -> MetadataFuture<'_, Vec<BucketUsage>> {
         let prefix = name.map(|name| name.bytes()).unwrap_or_default();
-        Box::pin(self.inner.read(move |store| bucket_usages(store, &prefix)))
+        Box::pin(self.read(move |store| bucket_usages(store, &prefix)))
     }
 
     fn tenant_usages(&self) -> MetadataFuture<'_, Vec<TenantUsage>> {
-        Box::pin(self.inner.read(tenant_usages))
+        Box::pin(self.read(tenant_usages))
     }
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Whether an object of this size would be accepted now.
     pub(super) async fn fits(&self, asked: QuotaCheck) -> Result<(), MetadataError> {
         let exceeded = self

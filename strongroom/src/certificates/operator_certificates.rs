@@ -47,7 +47,7 @@ pub(crate) fn start_reporting(
         credentials: credentials.clone(),
         done: BTreeSet::new(),
     };
-    let node = Arc::downgrade(replica.server().log());
+    let node = Arc::downgrade(replica.registrar().node());
     Ok(BackgroundTask::spawn(made.report_until_stopped(node)))
 }
 

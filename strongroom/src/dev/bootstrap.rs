@@ -4,15 +4,14 @@
 //! start does it again. Once there are groups, no disk is stamped here.
 
 use crate::dev::cluster::DEV_NODE;
-use crate::dev::metadata_servers::{
-    ELECTION_TIMEOUT, LocalMetadataServer, MetadataServers, POLL_INTERVAL,
-};
+use crate::dev::metadata_servers::{ELECTION_TIMEOUT, MetadataServers, POLL_INTERVAL};
 use crate::dev::root_user;
 use crate::dev::settings::ClusterSettings;
 use crate::disks::discovery::{StorageIdentity, describe_new_disk, read_or_stamp};
 use crate::disks::folders::{self, ensure_no_shards};
 use anyhow::{Context, Result, bail};
 use metadata::BootstrapError;
+use metadata::MetadataServer;
 use std::path::{Path, PathBuf};
 use tokio::time::Instant;
 use types::placement::{Disk, GroupTable};
@@ -45,7 +44,7 @@ pub(super) async fn bootstrap(
 }
 
 async fn bootstrap_on_leader(
-    metadata: &LocalMetadataServer,
+    metadata: &MetadataServer,
     data: &Path,
     settings: &ClusterSettings,
 ) -> Result<GroupTable> {
@@ -83,7 +82,7 @@ fn is_retryable(error: &anyhow::Error) -> bool {
         )
 }
 
-async fn group_table(metadata: &LocalMetadataServer) -> Result<GroupTable> {
+async fn group_table(metadata: &MetadataServer) -> Result<GroupTable> {
     let table = metadata
         .group_table(0)
         .await
@@ -95,7 +94,7 @@ async fn group_table(metadata: &LocalMetadataServer) -> Result<GroupTable> {
 async fn admit_disks(
     folders: &[PathBuf],
     settings: &ClusterSettings,
-    metadata: &LocalMetadataServer,
+    metadata: &MetadataServer,
     table: &GroupTable,
 ) -> Result<()> {
     // Ids for the metadata servers, of which the first is also this process's. After an interrupted start this issues

@@ -44,11 +44,9 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The number of the only operator.
 const DEV_OPERATOR: u64 = 1;
 
-pub(crate) type LocalMetadataServer = MetadataServer<Arc<raft::RaftNode>>;
-
 /// The metadata servers.
 pub(crate) enum MetadataServers {
-    One(Arc<LocalMetadataServer>),
+    One(Arc<MetadataServer>, Arc<raft::RaftNode>),
     Three {
         servers: Vec<(NodeId, Arc<ReplicaSupervisor>)>,
         /// The gateway's connection.
@@ -127,7 +125,7 @@ impl MetadataServers {
     /// The services, as the gateway and the storage part call them.
     pub(crate) fn clients(&self) -> MetadataClients {
         match self {
-            Self::One(server) => MetadataClients::new(server),
+            Self::One(server, _) => MetadataClients::new(server),
             Self::Three {
                 gateway, storage, ..
             } => MetadataClients {
@@ -143,9 +141,9 @@ impl MetadataServers {
     }
 
     /// Waits for a leader, and returns it.
-    pub(crate) async fn leader(&self) -> Result<Arc<LocalMetadataServer>> {
+    pub(crate) async fn leader(&self) -> Result<Arc<MetadataServer>> {
         let servers = match self {
-            Self::One(server) => return Ok(Arc::clone(server)),
+            Self::One(server, _) => return Ok(Arc::clone(server)),
             Self::Three { servers, .. } => servers,
         };
         let deadline = Instant::now() + ELECTION_TIMEOUT;
@@ -168,7 +166,7 @@ impl MetadataServers {
     /// Returns the reason if the servers stop for good.
     pub(crate) async fn failed(&self) -> String {
         match self {
-            Self::One(server) => server.log().stopped().await,
+            Self::One(_, node) => node.stopped().await,
             Self::Three { .. } => std::future::pending().await,
         }
     }
@@ -176,7 +174,7 @@ impl MetadataServers {
     /// The state of each server.
     pub(crate) fn status(&self) -> Vec<MetadataStatus> {
         let mut all: Vec<MetadataStatus> = match self {
-            Self::One(server) => vec![server.log().status().into()],
+            Self::One(_, node) => vec![node.status().into()],
             Self::Three { servers, .. } => servers
                 .iter()
                 .map(|(id, server)| match server.state() {
@@ -205,9 +203,9 @@ impl MetadataServers {
     /// Stops all servers.
     pub(crate) async fn stop(&self) {
         match self {
-            Self::One(server) => {
+            Self::One(server, node) => {
                 server.shutdown().await;
-                server.log().shutdown().await;
+                node.shutdown().await;
             }
             Self::Three { servers, .. } => {
                 let stopped = servers.iter().map(|(_, server)| server.stop());
@@ -308,9 +306,9 @@ async fn start_single(
     node.leader().await?;
     let keys = Keyring::new(provider, secrets.rings);
     let config = server_config(settings.server_settings());
-    let server = MetadataServer::start(node, keys, config);
+    let server = MetadataServer::start(Arc::clone(&node), keys, config);
     server.sign_with(own);
-    Ok(Arc::new(MetadataServers::One(server)))
+    Ok(Arc::new(MetadataServers::One(server, node)))
 }
 
 /// Initialises Raft, once in the life of the cluster, when all three servers run for the first time.

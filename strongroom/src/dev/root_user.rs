@@ -4,10 +4,10 @@
 //! key is added last, so that the next start finishes an interrupted one. If there is no key at all and DIR/credentials
 //! was removed, a new one is made: this is how an operator who is locked out gets in again.
 
-use crate::dev::metadata_servers::LocalMetadataServer;
 use crate::files::{self, FileAccess};
 use crate::role::DEFAULT_TENANT;
 use anyhow::{Context, Result, bail};
+use metadata::MetadataServer;
 use std::fs;
 use std::path::Path;
 use types::Label;
@@ -18,10 +18,7 @@ use zeroize::Zeroizing;
 const ROOT_USER: &str = "root";
 
 /// Makes `root` and its key, unless there are other users or keys.
-pub(crate) async fn ensure_root_user(
-    credentials: &Path,
-    metadata: &LocalMetadataServer,
-) -> Result<()> {
+pub(crate) async fn ensure_root_user(credentials: &Path, metadata: &MetadataServer) -> Result<()> {
     let users = metadata.users().await?;
     let Some(root) = find_or_make_root(users, metadata).await? else {
         return Ok(());
@@ -45,10 +42,7 @@ pub(crate) async fn ensure_root_user(
 }
 
 /// Returns `root` if it is the only user, and makes it if there is none.
-async fn find_or_make_root(
-    users: Vec<User>,
-    metadata: &LocalMetadataServer,
-) -> Result<Option<User>> {
+async fn find_or_make_root(users: Vec<User>, metadata: &MetadataServer) -> Result<Option<User>> {
     match users.as_slice() {
         [] => Ok(Some(
             metadata

@@ -163,14 +163,20 @@ impl RunningMetadataServer {
     fn start_archive(&self, config: Option<ArchiveConfig>) -> Result<()> {
         if let Some(config) = config {
             let (server, file) = (self.replica.server(), self.home.audit().join("archived"));
-            let sink = ArchiveSink::new(config, self.home.ca(), Arc::clone(server), file)?;
+            let sink = ArchiveSink::new(
+                config,
+                self.home.ca(),
+                Arc::clone(server),
+                self.replica.node().id(),
+                file,
+            )?;
             server.export_audit(Box::new(sink));
         }
         Ok(())
     }
 
     fn report(&self, metrics: MetricsRecorder, drain: DrainSignal) -> Report {
-        let node = self.replica.server().log();
+        let node = self.replica.registrar().node();
         let (states, id) = (Arc::clone(node), node.id());
         Report {
             cluster: self.identity.cluster,

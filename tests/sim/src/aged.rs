@@ -3,6 +3,7 @@
 
 use crate::content::Content;
 use crate::fleet::Fleet;
+use crate::fleet::OverRaft;
 use crate::invariant::Event;
 use crate::load::{KEYS, Worker, name};
 use crate::run::{Run, WINDOW};
@@ -87,7 +88,7 @@ impl Fleet {
     /// once a minute.
     async fn carry_out_lifecycles(&self) -> Result<(), String> {
         let leader = self.leader().await;
-        let wall = self.clocks.of(leader.log().id().get()).now();
+        let wall = self.clocks.of(leader.raft().id().get()).now();
         let walked = leader.carry_out_lifecycles(wall).await;
         walked.map_err(|error| format!("lifecycle rules: {error}"))
     }

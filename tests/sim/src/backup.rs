@@ -1,7 +1,7 @@
 //! Backups: all metadata servers are lost, and one starts again from the rows of a backup.
 
 use crate::bay::lock;
-use crate::fleet::{Fleet, Lines, Member, cache};
+use crate::fleet::{Fleet, Lines, Member, OverRaft, cache};
 use crate::world::CLUSTER;
 use disk::Disk;
 use disk::sim::SimDisk;
@@ -29,7 +29,7 @@ impl Fleet {
         let (provider, ring) = (seal::provider::default(), &self.rings[0]);
         let leader = self.leader().await;
         let written = leader
-            .log()
+            .raft()
             .backup_onto(Arc::clone(&disk), provider, ring, CLUSTER);
         let about = written.await.ok()?;
         Some(Backup { about, disk })
@@ -77,7 +77,7 @@ impl Fleet {
             command,
         };
         let leader = self.leader().await;
-        let proposed = ReplicatedLog::propose(&**leader.log(), proposal).await;
+        let proposed = ReplicatedLog::propose(&**leader.raft(), proposal).await;
         proposed.map_err(|error| format!("proposing a command: {error}"))
     }
 }

@@ -29,7 +29,18 @@ use types::wire::MetadataService;
 use types::{ByteCount, ByteOffset, NodeId, codec};
 
 /// The service of one server.
-pub(crate) type SimMetadataServer = Arc<MetadataServer<Arc<RaftNode>>>;
+pub(crate) type SimMetadataServer = Arc<MetadataServer>;
+
+/// A server whose log is Raft's, as all of the simulation are.
+pub(crate) trait OverRaft {
+    fn raft(&self) -> &Arc<RaftNode>;
+}
+
+impl OverRaft for MetadataServer {
+    fn raft(&self) -> &Arc<RaftNode> {
+        self.log_as().expect("it was started on Raft")
+    }
+}
 
 /// How the servers are called.
 pub(crate) enum Lines {
@@ -53,7 +64,7 @@ impl Running {
             listener.close().await;
         }
         self.server.shutdown().await;
-        self.server.log().shutdown().await;
+        self.server.raft().shutdown().await;
     }
 }
 
@@ -144,7 +155,11 @@ impl Fleet {
         fleet.clocks.set_servers(voters.len());
         let first = fleet.member(0).server();
         let first = first.expect("nothing fails yet");
-        first.log().initialize(voters).await.expect("a new cluster");
+        first
+            .raft()
+            .initialize(voters)
+            .await
+            .expect("a new cluster");
         Arc::new(fleet)
     }
 
@@ -167,7 +182,12 @@ impl Fleet {
             let server = MetadataServer::start(Arc::new(node), keys, self.config.clone());
             if let Some((front, _)) = &door {
                 let trust = TrustList::default();
-                front.serve(Some(Registrar::start(Arc::clone(&server), None, &trust)));
+                front.serve(Some(Registrar::start(
+                    Arc::clone(&server),
+                    Arc::clone(server.raft()),
+                    None,
+                    &trust,
+                )));
             }
             *lock(&member.running) = Some(Running { server, door });
         }
@@ -332,7 +352,7 @@ impl Fleet {
     pub(crate) async fn revive(&self) {
         for at in 0..self.size() {
             let server = self.member(at).server();
-            if server.is_some_and(|server| server.log().status().stopped.is_some()) {
+            if server.is_some_and(|server| server.raft().status().stopped.is_some()) {
                 let seed = lock(&self.dice).next_word();
                 self.cut(at, seed).await;
                 self.start().await;
@@ -369,14 +389,14 @@ impl Fleet {
     pub(crate) async fn seen(&self, from: u64, whole: bool) -> Vec<invariant::Server> {
         let mut logs = Vec::new();
         for server in self.members().iter().filter_map(|one| one.server()) {
-            if let Ok(log) = server.log().logged(from).await {
+            if let Ok(log) = server.raft().logged(from).await {
                 logs.push((server, log));
             }
         }
         // All logs are read at one moment. Otherwise a log would seem to lack what the leader acknowledges meanwhile.
         let mut seen = Vec::new();
         for (server, log) in logs {
-            let node = server.log();
+            let node = server.raft();
             let (status, rows) = (node.status(), node.unconfirmed_rows());
             if status.stopped.is_some() {
                 continue;
@@ -403,17 +423,17 @@ impl Fleet {
         let members = self.members();
         let running = members.iter().filter_map(|member| member.server());
         let leading = running.filter(|server| {
-            let node = server.log();
+            let node = server.raft();
             node.leadership().leader == Some(node.id())
         });
         let mut leading: Vec<_> = leading.collect();
-        leading.sort_by_key(|server| server.log().leadership().term);
+        leading.sort_by_key(|server| server.raft().leadership().term);
         leading
     }
 
     /// The leader's index, if there is a leader.
     pub(crate) fn leads(&self) -> Option<usize> {
-        let leader = self.leading().pop()?.log().id();
+        let leader = self.leading().pop()?.raft().id();
         self.members().iter().position(|member| member.id == leader)
     }
 

@@ -1,6 +1,6 @@
 //! The way of one end to the leader of the metadata servers, or to any server for calls that all of them answer.
 
-use crate::fleet::{Fleet, SimMetadataServer};
+use crate::fleet::{Fleet, OverRaft, SimMetadataServer};
 use crate::watch::Watch;
 use crate::wires::{End, LOST, LOST_CHANGE};
 use client::MetadataRouter;
@@ -40,7 +40,7 @@ impl Way {
         let Some(server) = server else {
             return Err(unavailable("nobody leads"));
         };
-        let to = End::Metadata(server.log().id().get());
+        let to = End::Metadata(server.raft().id().get());
         let wires = &self.fleet.wires;
         let lost = match call.path {
             "/metadata/commit_object" | "/metadata/delete_object" => LOST_CHANGE,

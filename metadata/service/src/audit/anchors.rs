@@ -4,8 +4,7 @@
 use super::{AuditMode, CallAudit};
 use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
 use crate::registrar::DowntimeOperator;
-use crate::server::{MetadataServer, ServerCore, unavailable};
-use metadata_raft::replicated_log::ReplicatedLog;
+use crate::server::{MetadataServer, unavailable};
 use metadata_state::apply::DAY_MS;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
@@ -27,16 +26,15 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long the leader may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-impl<L: ReplicatedLog> MetadataServer<L> {
+impl MetadataServer {
     /// Opens the audit of the server `node`, for the rest of its life.
     pub(crate) async fn start_audit(&self, audit: CallAudit, node: NodeId) {
-        let core = &self.inner;
         let call = match audit.mode {
             AuditMode::On => "audit_on",
             AuditMode::Off => "audit_off",
         };
         let start = AuditRecord {
-            time: core.log.wall_now(),
+            time: self.log.wall_now(),
             kind: AuditKind::Command,
             call: call.to_owned(),
             caller: format!("metadata {}", node.get()),
@@ -44,21 +42,25 @@ impl<L: ReplicatedLog> MetadataServer<L> {
         };
         // A full disk does not stop the server from starting. It stops every call that must be recorded.
         audit.trail.append_later(vec![codec::encode(&start)]).await;
-        let _already_set = core.audit.set(audit);
-        let anchoring = anchor_regularly(Arc::clone(core), node, self.stop.subscribe());
-        let trimming = trim_regularly(Arc::clone(core), node, self.stop.subscribe());
+        let _already_set = self.audit.set(audit);
+        let anchoring = anchor_regularly(self.shared(), node, self.stop.subscribe());
+        let trimming = trim_regularly(self.shared(), node, self.stop.subscribe());
         crate::server::lock(&self.tasks).extend([tokio::spawn(anchoring), tokio::spawn(trimming)]);
     }
 }
 
 /// Removes records that are older than they have to be.
-async fn trim_regularly(core: Arc<ServerCore>, node: NodeId, mut stopped: watch::Receiver<bool>) {
-    let Some(days) = core.audit.get().and_then(|audit| audit.keep_days) else {
+async fn trim_regularly(
+    server: Arc<MetadataServer>,
+    node: NodeId,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let Some(days) = server.audit.get().and_then(|audit| audit.keep_days) else {
         return;
     };
     loop {
         let trimmed = tokio::select! {
-            trimmed = core.trim_trail(node, days) => trimmed,
+            trimmed = server.trim_trail(node, days) => trimmed,
             _ = stopped.wait_for(|stop| *stop) => return,
         };
         if let Err(error) = trimmed {
@@ -71,21 +73,25 @@ async fn trim_regularly(core: Arc<ServerCore>, node: NodeId, mut stopped: watch:
     }
 }
 
-async fn anchor_regularly(core: Arc<ServerCore>, node: NodeId, mut stopped: watch::Receiver<bool>) {
+async fn anchor_regularly(
+    server: Arc<MetadataServer>,
+    node: NodeId,
+    mut stopped: watch::Receiver<bool>,
+) {
     let mut anchored = TrailHead::default();
     let mut last = false;
     while !last {
         last = tokio::time::timeout(INTERVAL, stopped.wait_for(|stop| *stop))
             .await
             .is_ok();
-        let head = match core.audit.get() {
+        let head = match server.audit.get() {
             Some(audit) => audit.trail.head(),
             None => return,
         };
         if head == anchored {
             continue;
         }
-        let sent = core.report_trail_end(TRAIL_PATH, TrailEnd { node, head });
+        let sent = server.report_trail_end(TRAIL_PATH, TrailEnd { node, head });
         match tokio::time::timeout(TIMEOUT, sent).await {
             Ok(Ok(())) => anchored = head,
             Ok(Err(error)) => tracing::debug!(%error, "the end of the audit trail was not noted"),
@@ -94,7 +100,7 @@ async fn anchor_regularly(core: Arc<ServerCore>, node: NodeId, mut stopped: watc
     }
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Has the leader put an end of this server's trail into the log. `path` says which end it is.
     async fn report_trail_end(&self, path: &str, end: TrailEnd) -> Result<(), MetadataError> {
         if self.log.leads() {
@@ -164,7 +170,7 @@ impl ServerCore {
 impl AuditTrails for DowntimeOperator {
     fn trail(&self, from: Option<TrailPosition>) -> MetadataFuture<'_, TrailPage> {
         Box::pin(async move {
-            let Some(audit) = self.core().audit.get() else {
+            let Some(audit) = self.server().audit.get() else {
                 return Ok(TrailPage::default());
             };
             let page = audit.trail.read(from).await;
@@ -174,10 +180,10 @@ impl AuditTrails for DowntimeOperator {
                 let checkpoint = TrailCheckpoint {
                     audit_records: page.head.records,
                     hash: hex::encode(page.head.hash),
-                    signed: self.core().log.wall_now().0 / 1000,
+                    signed: self.server().log.wall_now().0 / 1000,
                 };
                 let text = checkpoint.to_text();
-                let signature = self.core().sign(&text)?.to_text();
+                let signature = self.server().sign(&text)?.to_text();
                 page.checkpoint = Some(text + &signature);
             }
             Ok(page)
@@ -186,7 +192,7 @@ impl AuditTrails for DowntimeOperator {
 
     fn trail_anchors(&self) -> MetadataFuture<'_, Vec<TrailAnchor>> {
         Box::pin(async move {
-            let rows = self.core().read(|store| {
+            let rows = self.server().read(|store| {
                 let rows = TRAIL_ANCHORS.entries(store, &[]);
                 rows.collect::<Result<Vec<_>, _>>()
             });

@@ -1,9 +1,8 @@
 //! Hands every record of this server's trail to an [`AuditSink`], once it is durable.
 
 use super::CallAudit;
-use crate::server::{MetadataServer, ServerCore, lock};
+use crate::server::{MetadataServer, lock};
 use futures::future::BoxFuture;
-use metadata_raft::replicated_log::ReplicatedLog;
 use std::convert::Infallible;
 use std::error::Error;
 use std::pin::pin;
@@ -38,35 +37,35 @@ pub trait AuditSink: Send + 'static {
     ) -> BoxFuture<'s, Result<(), String>>;
 }
 
-impl<L: ReplicatedLog> MetadataServer<L> {
+impl MetadataServer {
     /// Hands the records of this server's audit trail to `sink` until the server stops.
     pub fn export_audit(&self, sink: Box<dyn AuditSink>) {
-        let core = Arc::clone(&self.inner);
+        let server = self.shared();
         let mut stopped = self.stop.subscribe();
         let exporting = async move {
             tokio::select! {
                 _ = stopped.wait_for(|stop| *stop) => {}
-                () = export(core, sink) => {}
+                () = export(server, sink) => {}
             }
         };
         lock(&self.tasks).push(tokio::spawn(exporting));
     }
 }
 
-async fn export(core: Arc<ServerCore>, mut sink: Box<dyn AuditSink>) {
-    let Some(audit) = core.audit.get() else {
+async fn export(server: Arc<MetadataServer>, mut sink: Box<dyn AuditSink>) {
+    let Some(audit) = server.audit.get() else {
         return;
     };
     let mut outage = Outage::new(sink.name());
     loop {
-        let Err(error) = export_until_error(&core, audit, &mut *sink, &mut outage).await;
+        let Err(error) = export_until_error(&server, audit, &mut *sink, &mut outage).await;
         outage.begin(&*error);
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
 async fn export_until_error(
-    core: &ServerCore,
+    server: &MetadataServer,
     audit: &CallAudit,
     sink: &mut dyn AuditSink,
     outage: &mut Outage,
@@ -87,7 +86,7 @@ async fn export_until_error(
         };
         let records = records.iter().map(|record| codec::decode(record));
         let records = records.collect::<Result<Vec<AuditRecord>, _>>()?;
-        let names = label_names(core, &records).await?;
+        let names = label_names(server, &records).await?;
         sink.send(before, &records, &names).await?;
         outage.end();
     }
@@ -132,12 +131,12 @@ impl Outage {
 
 /// The names of labels, if a record has one.
 async fn label_names(
-    core: &ServerCore,
+    server: &MetadataServer,
     records: &[AuditRecord],
 ) -> Result<LabelCatalogue, MetadataError> {
     let has_label = |record: &AuditRecord| record.label != Label::default();
     match records.iter().any(has_label) {
-        true => Ok(LabelCatalogue::of_checked(core.label_names().await?)),
+        true => Ok(LabelCatalogue::of_checked(server.label_names().await?)),
         false => Ok(LabelCatalogue::default()),
     }
 }

@@ -18,7 +18,7 @@ mod subject;
 
 pub use export::AuditSink;
 
-use crate::server::{ServerCore, lock};
+use crate::server::{MetadataServer, lock};
 use ca::{Identity, Role};
 use metadata_raft::trail::{AuditTrail, TrailError};
 use metadata_state::queries::datasets::shown_bucket;
@@ -66,7 +66,7 @@ pub(crate) struct CallAudit {
     trail: AuditTrail,
     mode: AuditMode,
     keep_days: Option<u64>,
-    /// Forgotten together with [`ServerCore::buckets`], because labels can change.
+    /// Forgotten together with [`MetadataServer::buckets`], because labels can change.
     names: Arc<Mutex<HashMap<BucketId, NamedBucket>>>,
     /// Since when, and which gateway has got which access key since.
     disclosed: Mutex<(Instant, HashSet<(String, String)>)>,
@@ -115,7 +115,7 @@ impl CallAudit {
     /// `Unavailable`: it cannot be recorded. `Malformed`: nobody could tell what it is about.
     async fn begin(
         &self,
-        core: &ServerCore,
+        server: &MetadataServer,
         caller: &Identity,
         path: &str,
         body: &[u8],
@@ -142,7 +142,7 @@ impl CallAudit {
         let mut records = Vec::with_capacity(subjects.len());
         for subject in subjects {
             let named = match subject.bucket {
-                Some(bucket) => self.bucket(core, bucket).await?,
+                Some(bucket) => self.bucket(server, bucket).await?,
                 None => None,
             };
             let (bucket, label) = match named {
@@ -150,7 +150,7 @@ impl CallAudit {
                 None => (subject.bucket_name, Label::default()),
             };
             records.push(AuditRecord {
-                time: core.log.wall_now(),
+                time: server.log.wall_now(),
                 kind,
                 call: name.to_owned(),
                 caller: who.clone(),
@@ -181,7 +181,7 @@ impl CallAudit {
     /// `Unavailable`: the answer must not leave, because it is not recorded.
     async fn finish(
         &self,
-        core: &ServerCore,
+        server: &MetadataServer,
         call: AuditedCall,
         answer: &[u8],
     ) -> Result<(), MetadataError> {
@@ -194,7 +194,7 @@ impl CallAudit {
         };
         if first.kind == AuditKind::Command {
             let outcome = AuditRecord {
-                time: core.log.wall_now(),
+                time: server.log.wall_now(),
                 kind: AuditKind::Outcome,
                 call: first.call.clone(),
                 caller: first.caller.clone(),
@@ -260,7 +260,7 @@ impl CallAudit {
 
     async fn bucket(
         &self,
-        core: &ServerCore,
+        server: &MetadataServer,
         id: BucketId,
     ) -> Result<Option<NamedBucket>, MetadataError> {
         if let Some(known) = lock(&self.names).get(&id) {
@@ -278,7 +278,7 @@ impl CallAudit {
             names.extend(named.clone().map(|named| (id, named)));
             Ok(named)
         };
-        core.read(read).await
+        server.read(read).await
     }
 
     /// Forgets the names and labels of buckets.
@@ -287,7 +287,7 @@ impl CallAudit {
     }
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Begins the record of a call, if calls are recorded and this one is among them.
     ///
     /// # Errors

@@ -13,7 +13,6 @@
 
 use crate::server::MetadataServer;
 use futures::FutureExt;
-use metadata_raft::replicated_log::ReplicatedLog;
 use std::sync::Arc;
 use types::label_catalogue::LabelEntry;
 use types::placement::GroupTable;
@@ -45,8 +44,8 @@ use types::{
 const NO_BUCKET: BucketId = BucketId::new(0);
 
 /// The service, limited to a label.
-pub(crate) struct LabelScoped<L: ReplicatedLog> {
-    pub(crate) server: Arc<MetadataServer<L>>,
+pub(crate) struct LabelScoped {
+    pub(crate) server: Arc<MetadataServer>,
     /// The calling gateway, which may only use its own sessions. `None`: another metadata server, which calls for any
     /// gateway.
     pub(crate) gateway: Option<NodeId>,
@@ -54,17 +53,17 @@ pub(crate) struct LabelScoped<L: ReplicatedLog> {
     pub(crate) label: Option<Arc<Label>>,
 }
 
-impl<L: ReplicatedLog> LabelScoped<L> {
+impl LabelScoped {
     fn covers(&self, label: &Label) -> bool {
         self.label.as_ref().is_none_or(|own| own.dominates(label))
     }
 
     /// The service for data across all labels.
-    async fn unscoped(&self) -> Result<&MetadataServer<L>, MetadataError> {
+    async fn unscoped(&self) -> Result<&MetadataServer, MetadataError> {
         let Some(label) = &self.label else {
             return Ok(&self.server);
         };
-        let label = self.server.inner.label_text(label).await?;
+        let label = self.server.label_text(label).await?;
         let text =
             format!("this gateway serves up to {label} only: ask one that serves every label");
         Err(MetadataError::Malformed(text))
@@ -75,11 +74,11 @@ impl<L: ReplicatedLog> LabelScoped<L> {
         if self.label.is_none() {
             return Ok(Some(true));
         }
-        match self.server.inner.bucket_row(bucket).await {
+        match self.server.bucket_row(bucket).await {
             Ok(row) => Ok(Some(self.covers(&row.bucket.label))),
             // A version of a data set has the label of its bucket.
             Err(MetadataError::NoSuchBucket) => {
-                let label = self.server.inner.dataset_label(bucket).await?;
+                let label = self.server.dataset_label(bucket).await?;
                 Ok(label.map(|label| self.covers(&label)))
             }
             Err(error) => Err(error),
@@ -113,7 +112,7 @@ impl<L: ReplicatedLog> LabelScoped<L> {
         let Some(gateway) = self.gateway else {
             return Ok(());
         };
-        match self.server.inner.session_holder(session).await? {
+        match self.server.session_holder(session).await? {
             Some(holder) if holder != gateway => {
                 tracing::warn!(caller = %gateway, %holder, %session, "a call was refused: the session is another gateway's");
                 Err(MetadataError::SessionExpired)
@@ -148,8 +147,8 @@ impl<L: ReplicatedLog> LabelScoped<L> {
     /// Returns the secret of an access key. The disclosure to the gateway is recorded first.
     async fn disclose(&self, credential: Credential) -> Result<Credential, MetadataError> {
         if let Some(gateway) = self.gateway {
-            let inner = &self.server.inner;
-            inner
+            let server = &self.server;
+            server
                 .record_key_disclosure(gateway, &credential.key.id)
                 .await?;
         }
@@ -157,7 +156,7 @@ impl<L: ReplicatedLog> LabelScoped<L> {
     }
 }
 
-impl<L: ReplicatedLog> LabelScoped<L> {
+impl LabelScoped {
     /// Returns a session with its secret, if the label covers it. Replacing the access key that asked for it ends the
     /// session, so the disclosure is recorded as one of that key.
     async fn disclose_session(
@@ -168,8 +167,8 @@ impl<L: ReplicatedLog> LabelScoped<L> {
             return Ok(None);
         }
         if let (Some(gateway), Some(key)) = (self.gateway, &session.source_key) {
-            let inner = &self.server.inner;
-            inner.record_key_disclosure(gateway, key).await?;
+            let server = &self.server;
+            server.record_key_disclosure(gateway, key).await?;
         }
         Ok(Some(session))
     }
@@ -217,7 +216,7 @@ macro_rules! about_two_buckets {
     };
 }
 
-impl<L: ReplicatedLog> MetadataService for LabelScoped<L> {
+impl MetadataService for LabelScoped {
     reads_a_bucket! {
         fits(QuotaCheck) -> ();
         lookup(Lookup) -> LocatedObject;
@@ -281,7 +280,9 @@ impl<L: ReplicatedLog> MetadataService for LabelScoped<L> {
     /// The session belongs to the caller, whatever id it sends. A gateway that opens too many sessions only ends its
     /// own.
     fn open_session(&self, gateway: NodeId) -> MetadataFuture<'_, Session> {
-        self.server.open_session(self.gateway.unwrap_or(gateway))
+        self.server
+            .open_session(self.gateway.unwrap_or(gateway))
+            .boxed()
     }
 
     fn renew_session(&self, session: SessionId) -> MetadataFuture<'_, Session> {
@@ -323,7 +324,7 @@ impl<L: ReplicatedLog> MetadataService for LabelScoped<L> {
     }
 
     fn group_table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>> {
-        self.server.group_table(known)
+        self.server.group_table(known).boxed()
     }
 
     fn feature_level(&self) -> MetadataFuture<'_, u32> {
@@ -442,7 +443,7 @@ impl<L: ReplicatedLog> MetadataService for LabelScoped<L> {
 }
 
 /// Users have no label. Whether a user can be removed depends on keys and buckets at every label.
-impl<L: ReplicatedLog> AccountService for LabelScoped<L> {
+impl AccountService for LabelScoped {
     fn add_user(&self, name: String, tenant: TenantId) -> MetadataFuture<'_, User> {
         self.server.add_user(name, tenant)
     }
@@ -612,7 +613,7 @@ impl<L: ReplicatedLog> AccountService for LabelScoped<L> {
 }
 
 /// A tenant's usage and quota cover all labels.
-impl<L: ReplicatedLog> UsageService for LabelScoped<L> {
+impl UsageService for LabelScoped {
     fn bucket_usages(&self, name: Option<BucketName>) -> MetadataFuture<'_, Vec<BucketUsage>> {
         async move {
             let mut usages = self.server.bucket_usages(name).await?;

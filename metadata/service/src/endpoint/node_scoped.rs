@@ -6,7 +6,6 @@
 
 use crate::server::MetadataServer;
 use futures::FutureExt;
-use metadata_raft::replicated_log::ReplicatedLog;
 use std::sync::Arc;
 use types::placement::{Disk, GroupTable};
 use types::wire::UpkeepService;
@@ -18,12 +17,12 @@ use types::wire::upkeep::{
 use types::{ChunkId, DiskId, GroupId, NodeId, ShardKey};
 
 /// The upkeep service for one server's disks.
-pub(crate) struct NodeScoped<L: ReplicatedLog> {
-    pub(crate) server: Arc<MetadataServer<L>>,
+pub(crate) struct NodeScoped {
+    pub(crate) server: Arc<MetadataServer>,
     pub(crate) node: NodeId,
 }
 
-impl<L: ReplicatedLog> NodeScoped<L> {
+impl NodeScoped {
     async fn check(&self, disk: DiskId) -> Result<(), MetadataError> {
         let node = self.server.node_of(disk).await?;
         self.is_own(disk, node)
@@ -47,7 +46,7 @@ impl<L: ReplicatedLog> NodeScoped<L> {
     }
 }
 
-impl<L: ReplicatedLog> UpkeepService for NodeScoped<L> {
+impl UpkeepService for NodeScoped {
     fn table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>> {
         self.server.table(known)
     }
@@ -95,7 +94,7 @@ impl<L: ReplicatedLog> UpkeepService for NodeScoped<L> {
     fn moved(&self, disk: DiskId, done: MoveTask) -> MetadataFuture<'_, ()> {
         async move {
             self.check(disk).await?;
-            self.server.moved(disk, done).await
+            UpkeepService::moved(&*self.server, disk, done).await
         }
         .boxed()
     }
@@ -108,7 +107,7 @@ impl<L: ReplicatedLog> UpkeepService for NodeScoped<L> {
             let of_caller = notes.into_iter().zip(nodes);
             let of_caller = of_caller.filter(|(_, node)| *node == Some(self.node));
             let notes = of_caller.map(|(note, _)| note).collect();
-            self.server.note_disks(notes).await
+            UpkeepService::note_disks(&*self.server, notes).await
         }
         .boxed()
     }
@@ -122,11 +121,11 @@ impl<L: ReplicatedLog> UpkeepService for NodeScoped<L> {
     }
 
     fn covered(&self, group: GroupId, from: ChunkId) -> MetadataFuture<'_, ChunkCoverage> {
-        self.server.covered(group, from)
+        self.server.covered(group, from).boxed()
     }
 
     fn health(&self, away: Vec<DiskId>) -> MetadataFuture<'_, ClusterHealth> {
-        self.server.health(away)
+        self.server.health(away).boxed()
     }
 
     fn reserve_disk_id(&self) -> MetadataFuture<'_, DiskId> {
@@ -166,6 +165,6 @@ impl<L: ReplicatedLog> UpkeepService for NodeScoped<L> {
     }
 
     fn access(&self, known: Option<u64>) -> MetadataFuture<'_, Option<SealedAccess>> {
-        self.server.access(known)
+        self.server.access(known).boxed()
     }
 }

@@ -80,7 +80,7 @@ pub enum ReplicaError {
 
 /// A running replica.
 pub struct Replica {
-    server: Arc<MetadataServer<Arc<RaftNode>>>,
+    server: Arc<MetadataServer>,
     registrar: Arc<Registrar>,
     front: Arc<RequestRouter>,
     listener: Listener,
@@ -158,13 +158,13 @@ impl Replica {
             None => config.secrets.rings,
         };
         let keys = Keyring::new(config.provider, rings);
-        let server = MetadataServer::start(raft, keys, config.service);
+        let server = MetadataServer::start(Arc::clone(&raft), keys, config.service);
         server.sign_with(config.credentials.clone());
         if let Some(audit) = trail {
             server.start_audit(audit, node).await;
         }
         let trust = config.credentials.trust();
-        let registrar = Registrar::start(Arc::clone(&server), config.registrar_config, trust);
+        let registrar = Registrar::start(Arc::clone(&server), raft, config.registrar_config, trust);
         front.serve(Some(Arc::clone(&registrar)));
         Ok(Self {
             server,
@@ -175,7 +175,7 @@ impl Replica {
     }
 
     /// Its service.
-    pub fn server(&self) -> &Arc<MetadataServer<Arc<RaftNode>>> {
+    pub fn server(&self) -> &Arc<MetadataServer> {
         &self.server
     }
 
@@ -191,7 +191,7 @@ impl Replica {
 
     /// Its part in Raft.
     pub fn node(&self) -> &RaftNode {
-        self.server.log()
+        self.registrar.node()
     }
 
     /// Initializes a cluster that consists of this server, once in its life. Others reach the server at this address.

@@ -30,7 +30,7 @@ use crate::registrar::{CallerEnrolment, DowntimeOperator, Registrar, RegistrarCo
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use metadata_raft::{Network, RaftCallHandler, RaftNode};
+use metadata_raft::{Network, RaftCallHandler};
 use rpc::{CallResponse, ChannelBinding, Request, Service, StatusCode, make_response};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -202,8 +202,7 @@ async fn serve(
     trust: &TrustList,
 ) -> CallResponse {
     let caller = &holder.identity;
-    let server: &Arc<MetadataServer<Arc<RaftNode>>> = registrar.server();
-    let node = server.log();
+    let (server, node) = (registrar.server(), registrar.node());
     if path == LEADER_PATH {
         let known = codec::decode(body).unwrap_or_default();
         let version = trust.version();
@@ -247,7 +246,7 @@ async fn serve(
             Err(error) => make_response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
         };
     }
-    let audited = match server.inner.begin_audit(caller, path, body).await {
+    let audited = match server.begin_audit(caller, path, body).await {
         Ok(audited) => audited,
         Err(MetadataError::Unavailable(_)) if !leads && !of_every_server => {
             return misdirected(node.leadership());
@@ -304,7 +303,7 @@ async fn serve(
     match answered {
         Some(Ok(encoded)) => {
             let encoded = encoded.await;
-            let encoded = server.inner.finish_audit(audited, encoded).await;
+            let encoded = server.finish_audit(audited, encoded).await;
             if !leads && let Some(MetadataError::Unavailable(why)) = response_error(&encoded) {
                 tracing::debug!(
                     path,
@@ -322,7 +321,7 @@ async fn serve(
 
 /// Puts into the log what another metadata server tells the leader.
 async fn note_for_peer(
-    server: &MetadataServer<Arc<RaftNode>>,
+    server: &MetadataServer,
     path: &str,
     body: &[u8],
 ) -> Result<(), MetadataError> {
@@ -334,11 +333,11 @@ async fn note_for_peer(
         }
         TRAIL_PATH | TRAIL_BEGINS_PATH => {
             let end = codec::decode(body).map_err(malformed)?;
-            server.inner.note_trail_end(path, end).await
+            server.note_trail_end(path, end).await
         }
         ERASED_PATH => {
             let erasure = codec::decode(body).map_err(malformed)?;
-            server.inner.note_erasure(erasure).await
+            server.note_erasure(erasure).await
         }
         _ => Err(MetadataError::NoSuchCall),
     }

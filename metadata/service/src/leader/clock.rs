@@ -5,7 +5,7 @@
 //! (`apply/downtime.rs` in the state machine).
 
 use super::key_rotation::KeyRotationState;
-use crate::server::{ServerCore, lock};
+use crate::server::{MetadataServer, lock};
 use metadata_state::command::{Command, Proposal, Tick};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
@@ -26,7 +26,7 @@ pub(crate) struct ClockReading {
     pub(crate) at: Instant,
 }
 
-pub(crate) async fn run(server: Arc<ServerCore>, mut stopped: watch::Receiver<bool>) {
+pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
     let mut interval = tokio::time::interval(INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last = None;
@@ -97,7 +97,7 @@ pub(crate) async fn run(server: Arc<ServerCore>, mut stopped: watch::Receiver<bo
 }
 
 /// Proposes the time since the last reading. Returns the next reading, if this server leads.
-async fn propose_tick(server: &ServerCore, last: Option<ClockReading>) -> Option<ClockReading> {
+async fn propose_tick(server: &MetadataServer, last: Option<ClockReading>) -> Option<ClockReading> {
     if !server.log.leads() {
         return None;
     }
@@ -105,7 +105,7 @@ async fn propose_tick(server: &ServerCore, last: Option<ClockReading>) -> Option
         let clock = server.read(|store| CLOCK.get(store, &())).await.ok()?;
         // Cluster time that has never moved means a new cluster, which gets the level of this build.
         if clock.is_none() {
-            server.raise_level(feature_level::KNOWN).await.ok()?;
+            server.raise_level_to(feature_level::KNOWN).await.ok()?;
         }
         return Some(ClockReading {
             cluster_ms: clock.unwrap_or_default().now_ms,

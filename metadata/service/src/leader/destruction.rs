@@ -13,7 +13,7 @@
 //!
 //! A bucket's old key is not wrapped again but replaced: it opens the data keys of deleted objects.
 
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command, DeleteTarget, DestructionCommand};
 use metadata_state::queries::ring_seals::{
     OldAccount, old_accounts, old_keys_in_use, open_destruction,
@@ -48,7 +48,7 @@ enum DestructionStep {
     },
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Continues the destruction that is under way. Returns whether there is more to delete for it.
     pub(crate) async fn destruction_round(&self) -> Result<bool, MetadataError> {
         let (ring, buckets, rows) = match self.read(due_step).await? {

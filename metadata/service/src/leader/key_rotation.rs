@@ -15,7 +15,7 @@
 //! far a walk was, and starts it again. While deletions are held after a restore, no key is destroyed.
 
 use crate::keyring::Resealer;
-use crate::server::{ServerCore, lock, report_damaged};
+use crate::server::{MetadataServer, lock, report_damaged};
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand, ResealRows, ResealedRow};
 use metadata_state::feature_level;
@@ -80,7 +80,7 @@ enum RotationStep {
     Destroy { before: u32 },
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Gives a bucket a new key, unless it no longer uses version `from`.
     pub(crate) async fn rotate_key(
         &self,

@@ -13,8 +13,7 @@
 
 use crate::keyring::BucketKey;
 use crate::leader::key_rotation::versions;
-use crate::server::{MetadataServer, ServerCore};
-use metadata_raft::replicated_log::ReplicatedLog;
+use crate::server::MetadataServer;
 use metadata_state::command::{Command, Expire, ExpiredVersion, NamespaceCommand};
 use metadata_state::queries::expiry::{ExpiryPosition, ExpiryRules};
 use metadata_state::store::{Store, StoreError};
@@ -70,7 +69,7 @@ struct OpenRules {
     keys: BTreeMap<u32, Arc<BucketKey>>,
 }
 
-pub(crate) async fn run(server: Arc<ServerCore>, mut stopped: watch::Receiver<bool>) {
+pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
     let mut interval = tokio::time::interval(INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut state = LifecycleState::default();
@@ -97,7 +96,7 @@ pub(crate) async fn run(server: Arc<ServerCore>, mut stopped: watch::Receiver<bo
 }
 
 /// Works for the time that an interval has for it. Returns whether there is more to do.
-async fn work(server: &ServerCore, state: &mut LifecycleState) -> bool {
+async fn work(server: &MetadataServer, state: &mut LifecycleState) -> bool {
     let began = Instant::now();
     while began.elapsed() < ROUND {
         match server.lifecycle_round(state, server.log.wall_now()).await {
@@ -112,7 +111,7 @@ async fn work(server: &ServerCore, state: &mut LifecycleState) -> bool {
     true
 }
 
-impl<L: ReplicatedLog> MetadataServer<L> {
+impl MetadataServer {
     /// Carries out all lifecycle rules that are due when wall clocks show `wall`. The leader does so by itself; this is
     /// for tests, which do not wait for days.
     ///
@@ -120,12 +119,10 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// When the log does not answer.
     pub async fn carry_out_lifecycles(&self, wall: WallTime) -> Result<(), MetadataError> {
         let mut state = LifecycleState::default();
-        while self.inner.lifecycle_round(&mut state, wall).await? {}
+        while self.lifecycle_round(&mut state, wall).await? {}
         Ok(())
     }
-}
 
-impl ServerCore {
     /// Continues a walk for a while, or begins one that is due. Returns whether there is more to do.
     async fn lifecycle_round(
         &self,

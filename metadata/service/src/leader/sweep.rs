@@ -3,7 +3,7 @@
 //! A round looks what is due, proposes a command for each item, and looks again, until nothing is due or its time is
 //! over. The rest waits for the next round. If a command fails, the effects of earlier ones stay.
 
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use metadata_raft::time::millis;
 use metadata_state::apply::{MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};
@@ -30,7 +30,7 @@ struct RetentionDelays {
     wraps_ms: u64,
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Proposes everything that is due.
     pub(crate) async fn sweep_round(&self) -> Result<(), MetadataError> {
         let delays = RetentionDelays {

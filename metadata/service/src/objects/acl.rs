@@ -2,14 +2,14 @@
 
 use super::conditional_writes::{WriteTarget, changed_version};
 use super::write::bounded_attributes;
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::tables::HeadRow;
 use types::wire::metadata::{MetadataError, ObjectVersion, SetObjectAcl};
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn set_object_acl(
         &self,
         request: SetObjectAcl,

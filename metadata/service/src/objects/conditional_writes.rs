@@ -10,7 +10,7 @@
 //! make the condition fail.
 
 use crate::objects::write_condition::{CurrentVersion, evaluate};
-use crate::server::{ServerCore, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, ExpectedVersion, NamespaceCommand};
@@ -44,7 +44,7 @@ enum WriteState<T> {
 /// What was found, or why the request fails.
 type FoundRows<T> = Result<Result<T, MetadataError>, StoreError>;
 
-impl ServerCore {
+impl MetadataServer {
     /// Proposes a command once the condition holds, and again if the head moves meanwhile.
     pub(crate) async fn propose_if(
         &self,

@@ -9,7 +9,7 @@ use super::uploads::bounded_part;
 use super::write::{algorithms, bounded_attributes};
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::PartFacts;
-use crate::server::{ServerCore, report_damaged, unexpected_reply};
+use crate::server::{MetadataServer, report_damaged, unexpected_reply};
 use bytes::Bytes;
 use metadata_state::apply::known_reply;
 use metadata_state::command;
@@ -52,7 +52,7 @@ struct CopyDestination<'a> {
     version: VersionId,
 }
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn copy_object(&self, request: CopyObject) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
         tags::bounded(&request.tags, MAX_TAGS)?;

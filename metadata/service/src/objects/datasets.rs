@@ -1,6 +1,6 @@
 //! Versions of data sets: read-only buckets that show another bucket as it was.
 
-use crate::server::{ServerCore, lock, unexpected_reply};
+use crate::server::{MetadataServer, lock, unexpected_reply};
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets;
@@ -42,7 +42,7 @@ impl DatasetSearches {
 
 type ObjectPage = RowPage<(ObjectKey, HeadRow)>;
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn name_dataset(
         &self,
         request: NameDataset,

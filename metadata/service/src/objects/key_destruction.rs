@@ -7,7 +7,7 @@
 //! This destroys the row. The log and snapshots still contain the wrapped key, sealed, until their files are removed.
 //! Only replacing the ring key protects against these copies.
 
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_IDS, BucketIdRow, CLOCK, DELETION_HOLD};
@@ -19,7 +19,7 @@ const RESERVED_FOR_MS: u64 = 600_000;
 /// Most ids that one round looks at.
 const IDS_PER_ROUND: usize = 100;
 
-impl ServerCore {
+impl MetadataServer {
     /// Gives up an id that was reserved for a bucket. If that fails, the next round does it.
     pub(crate) async fn give_up(&self, bucket: BucketId) {
         let retire = Command::Namespace(NamespaceCommand::RetireBucketId { bucket });

@@ -11,7 +11,7 @@
 
 use super::conditional_writes::WriteTarget;
 use crate::leader::clock::ClockReading;
-use crate::server::{ServerCore, lock};
+use crate::server::{MetadataServer, lock};
 use metadata_raft::time::millis;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, Command, DeleteVersion, NamespaceCommand};
@@ -53,7 +53,7 @@ impl ConfirmedClock {
     }
 }
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn create_locked_bucket(
         &self,
         request: CreateBucket,

@@ -1,7 +1,7 @@
 //! Reads: lookups, listings, buckets, the group table.
 
 use crate::keyring::BucketKey;
-use crate::server::{ServerCore, lock, report_damaged};
+use crate::server::{MetadataServer, lock, report_damaged};
 use metadata_raft::time::millis;
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::queries::listing::RowEntry;
@@ -30,7 +30,7 @@ use types::wire::metadata::{
     ObjectLock, WallTime,
 };
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn lookup(&self, request: Lookup) -> Result<LocatedObject, MetadataError> {
         let (request, found) = self
             .read(move |store| {

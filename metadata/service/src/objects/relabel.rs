@@ -2,7 +2,7 @@
 //! (`leader/key_rotation.rs`).
 
 use super::write::bounded_label;
-use crate::server::{ServerCore, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::command::{Command, RelabelBucket};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
@@ -14,7 +14,7 @@ use types::wire::metadata::MetadataError;
 /// Stands for a bucket's owner. Operators have numbers from 1 on.
 const OWNER: u64 = 0;
 
-impl ServerCore {
+impl MetadataServer {
     /// Gives a bucket a label that covers its present one, for its owner.
     pub(crate) async fn raise_label(
         &self,
@@ -37,11 +37,10 @@ impl ServerCore {
     }
 
     /// Gives a bucket another label for an operator, or asks for that as one of two.
-    pub(crate) async fn relabel(
-        &self,
-        by: u64,
-        change: Relabel,
-    ) -> Result<Relabelled, MetadataError> {
+    ///
+    /// # Errors
+    /// When the label is not allowed, or the service does not answer.
+    pub async fn relabel(&self, by: u64, change: Relabel) -> Result<Relabelled, MetadataError> {
         bounded_label(&change.to)?;
         // A server of an earlier build could no longer read the log.
         self.require_level(feature_level::RELABELLING).await?;

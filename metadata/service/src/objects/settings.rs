@@ -1,6 +1,6 @@
 //! Settings of buckets. Their documents are sealed when they are set, and opened when they are read.
 
-use crate::server::{ServerCore, report_damaged};
+use crate::server::{MetadataServer, report_damaged};
 use metadata_state::command::{self, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::storing_bucket;
@@ -9,7 +9,7 @@ use metadata_state::tables::{BUCKET_SETTINGS, BUCKETS, setting_number};
 use types::id::BucketId;
 use types::wire::metadata::{BucketSetting, MAX_SETTING_BYTES, MetadataError, SetBucketSetting};
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn set_bucket_setting(
         &self,
         request: SetBucketSetting,

@@ -1,6 +1,6 @@
 //! Pages of the [signed list](types::wire::metadata::ListLine) of a data set version.
 
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use metadata_state::queries::datasets;
@@ -17,7 +17,7 @@ use types::wire::metadata::{
 /// A page ends early behind this many bytes. Long keys take much more space than usual ones.
 const FULL_BYTES: usize = 1 << 20;
 
-impl ServerCore {
+impl MetadataServer {
     /// The page behind a key, with its signature.
     pub(crate) async fn signed_list(
         &self,

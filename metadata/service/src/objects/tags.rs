@@ -2,7 +2,7 @@
 
 use super::conditional_writes::{WriteTarget, changed_version};
 use crate::keyring::BucketKey;
-use crate::server::{ServerCore, report_damaged};
+use crate::server::{MetadataServer, report_damaged};
 use metadata_state::command;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, NamespaceCommand, SealedTags};
@@ -25,7 +25,7 @@ pub const MAX_TAGS: usize = 16 << 10;
 /// Longest encoded tags of a bucket. S3 allows 50.
 pub const MAX_BUCKET_TAG_BYTES: usize = 80 << 10;
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn set_tags(&self, request: SetTags) -> Result<(), MetadataError> {
         let set = self.set_version_tags(request, None).await;
         set.map(drop).map_err(hide_marker)

@@ -1,7 +1,7 @@
 //! Lists the parts of an upload, and the uploads of a bucket.
 
 use crate::keyring::BucketKey;
-use crate::server::{ServerCore, report_damaged};
+use crate::server::{MetadataServer, report_damaged};
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::ManifestError;
@@ -21,7 +21,7 @@ use types::wire::metadata::{
 /// Most parts in one page: all that an upload can have.
 const MAX_PARTS: u32 = MAX_PART_NUMBER;
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn list_parts(
         &self,
         mut request: ListParts,
@@ -141,7 +141,7 @@ impl PageKeys {
     /// The key that seals a value.
     async fn of(
         &mut self,
-        server: &ServerCore,
+        server: &MetadataServer,
         sealed: &[u8],
     ) -> Result<Arc<BucketKey>, MetadataError> {
         let version = row::kek_version(sealed).map_err(|_| MetadataError::RowDamaged)?;

@@ -8,7 +8,7 @@ use super::tags::{self, MAX_TAGS};
 use super::write::{MAX_OWNER, algorithms, bounded_attributes, bounded_place, committed_place};
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::{PartFacts, UploadFacts};
-use crate::server::{ServerCore, lock, unexpected_reply};
+use crate::server::{MetadataServer, lock, unexpected_reply};
 use bytes::Bytes;
 use metadata_state::command;
 use metadata_state::command::NamespaceCommand;
@@ -32,7 +32,7 @@ const MAX_CHECKSUM: usize = 64;
 /// Longest ETag. Ours have 32 hex digits, and a copied part may have a longer one.
 const MAX_ETAG: usize = 256;
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn create_upload(
         &self,
         request: CreateUpload,

@@ -3,7 +3,7 @@
 use super::conditional_writes::WriteTarget;
 use super::read::{ListedAttributes, open_attributes, sealed_under, stored_with};
 use crate::keyring::BucketKey;
-use crate::server::{ServerCore, lock, unexpected_reply};
+use crate::server::{MetadataServer, lock, unexpected_reply};
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, DeleteVersion, NamespaceCommand};
 use metadata_state::feature_level;
@@ -30,7 +30,7 @@ const NOTHING: DeletedObject = DeletedObject {
     marker: false,
 };
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn set_versioning(&self, request: SetVersioning) -> Result<(), MetadataError> {
         if request.versioning == Versioning::Unversioned {
             return Err(Refusal::StaysVersioned.into());

@@ -2,7 +2,7 @@
 
 use super::conditional_writes::WriteTarget;
 use super::tags::{self, MAX_TAGS};
-use crate::server::{ServerCore, lock, unexpected_reply};
+use crate::server::{MetadataServer, lock, unexpected_reply};
 use metadata_raft::time::millis;
 use metadata_state::apply::{MAX_RUNS, known_reply};
 use metadata_state::command::request_digest::RequestDigest;
@@ -48,7 +48,7 @@ fn namespace(command: NamespaceCommand) -> Command {
     Command::Namespace(command)
 }
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn open_session(&self, gateway: NodeId) -> Result<Session, MetadataError> {
         let command = NamespaceCommand::OpenSession { gateway };
         match self.propose(namespace(command)).await? {
@@ -353,9 +353,7 @@ impl ServerCore {
         let deleted = self.propose_if(target, &request.condition, command).await;
         deleted.map(drop)
     }
-}
 
-impl ServerCore {
     /// Refuses checksums that earlier builds cannot read, while the feature level allows such builds.
     pub(crate) async fn require_checksum_level(
         &self,

@@ -51,7 +51,7 @@ impl AdminService for Registrar {
     }
 
     fn learnt_keys(&self, gateway: NodeId) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
-        Box::pin(self.server.inner.keys_disclosed_to(gateway))
+        Box::pin(self.server.keys_disclosed_to(gateway))
     }
 
     fn revoke_server(&self, node: NodeId) -> MetadataFuture<'_, ()> {
@@ -155,7 +155,7 @@ impl AdminService for Registrar {
     }
 
     fn operators(&self) -> MetadataFuture<'_, Vec<CertificateInfo>> {
-        Box::pin(self.server.inner.read(certificates::read_operators))
+        Box::pin(self.server.read(certificates::read_operators))
     }
 
     fn withdraw_operator(&self, role: CertificateRole, number: u64) -> MetadataFuture<'_, ()> {
@@ -217,11 +217,11 @@ impl Registrar {
     }
 
     async fn all_servers(&self) -> Result<Vec<ServerInfo>, MetadataError> {
-        self.server.inner.read(read_servers).await
+        self.server.read(read_servers).await
     }
 
     async fn known_levels(&self) -> Result<FeatureLevels, MetadataError> {
-        let level = self.server.inner.read(feature_level::of_cluster).await?;
+        let level = self.server.read(feature_level::of_cluster).await?;
         let known = self.node().levels().await;
         Ok(FeatureLevels { level, known })
     }
@@ -242,7 +242,7 @@ impl Registrar {
             return Err(MetadataError::MembersUnchanged(text));
         }
         if to > levels.level {
-            self.server.inner.raise_level(to).await?;
+            self.server.raise_level_to(to).await?;
             tracing::warn!(
                 from = levels.level,
                 to,
@@ -259,7 +259,6 @@ impl Registrar {
     async fn deletion_hold(&self) -> Result<Option<DeletionHold>, MetadataError> {
         let row = self
             .server
-            .inner
             .read(|store| DELETION_HOLD.get(store, &()))
             .await?;
         let held = row.map(|DeletionHoldRow { since, entry }| DeletionHold { since, entry });
@@ -268,7 +267,7 @@ impl Registrar {
 
     async fn release_deletions(&self) -> Result<(), MetadataError> {
         let release = Command::Namespace(NamespaceCommand::ReleaseDeletions);
-        self.server.inner.propose(release).await?;
+        self.server.propose(release).await?;
         tracing::warn!("deletions that were held since a restore are released");
         Ok(())
     }
@@ -283,7 +282,7 @@ impl Registrar {
             BootstrapError::Service(error) => error,
             error => MetadataError::MembersUnchanged(error.to_string()),
         })?;
-        let table = self.server.inner.group_table(0).await?;
+        let table = self.server.group_table(0).await?;
         let groups = table.unwrap_or_default().groups;
         let of_profile = groups.iter().filter(|group| group.profile == profile);
         Ok(of_profile.count() as u64)

@@ -14,13 +14,13 @@ use types::wire::metadata::{MetadataError, MetadataFuture};
 
 impl DowntimeOperator {
     async fn decide(&self, command: ApprovalCommand) -> Result<Reply, MetadataError> {
-        let inner = &self.registrar.server.inner;
+        let server = &self.registrar.server;
         // A server of an earlier build could no longer read the log.
-        if inner.read(feature_level::of_cluster).await? < feature_level::APPROVALS {
+        if server.read(feature_level::of_cluster).await? < feature_level::APPROVALS {
             return Err(MetadataError::LevelTooLow(feature_level::APPROVALS));
         }
         let command = ClusterCommand::Approval(command);
-        inner.propose(Command::Cluster(command)).await
+        server.propose(Command::Cluster(command)).await
     }
 
     async fn require_two(&self) -> Result<(), MetadataError> {
@@ -64,7 +64,7 @@ impl DowntimeOperator {
 
 impl Approvals for DowntimeOperator {
     fn key_rule(&self) -> MetadataFuture<'_, KeyRule> {
-        Box::pin(self.registrar.server.inner.read(read_rule))
+        Box::pin(self.registrar.server.read(read_rule))
     }
 
     fn require_two_operators(&self) -> MetadataFuture<'_, ()> {

@@ -133,7 +133,7 @@ async fn write(
 ) -> Result<BackupInfo, String> {
     let registrar = registrar.upgrade().ok_or("the server stops")?;
     let ring = &registrar.backup_ring(&config).await?;
-    let node = Arc::clone(registrar.server.log());
+    let node = Arc::clone(registrar.node());
     drop(registrar);
     let folder = &config.backups;
     let provider = seal::provider::default();

@@ -1,8 +1,7 @@
 //! Sets up a cluster: admits servers and disks, and lays out groups. Operators call this, and so does `strongroom dev`.
 
-use crate::server::{MetadataServer, ServerCore, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use crate::upkeep::unreadable_objects::disks_of_removed_servers;
-use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::apply::MAX_GROUPS;
 use metadata_state::command::{
     ClusterCommand, Command, GroupSummary, MAX_COMMAND_BYTES, NamespaceCommand, RaiseLevel,
@@ -45,7 +44,7 @@ pub enum BootstrapError {
     Service(#[from] MetadataError),
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// The profile of buckets that name none: the configured one, unless there are only groups of others.
     pub(crate) async fn default_profile(&self) -> Result<Profile, MetadataError> {
         let used = self.profile_in_use().await?;
@@ -66,21 +65,19 @@ impl ServerCore {
     }
 
     /// Raises the feature level (`feature_level.rs` in the state machine), for good. A lower level changes nothing.
-    pub(crate) async fn raise_level(&self, level: u32) -> Result<(), MetadataError> {
+    pub(crate) async fn raise_level_to(&self, level: u32) -> Result<(), MetadataError> {
         let raise = Command::Raise(RaiseLevel { level });
         self.propose(raise).await?;
         self.keys.note_level(level);
         Ok(())
     }
-}
 
-impl<L: ReplicatedLog> MetadataServer<L> {
     /// Raises the feature level to that of this build, for good. Every server must run this build.
     ///
     /// # Errors
     /// When the service does not answer.
     pub async fn raise_level(&self) -> Result<(), MetadataError> {
-        self.inner.raise_level(feature_level::KNOWN).await
+        self.raise_level_to(feature_level::KNOWN).await
     }
 
     /// Allocates an id for a server of any role. It is never issued again.
@@ -89,7 +86,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// When the service does not answer.
     pub async fn admit_node(&self) -> Result<NodeId, MetadataError> {
         let command = Command::Cluster(ClusterCommand::AdmitNode);
-        match self.inner.propose(command).await? {
+        match self.propose(command).await? {
             Reply::Node(node) => Ok(node),
             _ => Err(unexpected_reply()),
         }
@@ -101,7 +98,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// When the service does not answer.
     pub async fn reserve_disk_id(&self) -> Result<DiskId, MetadataError> {
         let command = Command::Cluster(ClusterCommand::ReserveDiskId);
-        match self.inner.propose(command).await? {
+        match self.propose(command).await? {
             Reply::Disk(disk) => Ok(disk),
             _ => Err(unexpected_reply()),
         }
@@ -113,7 +110,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// When the id was not reserved, or belongs to another disk, or the service does not answer.
     pub async fn admit_disk(&self, disk: Disk) -> Result<(), MetadataError> {
         let command = Command::Cluster(ClusterCommand::AdmitDisk { disk });
-        self.inner.propose(command).await.map(drop)
+        self.propose(command).await.map(drop)
     }
 
     /// The server in which a disk was admitted.
@@ -121,7 +118,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// # Errors
     /// When the service does not answer.
     pub async fn node_of(&self, disk: DiskId) -> Result<Option<NodeId>, MetadataError> {
-        let row = self.inner.read(move |store| DISKS.get(store, &disk));
+        let row = self.read(move |store| DISKS.get(store, &disk));
         Ok(row.await?.map(|disk| disk.node))
     }
 
@@ -137,7 +134,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
             let nodes = disks.iter().map(|disk| DISKS.get(store, disk));
             nodes.map(|row| Ok(row?.map(|disk| disk.node))).collect()
         };
-        self.inner.read(nodes).await
+        self.read(nodes).await
     }
 
     /// Creates the groups of a profile on the admitted disks of its class, unless they exist, and announces them to
@@ -149,8 +146,8 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     pub async fn create_groups(&self, profile: Profile) -> Result<(), BootstrapError> {
         if !self.is_laid_out(profile).await? {
             let disks = self.usable_disks().await?;
-            let weights = self.inner.weights(&disks);
-            let racks = self.inner.read(Racks::read).await?;
+            let weights = self.weights(&disks);
+            let racks = self.read(Racks::read).await?;
             let planned = group_planner::plan_groups(&disks, profile, &weights, &racks)?;
             self.lay_out(profile, planned).await?;
         }
@@ -161,7 +158,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
 
     async fn is_laid_out(&self, profile: Profile) -> Result<bool, MetadataError> {
         let row = move |store: &Store| LAYOUTS.contains(store, &profile);
-        self.inner.read(row).await
+        self.read(row).await
     }
 
     /// The profile for new groups: the configured one, if it fits the disks or has groups; otherwise that of the
@@ -170,18 +167,18 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// # Errors
     /// When the service does not answer.
     pub async fn fitting_profile(&self) -> Result<Profile, MetadataError> {
-        let wanted = self.inner.config.default_profile;
+        let wanted = self.config.default_profile;
         let fitting = fallback_profile::closest_profile(&self.usable_disks().await?, wanted);
         if fitting == Some(wanted) {
             return Ok(wanted);
         }
-        let used = self.inner.profile_in_use().await?;
+        let used = self.profile_in_use().await?;
         Ok(used.or(fitting).unwrap_or(wanted))
     }
 
     /// Creates groups of a fallback profile, if the existing groups need them and there are none.
     pub(crate) async fn complete_groups(&self) -> Result<(), MetadataError> {
-        match self.inner.profile_in_use().await? {
+        match self.profile_in_use().await? {
             Some(profile) => self.create_fallback(profile).await,
             None => Ok(()),
         }
@@ -189,13 +186,13 @@ impl<L: ReplicatedLog> MetadataServer<L> {
 
     /// Does nothing below the level of fallback profiles, since servers of earlier builds could not handle such chunks.
     async fn create_fallback(&self, profile: Profile) -> Result<(), MetadataError> {
-        let level = self.inner.read(feature_level::of_namespace).await?;
+        let level = self.read(feature_level::of_namespace).await?;
         if level < feature_level::FALLBACK_PROFILES {
             return Ok(());
         }
         let disks = self.usable_disks().await?;
         let groups = self.groups_of(profile).await?;
-        let racks = self.inner.read(Racks::read).await?;
+        let racks = self.read(Racks::read).await?;
         let Some(FallbackLayout { profile, groups }) =
             fallback_profile::plan_fallback(&disks, &groups, profile, &racks)
         else {
@@ -209,19 +206,18 @@ impl<L: ReplicatedLog> MetadataServer<L> {
 
     /// Every admitted disk that is not drained, and whose server was not removed.
     async fn usable_disks(&self) -> Result<Vec<Disk>, MetadataError> {
-        self.inner
-            .read(|store| {
-                let disks = DISKS.scan(store, &[]).map(|row| row.map(|(_, disk)| disk));
-                let mut disks = disks.collect::<Result<Vec<Disk>, StoreError>>()?;
-                for row in DRAINS.entries(store, &[]) {
-                    let (drained, _) = row?;
-                    disks.retain(|disk| disk.id != drained);
-                }
-                let out_of_reach = disks_of_removed_servers(store)?;
-                disks.retain(|disk| !out_of_reach.contains(&disk.id));
-                Ok(disks)
-            })
-            .await
+        self.read(|store| {
+            let disks = DISKS.scan(store, &[]).map(|row| row.map(|(_, disk)| disk));
+            let mut disks = disks.collect::<Result<Vec<Disk>, StoreError>>()?;
+            for row in DRAINS.entries(store, &[]) {
+                let (drained, _) = row?;
+                disks.retain(|disk| disk.id != drained);
+            }
+            let out_of_reach = disks_of_removed_servers(store)?;
+            disks.retain(|disk| !out_of_reach.contains(&disk.id));
+            Ok(disks)
+        })
+        .await
     }
 
     /// Creates the missing groups of the plan. The last command marks the plan as complete. Disks that are admitted
@@ -253,7 +249,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     ) -> Result<(), MetadataError> {
         let count = u32::try_from(planned.len()).expect("a command makes few groups");
         let reserve = Command::Cluster(ClusterCommand::ReserveGroupIds { count });
-        let first = match self.inner.propose(reserve).await? {
+        let first = match self.propose(reserve).await? {
             Reply::Ids { first, .. } => first,
             _ => return Err(unexpected_reply()),
         };
@@ -262,14 +258,13 @@ impl<L: ReplicatedLog> MetadataServer<L> {
             .map(|(id, members)| group_planner::group(GroupId::new(id), profile, members.clone()))
             .collect();
         let create = Command::Cluster(ClusterCommand::CreateGroups { groups, completes });
-        self.inner.propose(create).await.map(drop)
+        self.propose(create).await.map(drop)
     }
 
     /// Announces the profile's groups to the namespace.
     async fn announce_groups(&self, profile: Profile) -> Result<(), MetadataError> {
         let groups = self.groups_of(profile).await?;
         let unknown = self
-            .inner
             .read(move |store| {
                 let mut unknown = Vec::new();
                 for group in groups {
@@ -287,24 +282,23 @@ impl<L: ReplicatedLog> MetadataServer<L> {
         for part in unknown.chunks(GROUPS_PER_COMMAND) {
             let groups = part.to_vec();
             let learn = Command::Namespace(NamespaceCommand::LearnGroups { groups });
-            self.inner.propose(learn).await?;
+            self.propose(learn).await?;
         }
         Ok(())
     }
 
     async fn groups_of(&self, profile: Profile) -> Result<Vec<Group>, MetadataError> {
-        self.inner
-            .read(move |store| {
-                let groups = GROUPS
-                    .scan(store, &[])
-                    .map(|row| row.map(|(_, group)| group));
-                let groups: Result<Vec<Group>, StoreError> = groups.collect();
-                Ok(groups?
-                    .into_iter()
-                    .filter(|group| group.profile == profile)
-                    .collect())
-            })
-            .await
+        self.read(move |store| {
+            let groups = GROUPS
+                .scan(store, &[])
+                .map(|row| row.map(|(_, group)| group));
+            let groups: Result<Vec<Group>, StoreError> = groups.collect();
+            Ok(groups?
+                .into_iter()
+                .filter(|group| group.profile == profile)
+                .collect())
+        })
+        .await
     }
 }
 

@@ -26,7 +26,7 @@ impl Registrar {
 
     async fn certificate(&self, command: CertificateCommand) -> Result<(), MetadataError> {
         // A server of an earlier build could no longer read the log.
-        if self.server.inner.read(feature_level::of_cluster).await? < feature_level::CERTIFICATES {
+        if self.server.read(feature_level::of_cluster).await? < feature_level::CERTIFICATES {
             return Err(Refusal::LevelTooLow.into());
         }
         self.propose(ClusterCommand::Certificate(command)).await?;
@@ -94,7 +94,7 @@ impl Registrar {
         holder: &PeerCertificate,
         evidence: CertificateEvidence,
     ) -> Result<(), MetadataError> {
-        match self.server.inner.read(feature_level::of_cluster).await? {
+        match self.server.read(feature_level::of_cluster).await? {
             feature_level::CERTIFICATES.. => self.note_holder(holder, evidence).await,
             _ => Ok(()),
         }

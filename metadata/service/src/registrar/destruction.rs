@@ -5,7 +5,7 @@
 
 use super::{DowntimeOperator, Registrar, RegistrarConfig};
 use crate::peer_calls::{ERASED_PATH, RingErasure};
-use crate::server::{ServerCore, unavailable, unexpected_reply};
+use crate::server::{MetadataServer, unavailable, unexpected_reply};
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::DestructionCommand;
@@ -98,7 +98,7 @@ impl Registrar {
                     return Err(error);
                 }
                 let erase = DestructionCommand::Erase { number };
-                self.server.inner.propose_destruction(erase).await?;
+                self.server.propose_destruction(erase).await?;
             }
         } else if !has_old && !row.erased.iter().any(|by| by.node == own) {
             let new_root = config.secrets.has_own_root();
@@ -108,7 +108,7 @@ impl Registrar {
                 by: ErasedBy { node, new_root },
             };
             if self.leads() {
-                self.server.inner.note_erasure(erasure).await?;
+                self.server.note_erasure(erasure).await?;
             } else {
                 let sent = codec::encode(&erasure);
                 let sent = self.node().call_leader(ERASED_PATH, sent, TIMEOUT).await;
@@ -116,7 +116,7 @@ impl Registrar {
             }
         } else if self.leads() && self.missing_erasures(&row)?.is_empty() {
             let end = DestructionCommand::End { number };
-            self.server.inner.propose_destruction(end).await?;
+            self.server.propose_destruction(end).await?;
             tracing::warn!(number, "what was deleted is destroyed");
         }
         Ok(())
@@ -133,7 +133,7 @@ impl Registrar {
     fn erase_rings(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {
         let erased = config.secrets.erase_before(ring.oldest);
         erased.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
-        self.server.inner.keys.forget_rings_before(ring.oldest);
+        self.server.keys.forget_rings_before(ring.oldest);
         tracing::warn!(
             before = ring.oldest,
             "this server has erased earlier ring keys: the copies of its key files that you keep open only earlier backups"
@@ -183,7 +183,7 @@ fn metadata_nodes(store: &Store, removed: bool) -> Result<BTreeSet<NodeId>, Stor
     Ok(nodes)
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Notes that a metadata server has erased ring keys.
     pub(crate) async fn note_erasure(&self, erasure: RingErasure) -> Result<(), MetadataError> {
         let RingErasure { number, by } = erasure;
@@ -211,14 +211,14 @@ impl DowntimeOperator {
             }
             Ok(Ok(()))
         };
-        self.core().read(check).await??;
+        self.server().read(check).await??;
         let ask = DestructionCommand::Ask {
             by,
             reason: reason.clone(),
             after_ms,
             targets,
         };
-        match self.core().propose_destruction(ask).await? {
+        match self.server().propose_destruction(ask).await? {
             Reply::Done => {
                 tracing::warn!(
                     operator = by,
@@ -258,7 +258,7 @@ impl DowntimeOperator {
                 let counted = deletion_plan::count_page(store, &target, after_ms, &mut plan)?;
                 Ok(counted.map(|()| plan))
             };
-            plan = self.core().read(count).await??;
+            plan = self.server().read(count).await??;
             if plan.next.is_none() || began.elapsed() > COUNTING {
                 return Ok(plan);
             }
@@ -267,7 +267,7 @@ impl DowntimeOperator {
 
     async fn cancel(&self, number: u64) -> Result<(), MetadataError> {
         let cancel = DestructionCommand::Cancel { number };
-        self.core().propose_destruction(cancel).await?;
+        self.server().propose_destruction(cancel).await?;
         tracing::warn!(
             operator = self.number,
             number,
@@ -281,7 +281,7 @@ impl DowntimeOperator {
             let row = DESTRUCTIONS.get(store, &number)?;
             Ok((row, metadata_nodes(store, true)?))
         };
-        let (row, removed_servers) = self.core().read(read).await?;
+        let (row, removed_servers) = self.server().read(read).await?;
         let done = row.and_then(|row| Some((row.begun?.0, row.ended?, row)));
         let Some((begun, ended, row)) = done else {
             let text = "there is a receipt once the destruction is done".to_owned();
@@ -298,10 +298,10 @@ impl DowntimeOperator {
             erased_by: row.erased,
             removed_servers: removed_servers.into_iter().collect(),
             targets: row.targets,
-            signed: self.core().log.wall_now().0 / 1000,
+            signed: self.server().log.wall_now().0 / 1000,
         };
         let text = receipt.to_text();
-        let signature = self.core().sign(&text)?.to_text();
+        let signature = self.server().sign(&text)?.to_text();
         Ok(text + &signature)
     }
 }
@@ -326,7 +326,7 @@ impl Destructions for DowntimeOperator {
     }
 
     fn destructions(&self) -> MetadataFuture<'_, Vec<Destruction>> {
-        Box::pin(self.core().read(read_destructions))
+        Box::pin(self.server().read(read_destructions))
     }
 
     fn cancel_destruction(&self, number: u64) -> MetadataFuture<'_, ()> {

@@ -1,7 +1,7 @@
 //! Shows cluster time to operators, and lets two of them add downtime to it.
 
 use super::Registrar;
-use crate::server::{ServerCore, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use ca::Identity;
 use metadata_state::command::{Command, DowntimeCommand};
 use metadata_state::feature_level;
@@ -29,17 +29,17 @@ impl DowntimeOperator {
     }
 
     /// The service behind the registrar.
-    pub(crate) fn core(&self) -> &ServerCore {
-        &self.registrar.server.inner
+    pub(crate) fn server(&self) -> &MetadataServer {
+        &self.registrar.server
     }
 
     async fn command(&self, command: DowntimeCommand) -> Result<Reply, MetadataError> {
-        let inner = &self.registrar.server.inner;
+        let server = &self.registrar.server;
         // A server of an earlier build could no longer read the log.
-        if inner.read(feature_level::of_namespace).await? < feature_level::DOWNTIME {
+        if server.read(feature_level::of_namespace).await? < feature_level::DOWNTIME {
             return Err(Refusal::LevelTooLow.into());
         }
-        inner.propose(Command::Downtime(command)).await
+        server.propose(Command::Downtime(command)).await
     }
 
     async fn propose(&self, length_ms: u64, reason: String) -> Result<u64, MetadataError> {
@@ -77,7 +77,7 @@ impl DowntimeOperator {
 
 impl DowntimeService for DowntimeOperator {
     fn cluster_time(&self) -> MetadataFuture<'_, ClusterTime> {
-        Box::pin(self.registrar.server.inner.read(read_time))
+        Box::pin(self.registrar.server.read(read_time))
     }
 
     fn propose_downtime(&self, length_ms: u64, reason: String) -> MetadataFuture<'_, u64> {

@@ -1,8 +1,7 @@
 //! The names of labels, and the labels of buckets, as operators change them.
 
 use super::DowntimeOperator;
-use crate::server::{MetadataServer, ServerCore, unexpected_reply};
-use metadata_raft::replicated_log::ReplicatedLog;
+use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::command::{ClusterCommand, Command, LabelWord};
 use metadata_state::feature_level;
 use metadata_state::queries::label_names::label_change;
@@ -14,7 +13,7 @@ use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
 use types::wire::metadata::{MetadataError, MetadataFuture};
 use types::{Label, LabelCatalogue};
 
-impl ServerCore {
+impl MetadataServer {
     /// The names of all labels.
     pub(crate) async fn label_names(&self) -> Result<Vec<LabelEntry>, MetadataError> {
         let row = self.read(|store| LABEL_NAMES.get(store, &()));
@@ -28,7 +27,10 @@ impl ServerCore {
     }
 
     /// What would need two operators if these entries replaced the present ones.
-    pub(crate) async fn review_labels(
+    ///
+    /// # Errors
+    /// When an entry is not allowed, or the service does not answer.
+    pub async fn review_labels(
         &self,
         entries: Vec<LabelEntry>,
     ) -> Result<Vec<GuardedChange>, MetadataError> {
@@ -38,7 +40,10 @@ impl ServerCore {
     }
 
     /// Replaces all entries for an operator, or asks for that as one of two.
-    pub(crate) async fn load_labels(
+    ///
+    /// # Errors
+    /// When an entry is not allowed, or the service does not answer.
+    pub async fn load_labels(
         &self,
         by: u64,
         entries: Vec<LabelEntry>,
@@ -67,40 +72,6 @@ impl ServerCore {
     }
 }
 
-/// For `strongroom dev`, whose one operator calls the servers in their process.
-impl<L: ReplicatedLog> MetadataServer<L> {
-    /// What would need two operators if these entries replaced the present names of labels.
-    ///
-    /// # Errors
-    /// When an entry is not allowed, or the service does not answer.
-    pub async fn review_labels(
-        &self,
-        entries: Vec<LabelEntry>,
-    ) -> Result<Vec<GuardedChange>, MetadataError> {
-        self.inner.review_labels(entries).await
-    }
-
-    /// Replaces the names of labels for the operator `by`, or asks for that as one of two.
-    ///
-    /// # Errors
-    /// When an entry is not allowed, or the service does not answer.
-    pub async fn load_labels(
-        &self,
-        by: u64,
-        entries: Vec<LabelEntry>,
-    ) -> Result<LabelLoad, MetadataError> {
-        self.inner.load_labels(by, entries).await
-    }
-
-    /// Gives a bucket another label for the operator `by`, or asks for that as one of two.
-    ///
-    /// # Errors
-    /// When the label is not allowed, or the service does not answer.
-    pub async fn relabel(&self, by: u64, change: Relabel) -> Result<Relabelled, MetadataError> {
-        self.inner.relabel(by, change).await
-    }
-}
-
 /// What the names of these entries mean, if no text could mean two labels.
 fn checked_words(entries: &[LabelEntry]) -> Result<Vec<LabelWord>, MetadataError> {
     if let Err(bad) = LabelCatalogue::new(entries.to_vec()) {
@@ -113,23 +84,18 @@ fn checked_words(entries: &[LabelEntry]) -> Result<Vec<LabelWord>, MetadataError
 
 impl LabelNames for DowntimeOperator {
     fn labels(&self) -> MetadataFuture<'_, Vec<LabelEntry>> {
-        Box::pin(self.registrar.server.inner.label_names())
+        Box::pin(self.registrar.server.label_names())
     }
 
     fn review_labels(&self, entries: Vec<LabelEntry>) -> MetadataFuture<'_, Vec<GuardedChange>> {
-        Box::pin(self.registrar.server.inner.review_labels(entries))
+        Box::pin(self.registrar.server.review_labels(entries))
     }
 
     fn load_labels(&self, entries: Vec<LabelEntry>) -> MetadataFuture<'_, LabelLoad> {
-        Box::pin(
-            self.registrar
-                .server
-                .inner
-                .load_labels(self.number, entries),
-        )
+        Box::pin(self.registrar.server.load_labels(self.number, entries))
     }
 
     fn relabel(&self, change: Relabel) -> MetadataFuture<'_, Relabelled> {
-        Box::pin(self.registrar.server.inner.relabel(self.number, change))
+        Box::pin(self.registrar.server.relabel(self.number, change))
     }
 }

@@ -109,7 +109,7 @@ impl Registrar {
     }
 
     fn use_ring_version(&self, config: &RegistrarConfig, version: u32) {
-        self.server.inner.keys.use_version(version);
+        self.server.keys.use_version(version);
         config.secrets.use_version(version);
     }
 
@@ -127,7 +127,7 @@ impl Registrar {
 
     fn store_ring_key(&self, config: &RegistrarConfig, ring: RingKey) -> Result<(), SecretsError> {
         config.secrets.add(&ring)?;
-        self.server.inner.keys.add(ring);
+        self.server.keys.add(ring);
         Ok(())
     }
 

@@ -1,18 +1,16 @@
 //! Removes servers and their disks. Checks the request before the log decides, and explains a refusal.
 
-use crate::server::{MetadataServer, ServerCore};
+use crate::server::MetadataServer;
 use crate::upkeep::unreadable_objects::disks_of_removed_servers;
-use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::tables::DELETION_HOLD;
-use types::id::{BucketId, DiskId, NodeId};
-use types::name::ObjectKey;
-use types::wire::admin::{DiskSlots, UnreadablePage};
+use types::id::{DiskId, NodeId};
+use types::wire::admin::DiskSlots;
 use types::wire::metadata::MetadataError;
 
-impl<L: ReplicatedLog> MetadataServer<L> {
+impl MetadataServer {
     /// Removes a server and its disks from the cluster. The disks must have no slots.
     ///
     /// # Errors
@@ -23,13 +21,13 @@ impl<L: ReplicatedLog> MetadataServer<L> {
             return Err(in_use(node, &disks));
         }
         if !disks.is_empty() {
-            self.inner.refuse_while_held().await?;
+            self.refuse_while_held().await?;
         }
         let remove = ClusterCommand::RemoveNode {
             node,
             revoked: false,
         };
-        match self.inner.propose_raw(Command::Cluster(remove)).await? {
+        match self.propose_raw(Command::Cluster(remove)).await? {
             // A disk has got a slot in the meantime.
             Reply::Refused(Refusal::ServerInUse) => Err(in_use(node, &self.disks_of(node).await?)),
             reply => reply.into_result().map(drop),
@@ -45,7 +43,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
             node,
             revoked: true,
         };
-        self.inner.propose(Command::Cluster(revoke)).await.map(drop)
+        self.propose(Command::Cluster(revoke)).await.map(drop)
     }
 
     /// Admits servers that are locked out since a restore.
@@ -54,7 +52,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// When one of them is unknown or was removed, or the service does not answer.
     pub async fn let_in(&self, nodes: Vec<NodeId>) -> Result<(), MetadataError> {
         let let_in = ClusterCommand::LetIn { nodes };
-        self.inner.propose(Command::Cluster(let_in)).await.map(drop)
+        self.propose(Command::Cluster(let_in)).await.map(drop)
     }
 
     /// Says in which rack a server stands. Groups that are laid out later, and balancing, go by it.
@@ -62,9 +60,9 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// # Errors
     /// When there is no such server, the name is too long, or the service does not answer.
     pub async fn set_rack(&self, node: NodeId, rack: Option<String>) -> Result<(), MetadataError> {
-        self.inner.require_level(feature_level::RACKS).await?;
+        self.require_level(feature_level::RACKS).await?;
         let set = ClusterCommand::SetRack { node, rack };
-        self.inner.propose(Command::Cluster(set)).await.map(drop)
+        self.propose(Command::Cluster(set)).await.map(drop)
     }
 
     /// Assigns a disk of a revoked server to another server.
@@ -73,13 +71,12 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// When its server was not revoked, there is no such disk or server, the feature level is too low, or the service
     /// does not answer.
     pub async fn adopt_disk(&self, disk: DiskId, node: NodeId) -> Result<(), MetadataError> {
-        let inner = &self.inner;
         // A server of an earlier build could no longer read the log.
-        if inner.read(feature_level::of_cluster).await? < feature_level::SERVER_REMOVAL {
+        if self.read(feature_level::of_cluster).await? < feature_level::SERVER_REMOVAL {
             return Err(Refusal::LevelTooLow.into());
         }
         let adopt = Command::Cluster(ClusterCommand::AdoptDisk { disk, node });
-        match inner.propose_raw(adopt).await? {
+        match self.propose_raw(adopt).await? {
             Reply::Refused(Refusal::DiskInUse) => {
                 let text = format!(
                     "{disk} is not for adoption: its server was not revoked, or another disk takes its place"
@@ -90,24 +87,12 @@ impl<L: ReplicatedLog> MetadataServer<L> {
         }
     }
 
-    /// Objects after `after` that cannot be read, or could not without a server.
-    ///
-    /// # Errors
-    /// When the service does not answer.
-    pub async fn unreadable(
-        &self,
-        without: Option<NodeId>,
-        after: Option<(BucketId, ObjectKey)>,
-    ) -> Result<UnreadablePage, MetadataError> {
-        self.inner.unreadable(without, after).await
-    }
-
     /// Whether a disk is in a server that was removed.
     ///
     /// # Errors
     /// When the service does not answer.
     pub async fn is_in_removed(&self, disk: DiskId) -> Result<bool, MetadataError> {
-        let disks = self.inner.read(disks_of_removed_servers).await?;
+        let disks = self.read(disks_of_removed_servers).await?;
         Ok(disks.contains(&disk))
     }
 
@@ -116,9 +101,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
         disks.retain(|disk| disk.node == node);
         Ok(disks)
     }
-}
 
-impl ServerCore {
     /// Refuses while deletions are held. By the rows of a backup a disk may have no slots, and still hold data that is
     /// needed.
     pub(crate) async fn refuse_while_held(&self) -> Result<(), MetadataError> {

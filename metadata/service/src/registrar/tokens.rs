@@ -54,8 +54,7 @@ impl Registrar {
     /// Checks that a gateway may be limited to this label.
     async fn may_bind(&self, label: &Label) -> Result<(), MetadataError> {
         // A server of an earlier build would ignore the label, and have other rows.
-        if self.server.inner.read(feature_level::of_cluster).await? < feature_level::GATEWAY_LABELS
-        {
+        if self.server.read(feature_level::of_cluster).await? < feature_level::GATEWAY_LABELS {
             return Err(Refusal::LevelTooLow.into());
         }
         let ids = label.compartments.len() + label.releasability.len();
@@ -69,7 +68,7 @@ impl Registrar {
     }
 
     pub(super) async fn all_tokens(&self) -> Result<Vec<TokenInfo>, MetadataError> {
-        self.server.inner.read(read_tokens).await
+        self.server.read(read_tokens).await
     }
 }
 

@@ -4,7 +4,7 @@
 //! lie between the reads (`docs/design/repair.md`, "Orphans"). The epoch is that of the group table, so a storage
 //! server that has joined a slot since then judges again.
 
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use metadata_state::apply::first_unissued_id;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -19,7 +19,7 @@ use types::placement::Slot;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{ChunkCoverage, ChunkRange, CoveredRun, MAX_COVERED_RUNS};
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn covered(
         &self,
         group: GroupId,

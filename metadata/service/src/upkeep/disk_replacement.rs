@@ -4,7 +4,7 @@
 //! repeated. Nothing is remembered in between: the rows say what is left to do. If two servers do it at once, they only
 //! do some steps twice.
 
-use crate::server::{ServerCore, run_to_completion, unexpected_reply};
+use crate::server::{MetadataServer, run_to_completion, unexpected_reply};
 use metadata_state::apply::MAX_SWAPS;
 use metadata_state::command::{ClusterCommand, Command, MemberSwap, NamespaceCommand};
 use metadata_state::placement::replacement_planner;
@@ -23,7 +23,7 @@ const GROUPS_AT_ONCE: usize = 16;
 /// After this many rounds somebody else seems to keep changing the groups.
 const ROUNDS: usize = 10_000;
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn replace_disk(
         self: &Arc<Self>,
         lost: DiskId,
@@ -32,10 +32,10 @@ impl ServerCore {
         self.cluster(ClusterCommand::BeginReplacement { lost, new })
             .await?;
         let turn = Arc::clone(&self.replacing).lock_owned().await;
-        let inner = Arc::clone(self);
+        let server = Arc::clone(self);
         run_to_completion(async move {
             let _turn = turn;
-            inner.move_slots_to_successor(lost).await
+            server.move_slots_to_successor(lost).await
         })
         .await
     }

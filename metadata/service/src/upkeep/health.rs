@@ -9,7 +9,7 @@
 use super::placement_index::PlacementIndex;
 use super::repair_tasks::PAGE_ROWS;
 use super::unreadable_objects::disks_of_removed_servers;
-use crate::server::{ServerCore, run_to_completion};
+use crate::server::{MetadataServer, run_to_completion};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BLOBS, DEAD_BLOBS, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,7 +101,7 @@ pub(crate) fn slot_bit(slot: Slot) -> SlotSet {
     1_u32.checked_shl(u32::from(slot.0)).unwrap_or(0)
 }
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn health(
         self: &Arc<Self>,
         away: Vec<DiskId>,
@@ -127,9 +127,9 @@ impl ServerCore {
         if let Some(tally) = held.as_ref().filter(|tally| tally.is_fresh()) {
             return Ok(tally.clone());
         }
-        let inner = Arc::clone(self);
+        let server = Arc::clone(self);
         run_to_completion(async move {
-            let tally = Arc::new(inner.build_tally().await?);
+            let tally = Arc::new(server.build_tally().await?);
             *held = Some(tally.clone());
             Ok(tally)
         })

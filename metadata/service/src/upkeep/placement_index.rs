@@ -1,6 +1,6 @@
 //! The slots of each disk. It is the group table by disk, and is kept until the table's version rises.
 
-use crate::server::{ServerCore, lock};
+use crate::server::{MetadataServer, lock};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{GROUP_TABLE_VERSION, GROUPS};
 use std::collections::{BTreeMap, HashMap};
@@ -51,7 +51,7 @@ impl PlacementIndex {
     }
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Reads rows and the placement of the same moment, linearizably.
     pub(crate) async fn read_placed<T: Send + 'static>(
         &self,

@@ -7,7 +7,7 @@
 use super::health::RepairTally;
 use super::placement_index::PlacementIndex;
 use super::slot_moves::closing_epoch;
-use crate::server::ServerCore;
+use crate::server::MetadataServer;
 use crate::upkeep::first_behind;
 use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{ClusterCommand, EndMove};
@@ -33,7 +33,7 @@ struct RepairSearch {
     done: bool,
 }
 
-impl ServerCore {
+impl MetadataServer {
     pub(crate) async fn repairs(
         self: &Arc<Self>,
         disk: DiskId,
@@ -61,9 +61,7 @@ impl ServerCore {
             }
         }
     }
-}
 
-impl ServerCore {
     /// Raises groups to the epoch at which the namespace has closed a slot. A replacement that opened the group during
     /// a move can leave it behind. Then commits would record the slot as missing for ever, and no report about it would
     /// count.

@@ -1,6 +1,6 @@
 //! Seals the list of who has access. Storage servers keep it for a restore.
 
-use crate::server::{ServerCore, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::restore::access_list::{AccessHolders, AccessList};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub(crate) struct CachedAccessList {
     took: Duration,
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// The sealed list, if it differs from the one that the caller knows.
     pub(crate) async fn access(
         self: &Arc<Self>,

@@ -15,9 +15,8 @@
 
 use super::placement_index::PlacementIndex;
 use super::unreadable_objects::disks_of_removed_servers;
-use crate::server::{MetadataServer, ServerCore, lock, unexpected_reply};
+use crate::server::{MetadataServer, lock, unexpected_reply};
 use futures::future::join_all;
-use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{
     BeginMove, ClusterCommand, Command, EndMove, GroupSummary, NamespaceCommand,
@@ -70,7 +69,7 @@ pub(crate) struct DiskReports {
 }
 
 /// Carries out the moves while this server leads.
-pub(crate) async fn run(server: Arc<ServerCore>, mut stopped: watch::Receiver<bool>) {
+pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
     let mut leads_since = None;
     let work = async {
         loop {
@@ -158,7 +157,7 @@ fn read_wanted(
     Ok(Some((MoveGoals::read(store, dying)?, moving)))
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Continues the moves under way, ends those that are complete or no longer wanted, and begins new ones.
     async fn move_round(&self, leads_since: Instant) -> Result<(), MetadataError> {
         let dying = lock(&self.disk_reports).dying();
@@ -485,20 +484,19 @@ pub(crate) fn closing_epoch(
     closed.filter(|closed| *closed > group.epoch)
 }
 
-impl<L: ReplicatedLog> MetadataServer<L> {
+impl MetadataServer {
     /// Begins to move all slots of a disk to others, or stops it.
     ///
     /// # Errors
     /// When others have no room for them, the disk is unknown, the feature level is too low, or the service does not
     /// answer.
     pub async fn drain_disk(&self, disk: DiskId, drain: bool) -> Result<(), MetadataError> {
-        let inner = &self.inner;
-        inner.require_slot_moves().await?;
+        self.require_slot_moves().await?;
         if drain {
             // Slots that cannot leave a dying disk do not matter here.
             let read = |store: &Store, _: &PlacementIndex| MoveGoals::read(store, &BTreeSet::new());
-            let (placement, mut wanted) = inner.read_with_placement(read).await?;
-            wanted.takers = &wanted.takers - &lock(&inner.disk_reports).dying();
+            let (placement, mut wanted) = self.read_with_placement(read).await?;
+            wanted.takers = &wanted.takers - &lock(&self.disk_reports).dying();
             wanted.drained.insert(disk);
             wanted.takers.remove(&disk);
             let stuck = move_planner::find_stuck_group(&SlotLayout {
@@ -517,8 +515,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
                 return Err(MetadataError::DisksUnchanged(text));
             }
         }
-        inner
-            .propose_cluster_change(ClusterCommand::DrainDisk { disk, drain })
+        self.propose_cluster_change(ClusterCommand::DrainDisk { disk, drain })
             .await?;
         match drain {
             true => tracing::info!(%disk, "the disk is drained"),
@@ -532,11 +529,10 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// # Errors
     /// When it has slots, or is not drained, or the service does not answer.
     pub async fn remove_disk(&self, disk: DiskId) -> Result<(), MetadataError> {
-        let inner = &self.inner;
-        inner.require_slot_moves().await?;
-        inner.refuse_while_held().await?;
+        self.require_slot_moves().await?;
+        self.refuse_while_held().await?;
         let remove = Command::Cluster(ClusterCommand::RemoveDisk { disk });
-        match inner.propose_raw(remove).await? {
+        match self.propose_raw(remove).await? {
             Reply::Refused(Refusal::DiskInUse) => {
                 let text = format!("{disk} is not drained, or still has slots");
                 Err(MetadataError::DisksUnchanged(text))
@@ -551,9 +547,8 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// # Errors
     /// When the feature level is too low, or the service does not answer.
     pub async fn balance(&self, on: bool) -> Result<(), MetadataError> {
-        self.inner.require_slot_moves().await?;
-        self.inner
-            .propose_cluster_change(ClusterCommand::Balance { on })
+        self.require_slot_moves().await?;
+        self.propose_cluster_change(ClusterCommand::Balance { on })
             .await
     }
 
@@ -562,14 +557,14 @@ impl<L: ReplicatedLog> MetadataServer<L> {
     /// # Errors
     /// When the service does not answer.
     pub async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
-        let dying = lock(&self.inner.disk_reports).dying();
+        let dying = lock(&self.disk_reports).dying();
         let read = move |store: &Store, _: &PlacementIndex| {
             let drains = DRAINS.entries(store, &[]).map(|row| Ok(row?.0));
             let drains: BTreeSet<DiskId> = drains.collect::<Result<_, StoreError>>()?;
             Ok((MoveGoals::read(store, &dying)?, drains))
         };
-        let (placement, (wanted, drains)) = self.inner.read_with_placement(read).await?;
-        let movers = lock(&self.inner.disk_reports);
+        let (placement, (wanted, drains)) = self.read_with_placement(read).await?;
+        let movers = lock(&self.disk_reports);
         let of_disk = |disk: &Disk| DiskSlots {
             disk: disk.id,
             node: disk.node,
@@ -585,9 +580,7 @@ impl<L: ReplicatedLog> MetadataServer<L> {
             waiting: movers.waiting(&wanted, &placement),
         })
     }
-}
 
-impl ServerCore {
     pub(crate) async fn require_slot_moves(&self) -> Result<(), MetadataError> {
         // A server of an earlier build could no longer read the log.
         match self.read(feature_level::of_cluster).await? < feature_level::SLOT_MOVES {

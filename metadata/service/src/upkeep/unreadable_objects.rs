@@ -4,7 +4,7 @@
 //! search goes page by page, since there may be many millions of objects.
 
 use super::health::{SlotSet, slot_bit};
-use crate::server::{ServerCore, lock};
+use crate::server::{MetadataServer, lock};
 use metadata_state::queries::datasets::{self, KeptObject};
 use metadata_state::queries::object_lookup::runs_covering;
 use metadata_state::queries::versions::{self, VersionCursor};
@@ -72,9 +72,12 @@ fn disks_in(store: &Store, is: impl Fn(NodeId) -> bool) -> Result<BTreeSet<DiskI
     Ok(disks)
 }
 
-impl ServerCore {
+impl MetadataServer {
     /// Objects after `after` that cannot be read now, as far as this leader knows, or could not without a server.
-    pub(crate) async fn unreadable(
+    ///
+    /// # Errors
+    /// When the service does not answer.
+    pub async fn unreadable(
         self: &Arc<Self>,
         without: Option<NodeId>,
         after: Option<(BucketId, ObjectKey)>,

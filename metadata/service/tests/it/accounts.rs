@@ -1,6 +1,6 @@
 //! Users and access keys: what `apply` allows, and the service on top of it.
 
-use crate::fixture::{Machine, MemoryLog, Outage, bucket_name, profile};
+use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, bucket_name, profile};
 use bytes::Bytes;
 use std::sync::Arc;
 use strongroom_metadata::command::{ClusterCommand, NamespaceCommand, RaiseLevel};
@@ -143,7 +143,7 @@ fn what_gateways_learn_is_noted() {
     assert!(DISCLOSED_KEYS.contains(&machine.store, &left).unwrap());
 }
 
-type Service = Arc<MetadataServer<MemoryLog>>;
+type Service = Arc<MetadataServer>;
 
 fn service() -> Service {
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
@@ -246,7 +246,7 @@ async fn an_edited_row_gives_no_secret() {
     let service = service();
     let made = user_with_key(&service, "alice").await;
     let other = user_with_key(&service, "bob").await;
-    let machine = &service.log().0;
+    let machine = &service.memory_log().0;
     let row = |id: &String| ACCESS_KEYS.get(&machine.store, id).unwrap().unwrap();
     let put = |id: &String, row: &AccessKeyRow| {
         let mut txn = machine.store.begin();
@@ -305,7 +305,7 @@ async fn owners_stay() {
         "bob"
     );
     // A repeated request gets the same answer. A request that expects another owner is refused.
-    let machine = &service.log().0;
+    let machine = &service.memory_log().0;
     let bucket = BUCKETS
         .scan(&machine.store, &[])
         .next()

@@ -1,6 +1,6 @@
 //! Access keys that two operators approve.
 
-use crate::fixture::{Machine, MemoryLog, Outage, profile};
+use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, profile};
 use bytes::Bytes;
 use strongroom_metadata::apply::APPROVAL_MS;
 use strongroom_metadata::command::{ApprovalCommand, ClusterCommand, Command, DowntimeCommand};
@@ -255,6 +255,6 @@ async fn the_service_says_how_a_key_is_approved() {
     let says_how =
         matches!(&refused, Err(MetadataError::NotApproved(text)) if text.contains(command));
     assert!(says_how, "{refused:?}");
-    approve_as_two(&service.log().0, &key_of("ada", at(2)));
+    approve_as_two(&service.memory_log().0, &key_of("ada", at(2)));
     assert_eq!(add().await.unwrap().key.label, at(2));
 }

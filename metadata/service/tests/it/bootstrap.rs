@@ -1,6 +1,6 @@
 //! A cluster whose first start was interrupted.
 
-use crate::fixture::{Machine, MemoryLog, Outage, planned_groups, profile};
+use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, planned_groups, profile};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use strongroom_metadata::BootstrapError;
@@ -10,7 +10,7 @@ use types::placement::{Disk, Group};
 use types::profile::DiskClass;
 use types::wire::metadata::MetadataError;
 
-async fn server(disks: usize) -> Arc<MetadataServer<MemoryLog>> {
+async fn server(disks: usize) -> Arc<MetadataServer> {
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
     let config = ServerConfig::new(profile());
     let server = MetadataServer::start(MemoryLog(Machine::new(), Outage::default()), keys, config);
@@ -21,15 +21,15 @@ async fn server(disks: usize) -> Arc<MetadataServer<MemoryLog>> {
     server
 }
 
-async fn admit(server: &MetadataServer<MemoryLog>, node: types::NodeId) {
+async fn admit(server: &MetadataServer, node: types::NodeId) {
     let id = server.reserve_disk_id().await.unwrap();
     let class = DiskClass::Flash;
     server.admit_disk(Disk { id, node, class }).await.unwrap();
 }
 
 /// How often each list of members occurs in groups and in the plan. Every group is known to commits.
-fn made_and_planned(server: &MetadataServer<MemoryLog>) -> [BTreeMap<String, usize>; 2] {
-    let store = &server.log().0.store;
+fn made_and_planned(server: &MetadataServer) -> [BTreeMap<String, usize>; 2] {
+    let store = &server.memory_log().0.store;
     let groups: Vec<Group> = GROUPS.scan(store, &[]).map(|row| row.unwrap().1).collect();
     for group in &groups {
         assert!(GROUP_EPOCHS.contains(store, &group.id).unwrap());
@@ -54,14 +54,14 @@ async fn a_layout_that_was_cut_short_is_completed() {
     // Reserve, create, reserve, create, and announce in two commands.
     for proposals in 0..6 {
         let server = server(40).await;
-        server.log().1.after(proposals);
+        server.memory_log().1.after(proposals);
         let cut = server.create_groups(profile()).await;
         let unavailable = matches!(
             cut,
             Err(BootstrapError::Service(MetadataError::Unavailable(_)))
         );
         assert!(unavailable, "{proposals}: {cut:?}");
-        server.log().1.ends();
+        server.memory_log().1.ends();
         server.create_groups(profile()).await.unwrap();
         let [made, planned] = made_and_planned(&server);
         assert_eq!(made, planned, "{proposals}");
@@ -77,8 +77,8 @@ async fn a_disk_that_comes_later_changes_no_layout() {
     let [made, planned] = made_and_planned(&server);
     assert_eq!(made, planned);
     admit(&server, types::NodeId::new(1)).await;
-    let before = server.log().0.store.running_digest();
+    let before = server.memory_log().0.store.running_digest();
     server.create_groups(profile()).await.unwrap();
-    assert_eq!(server.log().0.store.running_digest(), before);
+    assert_eq!(server.memory_log().0.store.running_digest(), before);
     server.shutdown().await;
 }

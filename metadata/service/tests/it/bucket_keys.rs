@@ -1,5 +1,6 @@
 //! A bucket's key exists as long as the bucket.
 
+use crate::fixture::OverMemoryLog;
 use crate::service::Gateway;
 use std::time::Duration;
 use strongroom_metadata::tables::{BUCKET_IDS, KEKS};
@@ -9,7 +10,7 @@ use types::wire::metadata::{DeleteBucket, MetadataError};
 
 /// The buckets with a key, and the number of ids without a bucket.
 fn keys_and_idle_ids(gateway: &Gateway) -> (Vec<u64>, usize) {
-    let store = &gateway.server.log().0.store;
+    let store = &gateway.server.memory_log().0.store;
     let number = |row: Vec<u8>| u64::from_be_bytes(row[..8].try_into().unwrap());
     let keys = KEKS.scan(store, &[]).map(|row| number(row.unwrap().0));
     (keys.collect(), BUCKET_IDS.scan(store, &[]).count())
@@ -30,7 +31,7 @@ async fn wait() {
 #[tokio::test]
 async fn a_request_without_a_session_makes_no_key() {
     let mut gateway = Gateway::new().await;
-    let before = gateway.server.log().0.store.running_digest();
+    let before = gateway.server.memory_log().0.store.running_digest();
     let good = gateway.create("another");
     let mut invented = good.clone();
     invented.request.session = SessionId::new(999);
@@ -44,7 +45,7 @@ async fn a_request_without_a_session_makes_no_key() {
         let refused = gateway.server.create_bucket(request).await;
         assert!(matches!(refused, Err(MetadataError::Malformed(_))));
     }
-    assert_eq!(gateway.server.log().0.store.running_digest(), before);
+    assert_eq!(gateway.server.memory_log().0.store.running_digest(), before);
 }
 
 /// Of two simultaneous requests for one name, one gets the bucket, and the other's key is destroyed. The same holds for
@@ -97,10 +98,10 @@ async fn keys_that_were_left_are_destroyed() {
     for proposals in 0..4 {
         let mut gateway = Gateway::new().await;
         let create = gateway.create("another");
-        gateway.server.log().1.after(proposals);
+        gateway.server.memory_log().1.after(proposals);
         let made = gateway.server.create_bucket(create.clone()).await;
         assert_eq!(made.is_ok(), proposals >= 3);
-        gateway.server.log().1.ends();
+        gateway.server.memory_log().1.ends();
         let made = gateway.server.create_bucket(create).await.unwrap();
         wait().await;
         let expected = vec![gateway.bucket.id.get(), made.id.get()];
@@ -108,10 +109,10 @@ async fn keys_that_were_left_are_destroyed() {
 
         let server = &gateway.server;
         gateway.session = server.open_session(NodeId::new(1)).await.unwrap().id;
-        server.log().1.after(proposals);
+        server.memory_log().1.after(proposals);
         let deleted = delete(&mut gateway, made.id).await;
         assert_eq!(deleted.is_ok(), proposals >= 1);
-        gateway.server.log().1.ends();
+        gateway.server.memory_log().1.ends();
         wait().await;
         let mut expected = vec![gateway.bucket.id.get()];
         expected.extend((proposals == 0).then_some(made.id.get()));

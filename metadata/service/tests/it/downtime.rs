@@ -1,6 +1,6 @@
 //! Downtime of the whole cluster, which two operators add to cluster time.
 
-use crate::fixture::{Machine, World};
+use crate::fixture::{Machine, OverMemoryLog, World};
 use crate::upkeep::{DELAY, gateway};
 use std::time::Duration;
 use strongroom_metadata::apply::{DOWNTIME_PROPOSAL_TTL_MS, MAX_TICK_MS, SESSION_TTL_MS};
@@ -116,7 +116,7 @@ async fn what_is_read_stays() {
     let mut gateway = gateway().await;
     gateway.write("object", 1, &[]).await;
     gateway.delete(gateway.bucket.id, "object").await;
-    add(&gateway.server.log().0, 3 * DAY);
+    add(&gateway.server.memory_log().0, 3 * DAY);
     let second = Duration::from_secs(1);
     tokio::time::sleep(DELAY - second).await;
     assert!(gateway.all_deletes().await.values().all(Vec::is_empty));

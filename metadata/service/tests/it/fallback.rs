@@ -1,6 +1,6 @@
 //! Chunks with a fallback profile, for which no group of their blob's profile had room.
 
-use crate::fixture::{Machine, MemoryLog, Outage, World, profile, run_of};
+use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, World, profile, run_of};
 use std::collections::BTreeSet;
 use strongroom_metadata::command::{GroupSummary, NamespaceCommand, RaiseLevel};
 use strongroom_metadata::tables::{BLOBS, BlobRowLocation, REPAIRS, SHARD_DELETIONS};
@@ -78,7 +78,7 @@ fn a_run_may_be_coded_otherwise_than_its_blob() {
     }
 }
 
-async fn server(servers: &[u32], raised: bool) -> std::sync::Arc<MetadataServer<MemoryLog>> {
+async fn server(servers: &[u32], raised: bool) -> std::sync::Arc<MetadataServer> {
     let machine = Machine::new();
     // Its cluster time has moved before, so it does not get a level by itself.
     machine.tick(1000);
@@ -100,7 +100,7 @@ async fn server(servers: &[u32], raised: bool) -> std::sync::Arc<MetadataServer<
     server
 }
 
-async fn profiles(server: &MetadataServer<MemoryLog>) -> Vec<String> {
+async fn profiles(server: &MetadataServer) -> Vec<String> {
     let table = server.group_table(0).await.unwrap().unwrap();
     let profile = |group: &Group| (group.profile.data_shards(), group.profile.to_string());
     let profiles: BTreeSet<_> = table.groups.iter().map(profile).collect();
@@ -124,10 +124,10 @@ async fn groups_are_made_for_when_a_server_is_away() {
         assert_eq!(chosen.to_string(), expected[0], "{servers:?}");
         server.create_groups(chosen).await.unwrap();
         assert_eq!(profiles(&server).await, expected, "{servers:?}");
-        let before = server.log().0.store.running_digest();
+        let before = server.memory_log().0.store.running_digest();
         let again = server.fitting_profile().await.unwrap();
         server.create_groups(again).await.unwrap();
-        assert_eq!(server.log().0.store.running_digest(), before);
+        assert_eq!(server.memory_log().0.store.running_digest(), before);
         server.shutdown().await;
     }
 

@@ -129,6 +129,17 @@ impl Machine {
 /// A log of one server in memory. It applies proposals one by one.
 pub(crate) struct MemoryLog(pub(crate) Machine, pub(crate) Outage);
 
+/// A server that was started on a [`MemoryLog`].
+pub(crate) trait OverMemoryLog {
+    fn memory_log(&self) -> &MemoryLog;
+}
+
+impl OverMemoryLog for strongroom_metadata::MetadataServer {
+    fn memory_log(&self) -> &MemoryLog {
+        self.log_as().expect("its log is in memory")
+    }
+}
+
 /// When the log stops answering: after this many more proposals. It does not apply what it does not answer.
 #[derive(Default)]
 pub(crate) struct Outage(Mutex<Option<usize>>, AtomicBool, SetClock);

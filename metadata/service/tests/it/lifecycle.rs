@@ -1,6 +1,6 @@
 //! Lifecycle rules, compared with a plain list of versions and dates.
 
-use crate::fixture::{Machine, World, key};
+use crate::fixture::{Machine, OverMemoryLog, World, key};
 use crate::service::Gateway;
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -542,7 +542,7 @@ async fn a_leader_carries_out_sealed_rules() {
         document: Some(LifecycleRules(vec![tagged]).encode()),
     };
     gateway.server.set_bucket_setting(set).await.unwrap();
-    let machine = &gateway.server.log().0;
+    let machine = &gateway.server.memory_log().0;
     pass(machine, 2 * 24 + 2);
     let hold = DeletionHoldRow {
         since: WallTime(0),

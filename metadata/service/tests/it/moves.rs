@@ -1,5 +1,6 @@
 //! Slots move from disk to disk: the steps of leader and disks, over a log in memory.
 
+use crate::fixture::OverMemoryLog;
 use crate::fixture::chunk_bytes;
 use crate::service::Gateway;
 use crate::upkeep::{gateway, member};
@@ -243,7 +244,11 @@ async fn a_move_compares() {
     let changes = |command| {
         let version = || GROUP_TABLE_VERSION.get(gateway.store(), &()).unwrap();
         let before = version();
-        let reply = gateway.server.log().0.apply(Command::Cluster(command));
+        let reply = gateway
+            .server
+            .memory_log()
+            .0
+            .apply(Command::Cluster(command));
         assert_eq!(reply, Reply::Done);
         version() != before
     };
@@ -400,7 +405,11 @@ async fn a_group_comes_to_its_epoch() {
         epoch: Epoch(5),
         slots: vec![Slot(1)],
     };
-    let raised = gateway.server.log().0.apply(Command::Namespace(raise));
+    let raised = gateway
+        .server
+        .memory_log()
+        .0
+        .apply(Command::Namespace(raise));
     assert_eq!(raised, Reply::Done);
     gateway.write("object", 1, &[]).await;
     let disk = member(&table.groups[0], 1);

@@ -1,5 +1,6 @@
 //! Multipart uploads as a gateway sees them, over a log in memory.
 
+use crate::fixture::OverMemoryLog;
 use crate::fixture::key;
 use crate::service::Gateway;
 use bytes::Bytes;
@@ -150,7 +151,7 @@ impl Gateway {
 
     /// Waits until the only upload rows left are those of visible objects.
     pub(crate) async fn swept(&self) {
-        let store = &self.server.log().0.store;
+        let store = &self.server.memory_log().0.store;
         let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
         loop {
             let left = [
@@ -286,7 +287,7 @@ async fn edited_manifests_and_parts_are_refused() {
     let mut gateway = Gateway::new().await;
     let version = gateway.multipart("object", 600).await;
     let other = gateway.multipart("other", 600).await;
-    let store = &gateway.server.log().0.store;
+    let store = &gateway.server.memory_log().0.store;
     let manifest: Vec<(u64, ManifestRow)> = MANIFESTS
         .scan(store, &version.bytes())
         .map(|row| {
@@ -394,14 +395,14 @@ pub(crate) fn put<K: TableKey, V>(gateway: &Gateway, table: &Table<K, V>, row_ke
 where
     V: serde::Serialize + serde::de::DeserializeOwned,
 {
-    let store = &gateway.server.log().0.store;
+    let store = &gateway.server.memory_log().0.store;
     let mut txn = store.begin();
     table.put(&mut txn, row_key, row);
     store.commit(txn.into_changes(), b"").unwrap();
 }
 
 fn part(gateway: &Gateway, version: VersionId, number: u32) -> ((VersionId, u32), PartRow) {
-    let store = &gateway.server.log().0.store;
+    let store = &gateway.server.memory_log().0.store;
     let row = PARTS.get(store, &(version, number)).unwrap();
     ((version, number), row.unwrap())
 }
@@ -529,7 +530,7 @@ async fn the_leader_sweeps() {
     };
     gateway.server.delete_bucket(delete).await.unwrap();
     gateway.swept().await;
-    let store = &gateway.server.log().0.store;
+    let store = &gateway.server.memory_log().0.store;
     assert_eq!(PARTS.scan(store, &[]).count(), 0);
     assert_eq!(MANIFESTS.scan(store, &[]).count(), 0);
     for row in BLOBS.scan(store, &[]) {
@@ -544,7 +545,7 @@ async fn rows_of_uploads_hold_no_plaintext() {
     gateway.multipart("shown", 3).await;
     let under_way = gateway.begin_upload("under way").await;
     gateway.upload_part("under way", under_way, 1).await;
-    let store = &gateway.server.log().0.store;
+    let store = &gateway.server.memory_log().0.store;
     let tables = [0x53, 0x54, 0x55, 0x56, 0x57];
     for row in store.rows() {
         let (row_key, value) = row.unwrap();

@@ -1,6 +1,6 @@
 //! Named keys: what `apply` allows, and the service on top of it.
 
-use crate::fixture::{Machine, MemoryLog, Outage, bucket_name, profile};
+use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, bucket_name, profile};
 use bytes::Bytes;
 use seal::RingKey;
 use seal::access_key::ring_key_version;
@@ -86,7 +86,7 @@ fn named_keys_live_and_die() {
     }
 }
 
-type Service = Arc<MetadataServer<MemoryLog>>;
+type Service = Arc<MetadataServer>;
 
 fn service(rings: Vec<RingKey>) -> Service {
     let keys = Keyring::new(seal::provider::default(), rings);
@@ -170,7 +170,7 @@ async fn a_new_ring_key_seals_named_keys_again() {
     let before = service(vec![old.clone()]);
     before.add_named_key(new("k")).await.unwrap();
     let row = |service: &Service| {
-        let row = NAMED_KEYS.get(&service.log().0.store, &"k".to_owned());
+        let row = NAMED_KEYS.get(&service.memory_log().0.store, &"k".to_owned());
         match row.unwrap() {
             Some(NamedKeyRow::Held { secret, .. }) => secret,
             row => panic!("{row:?}"),
@@ -189,7 +189,7 @@ async fn a_new_ring_key_seals_named_keys_again() {
         new: new("k"),
         secret,
     };
-    after.log().0.cluster(ClusterCommand::NamedKey(add));
+    after.memory_log().0.cluster(ClusterCommand::NamedKey(add));
     assert_eq!(ring_key_version(&row(&after)), Ok(1));
     tokio::time::sleep(Duration::from_secs(15)).await;
     assert_eq!(ring_key_version(&row(&after)), Ok(2));

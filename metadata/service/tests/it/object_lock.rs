@@ -1,6 +1,6 @@
 //! Object lock: no command, clock or administrator makes a bucket lose a locked version before its time.
 
-use crate::fixture::{Machine, World, key, profile};
+use crate::fixture::{Machine, OverMemoryLog, World, key, profile};
 use crate::service::Gateway;
 use crate::usage::delete_bucket;
 use metadata_state::restore::restored_rows::{RecoveryNotes, restore_rows};
@@ -607,7 +607,7 @@ async fn a_retention_ends_on_its_date() {
 #[tokio::test(start_paused = true)]
 async fn a_wrong_clock_sets_no_date() {
     let mut gateway = Gateway::lockable().await;
-    gateway.server.log().1.contradict_clock(true);
+    gateway.server.memory_log().1.contradict_clock(true);
     let put = gateway
         .retained(RetentionMode::Governance, wall_in(DAY))
         .await;
@@ -619,7 +619,7 @@ async fn a_wrong_clock_sets_no_date() {
     gateway.server.commit_object(held).await.unwrap();
     let locked = Err(MetadataError::VersionLocked);
     assert_eq!(gateway.try_to_delete(version).await, locked);
-    gateway.server.log().1.contradict_clock(false);
+    gateway.server.memory_log().1.contradict_clock(false);
     let put = gateway
         .retained(RetentionMode::Governance, wall_in(DAY))
         .await;
@@ -635,7 +635,7 @@ async fn a_clock_set_after_its_confirmation_sets_no_date() {
     let put = gateway
         .retained(RetentionMode::Compliance, wall_in(DAY))
         .await;
-    gateway.server.log().1.set_clock_once_confirmed(DAY);
+    gateway.server.memory_log().1.set_clock_once_confirmed(DAY);
     let refused = gateway.server.commit_object(put).await;
     assert_eq!(refused, Err(MetadataError::ClockContradicted));
     gateway.server.shutdown().await;

@@ -1,6 +1,6 @@
 //! Policies of users, and groups of users.
 
-use crate::fixture::{Machine, MemoryLog, Outage, profile};
+use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, profile};
 use std::sync::Arc;
 use strongroom_metadata::command::RaiseLevel;
 use strongroom_metadata::feature_level::KNOWN;
@@ -15,7 +15,7 @@ use types::wire::policies::{
     PolicyRefusal,
 };
 
-type Service = Arc<MetadataServer<MemoryLog>>;
+type Service = Arc<MetadataServer>;
 
 const TENANT: TenantId = TenantId::new(7);
 const ELSEWHERE: TenantId = TenantId::new(8);
@@ -227,7 +227,12 @@ async fn later_users_inherit_nothing() {
     service.remove_user("alice".to_owned()).await.unwrap();
     service.add_user("alice".to_owned(), TENANT).await.unwrap();
     assert_eq!(documents(&service, "alice").await, Vec::<String>::new());
-    assert_eq!(GROUP_MEMBERS.scan(&service.log().0.store, &[]).count(), 0);
+    assert_eq!(
+        GROUP_MEMBERS
+            .scan(&service.memory_log().0.store, &[])
+            .count(),
+        0
+    );
 }
 
 /// A user cannot be in more groups than allowed, so that its documents stay short.
@@ -257,7 +262,7 @@ async fn moved_policies_do_not_open() {
         .change_policies(set(user("alice"), "own", "A"))
         .await
         .unwrap();
-    let machine = &service.log().0;
+    let machine = &service.memory_log().0;
     let row: PolicyRow = POLICIES
         .scan(&machine.store, &[])
         .next()

@@ -737,7 +737,12 @@ fn registrar(node: &Arc<RaftNode>, backups: &Path) -> Arc<Registrar> {
         },
         backups: backups.to_owned(),
     };
-    Registrar::start(server, Some(Arc::new(config)), &TrustList::default())
+    Registrar::start(
+        server,
+        Arc::clone(node),
+        Some(Arc::new(config)),
+        &TrustList::default(),
+    )
 }
 
 /// An operator starts a backup, and sees its progress until it is written. There is one backup at a time, and repeating

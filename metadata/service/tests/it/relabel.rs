@@ -1,6 +1,6 @@
 //! A bucket gets another label: who may decide it, and what becomes of its objects.
 
-use crate::fixture::{bucket_name, key};
+use crate::fixture::{OverMemoryLog, bucket_name, key};
 use crate::rotation::{SHORT, gateway};
 use crate::service::Gateway;
 use strongroom_metadata::apply::{APPROVAL_MS, MAX_EARLIER_LABELS};
@@ -146,7 +146,7 @@ async fn requests_end_and_are_checked() {
     gateway.relabel(1, level(0), level(2)).await.unwrap();
     let down = |by| gateway.relabel(by, level(2), level(1));
     assert!(matches!(down(1).await, Ok(Relabelled::Waiting { .. })));
-    let machine = &gateway.server.log().0;
+    let machine = &gateway.server.memory_log().0;
     let propose = DowntimeCommand::Propose {
         by: 1,
         length_ms: APPROVAL_MS,

@@ -1,6 +1,6 @@
 //! Servers with disks are removed or revoked.
 
-use crate::fixture::{chunk_bytes, key};
+use crate::fixture::{OverMemoryLog, chunk_bytes, key};
 use crate::service::Gateway;
 use crate::upkeep::gateway;
 use std::time::Duration;
@@ -81,7 +81,7 @@ async fn a_server_that_has_objects_is_not_removed() {
     // The log does not allow it either, whatever the server has checked before.
     let remove = |revoked| Command::Cluster(ClusterCommand::RemoveNode { node, revoked });
     let refused = Reply::Refused(Refusal::ServerInUse);
-    assert_eq!(gateway.server.log().0.apply(remove(false)), refused);
+    assert_eq!(gateway.server.memory_log().0.apply(remove(false)), refused);
 
     gateway.third_server().await;
     gateway.drain(disks[0], true).await.unwrap();

@@ -1,5 +1,6 @@
 //! A lost disk is replaced in steps that may be interrupted anywhere.
 
+use crate::fixture::OverMemoryLog;
 use crate::fixture::profile;
 use crate::service::Gateway;
 use crate::upkeep::{gateway, member};
@@ -145,9 +146,9 @@ async fn a_lost_disk_is_replaced_wherever_it_is_broken_off() {
         // One more each time, and later in larger steps.
         let step = if proposals < 60 { 1 } else { 25 };
         proposals += step;
-        gateway.server.log().1.after(step);
+        gateway.server.memory_log().1.after(step);
         let replaced = gateway.server.replace_disk(lost, new.clone()).await;
-        gateway.server.log().1.ends();
+        gateway.server.memory_log().1.ends();
         let table = gateway.table().await;
         gateway.no_hole(&table, &written, new.id);
         if replaced.is_ok() {
@@ -156,7 +157,7 @@ async fn a_lost_disk_is_replaced_wherever_it_is_broken_off() {
         assert!(matches!(replaced, Err(MetadataError::Unavailable(_))));
         assert!(proposals < 100_000);
         if proposals > 100 {
-            gateway.server.log().1.ends();
+            gateway.server.memory_log().1.ends();
             gateway
                 .server
                 .replace_disk(lost, new.clone())
@@ -283,7 +284,13 @@ async fn a_swap_compares() {
     let table = gateway.table().await;
     let group = &table.groups[0];
     let (lost, new) = (member(group, 0), gateway.new_disk().await);
-    let cluster = |command| gateway.server.log().0.apply(Command::Cluster(command));
+    let cluster = |command| {
+        gateway
+            .server
+            .memory_log()
+            .0
+            .apply(Command::Cluster(command))
+    };
     let begin = ClusterCommand::BeginReplacement {
         lost,
         new: new.clone(),

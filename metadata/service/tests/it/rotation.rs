@@ -1,6 +1,6 @@
 //! A bucket's key is replaced, without any effect on readers and writers.
 
-use crate::fixture::{Machine, key};
+use crate::fixture::{Machine, OverMemoryLog, key};
 use crate::multipart::put;
 use crate::service::Gateway;
 use std::time::Duration;
@@ -286,7 +286,10 @@ async fn a_hold_keeps_old_keys() {
     gateway.passes(10 * SHORT.as_secs()).await;
     assert_eq!(gateway.versions(), [1, 2]);
     let release = NamespaceCommand::ReleaseDeletions;
-    assert_eq!(gateway.server.log().0.namespace(release), Reply::Done);
+    assert_eq!(
+        gateway.server.memory_log().0.namespace(release),
+        Reply::Done
+    );
     gateway.passes(2 * SHORT.as_secs()).await;
     assert_eq!(gateway.versions(), [2]);
     gateway.server.shutdown().await;

@@ -1,6 +1,8 @@
 //! The service as a gateway sees it, over a log in memory.
 
-use crate::fixture::{Machine, MemoryLog, Outage, bucket_name, chunk_bytes, key, profile};
+use crate::fixture::{
+    Machine, MemoryLog, Outage, OverMemoryLog, bucket_name, chunk_bytes, key, profile,
+};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +25,7 @@ use types::wire::metadata::{
 };
 
 pub(crate) struct Gateway {
-    pub(crate) server: Arc<MetadataServer<MemoryLog>>,
+    pub(crate) server: Arc<MetadataServer>,
     pub(crate) session: SessionId,
     lease: WriteLease,
     table: GroupTable,
@@ -194,7 +196,7 @@ impl Gateway {
     }
 
     pub(crate) fn store(&self) -> &Store {
-        &self.server.log().0.store
+        &self.server.memory_log().0.store
     }
 
     pub(crate) async fn lookup(
@@ -487,7 +489,7 @@ async fn rows_that_were_swapped_do_not_open() {
         let (commit, _) = gateway.inline(name, 1).await;
         gateway.server.commit_object(commit).await.unwrap();
     }
-    let store = &gateway.server.log().0.store;
+    let store = &gateway.server.memory_log().0.store;
     let bucket = gateway.bucket.id;
     let a = HEADS.get(store, &(bucket, key("a"))).unwrap().unwrap();
     let b = HEADS.get(store, &(bucket, key("b"))).unwrap().unwrap();
@@ -512,7 +514,7 @@ async fn rows_hold_no_attribute_and_no_key() {
     let mut gateway = Gateway::new().await;
     let (commit, issued) = gateway.inline("object", 1).await;
     gateway.server.commit_object(commit).await.unwrap();
-    let store = &gateway.server.log().0.store;
+    let store = &gateway.server.memory_log().0.store;
     assert!(KEKS.get(store, &(gateway.bucket.id, 1)).unwrap().is_some());
     for row in store.rows() {
         let (_, value) = row.unwrap();
@@ -546,9 +548,9 @@ async fn time_passes_and_ends_sessions() {
     assert_eq!(expired, Err(MetadataError::SessionExpired));
     gateway.server.open_lease(kept.id).await.unwrap();
     gateway.server.shutdown().await;
-    let before = gateway.server.log().0.store.mark();
+    let before = gateway.server.memory_log().0.store.mark();
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(gateway.server.log().0.store.mark(), before);
+    assert_eq!(gateway.server.memory_log().0.store.mark(), before);
 }
 
 /// Another request under a used number gets neither the old answer nor a panic, whatever the two requests are.
@@ -652,7 +654,7 @@ async fn the_largest_requests_are_small_commands() {
 #[tokio::test]
 async fn malformed_requests_are_refused() {
     let mut gateway = Gateway::new().await;
-    let before = gateway.server.log().0.store.running_digest();
+    let before = gateway.server.memory_log().0.store.running_digest();
     for count in [0, 65] {
         let refused = gateway
             .server
@@ -672,7 +674,7 @@ async fn malformed_requests_are_refused() {
         gateway.server.list(list).await,
         Err(MetadataError::Malformed(_))
     ));
-    assert_eq!(gateway.server.log().0.store.running_digest(), before);
+    assert_eq!(gateway.server.memory_log().0.store.running_digest(), before);
     let (commit, _) = gateway.inline("object", 1).await;
     let run = WrittenRun {
         lease: gateway.lease.id,
@@ -715,7 +717,7 @@ async fn malformed_requests_are_refused() {
         place,
         ..commit.clone()
     }));
-    let before = gateway.server.log().0.store.running_digest();
+    let before = gateway.server.memory_log().0.store.running_digest();
     for commit in long {
         let refused = gateway.server.commit_object(commit).await;
         assert!(matches!(refused, Err(MetadataError::Malformed(_))));
@@ -728,11 +730,11 @@ async fn malformed_requests_are_refused() {
         let refused = gateway.server.create_bucket(create).await;
         assert!(matches!(refused, Err(MetadataError::Malformed(_))));
     }
-    assert_eq!(gateway.server.log().0.store.running_digest(), before);
+    assert_eq!(gateway.server.memory_log().0.store.running_digest(), before);
     assert!(
         gateway
             .server
-            .log()
+            .memory_log()
             .0
             .store
             .get(b"nothing")

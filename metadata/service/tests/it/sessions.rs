@@ -16,7 +16,7 @@ use types::wire::roles::{
     AssumedRole, FoundSession, IssuedSession, NewSession, Role, SessionCredential, SessionOrigin,
 };
 
-type Service = Arc<MetadataServer<MemoryLog>>;
+type Service = Arc<MetadataServer>;
 
 const TENANT: TenantId = TenantId::new(7);
 

@@ -1,6 +1,6 @@
 //! What storage servers ask and report, over a log in memory.
 
-use crate::fixture::{key, profile};
+use crate::fixture::{OverMemoryLog, key, profile};
 use crate::service::Gateway;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -104,7 +104,11 @@ impl Gateway {
     }
 
     async fn propose(&self, command: NamespaceCommand) {
-        let reply = self.server.log().0.apply(Command::Namespace(command));
+        let reply = self
+            .server
+            .memory_log()
+            .0
+            .apply(Command::Namespace(command));
         assert!(reply.into_result().is_ok());
     }
 }

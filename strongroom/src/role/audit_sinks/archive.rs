@@ -23,7 +23,6 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use metadata::apply::DAY_MS;
-use metadata::raft::RaftNode;
 use metadata::raft::time::wall_now;
 use metadata::{AuditSink, MetadataServer};
 use reqwest::{Method, StatusCode, Url};
@@ -35,7 +34,7 @@ use types::wire::accounts::{AccessKeyState, Credential};
 use types::wire::metadata::WallTime;
 use types::wire::trail::{AuditKind, AuditRecord};
 use types::wire::{AccountService, MetadataService};
-use types::{BucketName, Label, LabelCatalogue};
+use types::{BucketName, Label, LabelCatalogue, NodeId};
 
 /// A file has at most so many records.
 const FILE_RECORDS: usize = 100_000;
@@ -80,7 +79,8 @@ pub(crate) struct ArchiveSink {
     config: ArchiveConfig,
     /// The cluster's authority, in PEM.
     ca: PathBuf,
-    server: Arc<MetadataServer<Arc<RaftNode>>>,
+    server: Arc<MetadataServer>,
+    node: NodeId,
     arrived: ArrivedCount,
     /// With their numbers.
     waiting: Vec<(u64, AuditRecord)>,
@@ -93,13 +93,15 @@ impl ArchiveSink {
     pub(crate) fn new(
         config: ArchiveConfig,
         ca: PathBuf,
-        server: Arc<MetadataServer<Arc<RaftNode>>>,
+        server: Arc<MetadataServer>,
+        node: NodeId,
         file: PathBuf,
     ) -> Result<Self> {
         Ok(Self {
             config,
             ca,
             server,
+            node,
             arrived: ArrivedCount::read(file)?,
             waiting: Vec::new(),
             is_caught_up: false,
@@ -136,7 +138,7 @@ impl ArchiveSink {
         let key = self.access_key().await?;
         let names = LabelCatalogue::of_checked(self.server.label_names().await?);
         let cover = self.cover(key.key.label.clone()).await?;
-        let server = self.server.log().id().get();
+        let server = self.node.get();
         let rows = rows(server, &self.waiting, count, &cover, &names);
         if rows.is_empty() {
             return Ok(());
