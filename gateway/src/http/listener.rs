@@ -9,12 +9,15 @@
 
 use crate::auth::authenticator::Authenticator;
 use crate::http::connection_limiter::{ConnectionLimiter, ConnectionPermit};
+use crate::http::gathered_body::GatheredBody;
 use crate::http::key_revocation;
 use crate::http::limits::Limits;
 use crate::http::lingering::{Lingering, SocketHandle};
 use crate::http::request_body::{self, RequestBody};
 use crate::http::tls_endpoint::{TlsConfigReceiver, TlsEndpoint};
+use bytes::Bytes;
 use ca::{AdmissionPolicy, PeerCertificate};
+use futures::TryFutureExt;
 use http::{Request, Response};
 use http_body::Body;
 use hyper::body::Incoming;
@@ -34,8 +37,8 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 /// What a connection can hold of an incomplete request head, before its client is known. S3's heads have 8 KiB of
-/// metadata and a signature of similar length. hyper also limits the pieces of a body by this value: over loopback they
-/// have 118 KiB on average, against 430 KiB with hyper's default, at the same throughput.
+/// metadata and a signature of similar length. hyper also limits by this value what it holds of bodies. Eight times as
+/// much would make uploads a twentieth faster; downloads get larger writes from [`GatheredBody`].
 const MAX_HEAD_BYTES: usize = 64 << 10;
 /// Header fields of a request. S3 limits the bytes of user metadata, not the number of fields: 2 KiB have room for 1049
 /// different names without a value.
@@ -109,7 +112,7 @@ impl RunningListeners {
         services: impl Fn(Option<&PeerCertificate>) -> S + Clone + Send + 'static,
     ) where
         S: HttpHandler<B, Future: Send> + Clone + Send + Sync + 'static,
-        B: Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
+        B: Body<Data = Bytes, Error: Into<BoxError> + Send> + Send + Unpin + 'static,
     {
         self.tasks
             .spawn(listener.serve(services, self.stop.subscribe()));
@@ -207,7 +210,7 @@ impl HttpListener {
         mut stopped: watch::Receiver<bool>,
     ) where
         S: HttpHandler<B, Future: Send> + Clone + Send + Sync + 'static,
-        B: Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
+        B: Body<Data = Bytes, Error: Into<BoxError> + Send> + Send + Unpin + 'static,
     {
         let limiter = ConnectionLimiter::new(self.limits.connections, self.limits.idle_timeout);
         loop {
@@ -324,7 +327,7 @@ impl Connection {
     async fn run<S, B>(self, stream: TcpStream, services: impl Fn(Option<&PeerCertificate>) -> S)
     where
         S: HttpHandler<B>,
-        B: Body<Error: Into<BoxError>> + 'static,
+        B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin + 'static,
     {
         let peer = stream.peer_addr().ok();
         let client = ClientConnection {
@@ -365,7 +368,7 @@ impl Connection {
     where
         T: AsyncRead + AsyncWrite + Unpin + 'static,
         S: HttpHandler<B>,
-        B: Body<Error: Into<BoxError>> + 'static,
+        B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin + 'static,
     {
         let pause = self.limits.pause_timeout;
         let pace = MinThroughput::new(pause, self.limits.progress_bytes)
@@ -381,7 +384,8 @@ impl Connection {
         let service = &service;
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(client);
-            request_body::serve_request(service, request)
+            let response = request_body::serve_request(service, request);
+            response.map_ok(|response| response.map(GatheredBody::new))
         });
         let connection = self.http.serve_connection(io, service);
         match self.watcher.watch(connection).await {

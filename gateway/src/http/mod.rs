@@ -4,6 +4,7 @@
 
 pub(crate) mod chunk_framing;
 mod connection_limiter;
+mod gathered_body;
 pub(crate) mod hashed_body;
 pub(crate) mod key_revocation;
 pub(crate) mod limits;
