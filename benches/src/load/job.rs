@@ -44,6 +44,8 @@ pub(crate) enum Work {
         objects: u64,
         requests: u64,
     },
+    /// The first page of the bucket's objects.
+    List { requests: u64 },
     /// Requests on new connections, which end after the first bytes.
     First { length: u64, requests: u64 },
     /// Objects from number `from` on.

@@ -69,6 +69,7 @@ pub(crate) fn run(job: &Job) -> Result<Seen> {
             let path = bench.path(pick(length, 0, objects, index));
             bench.head(connection, &path)
         }),
+        Work::List { requests } => bench.measure(requests, |connection, _| bench.list(connection)),
         Work::First { length, requests } => bench.measure(requests, |connection, _| {
             let object = Object { seed: 0, length };
             bench.first(connection, object)
@@ -198,6 +199,20 @@ impl Bench<'_> {
         let head = connection.head()?;
         ensure!(head.status == 200, "{} for HEAD", head.status);
         let took = Took::since(begun, 0, None);
+        self.renew(connection, head.closes)?;
+        Ok(took)
+    }
+
+    fn list(&self, connection: &mut Connection) -> Result<Took> {
+        let (begun, path) = (Instant::now(), format!("/{}", self.job.bucket));
+        let head = self
+            .endpoint
+            .head("GET", &path, "list-type=2", &[], UNSIGNED);
+        connection.send(head.as_bytes())?;
+        let head = connection.head()?;
+        let page = connection.document(&head)?;
+        ensure!(head.status == 200, "{}: {page}", head.status);
+        let took = Took::since(begun, page.len() as u64, None);
         self.renew(connection, head.closes)?;
         Ok(took)
     }

@@ -3,7 +3,7 @@
 //! Two clusters of processes run side by side, one with the audit and one without. They are measured in turns.
 
 use super::figure::Figure;
-use super::sample::{self, Sample};
+use super::sample::{self, Sample, get, put};
 use super::servers::Server;
 use crate::workspace::Workspace;
 use anyhow::{Context, Result};
@@ -54,7 +54,6 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     eprintln!(
         "| | none | label, TLS | and audit | audit ÷ label, TLS |\n| --- | --- | --- | --- | --- |"
     );
-    let get = |length: u64, objects: u64, requests: u64| json!({"get": {"length": length, "from": 0, "objects": objects, "requests": requests}});
     for (title, clients, work) in [
         ("GET of 4 KiB × 8", 8, get(4096, SMALL_OBJECTS, 8000)),
         ("GET of 4 KiB × 64", 64, get(4096, SMALL_OBJECTS, 12_000)),
@@ -67,10 +66,6 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         eprintln!("| {title} | {} |", cells.join(" | "));
     }
     search(&setups[2], options.records)
-}
-
-fn put(length: u64, objects: u64) -> Value {
-    json!({"put": {"length": length, "from": 0, "objects": objects, "framing": "plain"}})
 }
 
 /// One metadata server, a storage server with six disks, and a gateway that also speaks TLS.
@@ -109,12 +104,7 @@ fn compare(
         let micros = figure(&|round| round[setup].seconds)?.median * 1e6;
         cells.push(format!("{rate:.0}/s, {micros:.0} µs"));
     }
-    let Figure {
-        median,
-        least,
-        most,
-    } = figure(&|round| round[2].seconds / round[1].seconds)?;
-    cells.push(format!("{median:.2} ({least:.2}–{most:.2})"));
+    cells.push(figure(&|round| round[2].seconds / round[1].seconds)?.text(2));
     Ok(cells)
 }
 

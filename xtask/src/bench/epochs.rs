@@ -31,9 +31,7 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     };
     bench.server.prepare(&bench.load)?;
     let length = SHARD_MIB << 20;
-    bench.take(
-        json!({"put": {"length": length, "from": 0, "objects": SHARDS, "framing": "plain"}}),
-    )?;
+    bench.take(sample::put(length, SHARDS))?;
 
     eprintln!("cache of {CACHE_MIB} MiB, shards of {SHARD_MIB} MiB, {CLIENTS} clients");
     for (size, shards) in [

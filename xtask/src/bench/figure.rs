@@ -51,6 +51,16 @@ impl Figure {
             Change::Less
         }
     }
+
+    /// The median, and the least and the most in parentheses.
+    pub(crate) fn text(self, digits: usize) -> String {
+        let Self {
+            median,
+            least,
+            most,
+        } = self;
+        format!("{median:.digits$} ({least:.digits$}–{most:.digits$})")
+    }
 }
 
 #[cfg(test)]

@@ -16,10 +16,12 @@
 //! document.rs   docs/performance.md
 //! epochs.rs     the read cache while a data set is read again and again
 //! audit.rs      what labels, TLS and the audit cost
+//! beside.rs     this build beside another one
 //! training.rs   what a training job gets
 //! ```
 
 mod audit;
+mod beside;
 mod chart;
 mod compare;
 mod disk;
@@ -80,6 +82,11 @@ pub(crate) enum Bench {
     Epochs,
     /// Measure what labels, TLS and the audit cost a request, and how long a million audit records take to read
     Audit(audit::Options),
+    /// Compare the processor time of PUT, GET and LIST with that of another build
+    Beside {
+        /// The other `strongroom`, built in release mode
+        program: PathBuf,
+    },
     /// Measure random samples a second through several clients, or how many accelerators are kept busy
     Training(training::Options),
     /// Print what got slower from one run of `bench s3` to another, beyond noise
@@ -114,6 +121,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::S3(options) => s3::run(&Workspace::read()?, &options),
         Bench::Epochs => epochs::run(&Workspace::read()?),
         Bench::Audit(options) => audit::run(&Workspace::read()?, &options),
+        Bench::Beside { program } => beside::run(&Workspace::read()?, &program),
         Bench::Training(options) => training::run(&Workspace::read()?, options),
         Bench::Compare { old, new } => compare::print(&old, &new),
         Bench::Report { run } => document::write(Workspace::read()?.root(), &run),

@@ -1,6 +1,7 @@
 //! The cases that are measured. Each row is measured over several schemes and with a cold or warm cache; each
 //! combination is a case.
 
+use super::sample::{self, put};
 use serde_json::{Value, json};
 
 pub(crate) const MIB: u64 = 1 << 20;
@@ -177,9 +178,8 @@ impl Case {
             objects,
         } = sizes;
         let framing = if self.row.boto { "boto" } else { "plain" };
-        let get = |requests: u64| json!({"get": {"length": large, "from": 0, "objects": 1, "requests": requests}});
-        let get_small =
-            json!({"get": {"length": small, "from": 0, "objects": objects, "requests": objects}});
+        let get = |requests| sample::get(large, 1, requests);
+        let get_small = sample::get(small, objects, objects);
         let first = |length| json!({"first": {"length": length, "requests": FIRSTS}});
         let (from, count) = self.created(sizes, repetition);
         match self.row.kind {
@@ -250,7 +250,6 @@ pub(crate) fn filling(sizes: Sizes) -> [(u64, Value); 2] {
         small,
         objects,
     } = sizes;
-    let put = |length, objects| json!({"put": {"length": length, "from": 0, "objects": objects, "framing": "plain"}});
     [(1, put(large, 1)), (8, put(small, objects))]
 }
 

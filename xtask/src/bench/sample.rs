@@ -47,6 +47,16 @@ impl Sample {
     }
 }
 
+/// The work of uploading the first objects of a length.
+pub(crate) fn put(length: u64, objects: u64) -> Value {
+    json!({"put": {"length": length, "from": 0, "objects": objects, "framing": "plain"}})
+}
+
+/// The work of reading them.
+pub(crate) fn get(length: u64, objects: u64, requests: u64) -> Value {
+    json!({"get": {"length": length, "from": 0, "objects": objects, "requests": requests}})
+}
+
 /// Runs the load program once.
 pub(crate) fn take(
     load: &Path,

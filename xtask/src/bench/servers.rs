@@ -38,7 +38,12 @@ impl Server {
     /// `strongroom dev` with six disks in one folder, the profile 4+2, and a read cache.
     pub(crate) fn strongroom(program: &Path, cache_mib: u64) -> Result<Self> {
         let further = ["--read-cache-mib", &cache_mib.to_string()];
-        let cluster = Cluster::start_program(program, "bench", Shape::default(), &further)?;
+        Self::dev(program, "bench", &further)
+    }
+
+    /// The same with other options, in a folder with this name.
+    pub(crate) fn dev(program: &Path, name: &str, further: &[&str]) -> Result<Self> {
+        let cluster = Cluster::start_program(program, name, Shape::default(), further)?;
         let credentials = cluster.credentials()?;
         let mut server = Self {
             name: STRONGROOM.into(),

@@ -1,7 +1,6 @@
 //! A run as Markdown tables, which are also readable in a terminal.
 
 use super::disk::{self, DISK};
-use super::figure::Figure;
 use super::rows::{Case, Kind};
 use super::run::Run;
 use super::sample::Sample;
@@ -35,7 +34,7 @@ pub(crate) fn of(run: &Run) -> Result<String> {
     }
     for (id, ..) in disk::CASES {
         if let Some(speed) = run.speed(id, DISK) {
-            writeln!(out, "\n{id}: {} GB/s", text(speed, 2))?;
+            writeln!(out, "\n{id}: {} GB/s", speed.text(2))?;
         }
     }
     for case in Case::all() {
@@ -44,7 +43,7 @@ pub(crate) fn of(run: &Run) -> Result<String> {
             writeln!(
                 out,
                 "\ndisk.read, in turns with {id}: {} GB/s",
-                text(speed, 2)
+                speed.text(2)
             )?;
         }
     }
@@ -81,12 +80,12 @@ fn cell(run: &Run, case: Case, server: &str) -> String {
     match case.row.kind {
         Kind::FirstLarge | Kind::FirstSmall => {
             let first = figure(|sample| Some(sample.first));
-            return first.map_or("–".into(), |first| format!("{} ms", text(first, 2)));
+            return first.map_or("–".into(), |first| format!("{} ms", first.text(2)));
         }
         Kind::HeadSmall => return format!("{p50:.2} ms, p99 {p99:.2}"),
         _ => {}
     }
-    let mut cell = text(speed, 2);
+    let mut cell = speed.text(2);
     if let Some(cpu) = figure(Sample::cpu_a_gb) {
         cell += &format!(", {:.2}", cpu.median);
     }
@@ -101,13 +100,4 @@ fn cell(run: &Run, case: Case, server: &str) -> String {
         cell += &format!("; +{:.0} MiB", growth.median / mib);
     }
     cell
-}
-
-fn text(figure: Figure, digits: usize) -> String {
-    let Figure {
-        median,
-        least,
-        most,
-    } = figure;
-    format!("{median:.digits$} ({least:.digits$}–{most:.digits$})")
 }
