@@ -4,10 +4,11 @@ use crate::accounts;
 use crate::scheme::Scheme;
 use crate::support::{self, MIB};
 use aws_sdk_s3::primitives::ByteStream;
+use aws_smithy_http_client::Builder;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use strongroom_tests::{Cluster, Dice};
+use strongroom_tests::{Cluster, Dice, Joined, Machines};
 
 /// A text that appears nowhere else.
 struct Marker {
@@ -143,6 +144,58 @@ async fn markers_are_nowhere() {
     search(&cluster, &name, &hidden);
 }
 
+/// Audit trails and backups have no name, no plaintext and no secret of an access key that a thief could read.
+/// Method: markers as the names of a user and an object, and as its body. The report shows that the trail has the names.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn trails_and_backups_are_sealed() {
+    let (mut dice, _) = Dice::announced("trails");
+    let [user, name, body] =
+        ["user", "object name", "body"].map(|what| Marker::new(what, &mut dice));
+    let audited = Machines {
+        keys: &["audit = true", "log_file_mib = 1"],
+        ..Machines::default()
+    };
+    let mut cluster = Joined::start_on("joined-secrets", audited, 1, 1, 1).unwrap();
+    cluster.command(&["user", "add", &user.text]).unwrap();
+    let key = cluster.credentials_of(&user.text, "level 1").unwrap();
+    let url = format!("http://{}", cluster.gateway.address("s3").unwrap());
+    let client = support::client_at(
+        url,
+        Builder::new().build_http(),
+        &key.access_key,
+        &key.secret_key,
+    );
+    support::make_bucket(&client, "data").await;
+    let put = client.put_object().bucket("data").key(&name.text);
+    put.body(body.text.clone().into_bytes().into())
+        .send()
+        .await
+        .unwrap();
+    cluster.command(&["metadata", "backup", "kept"]).unwrap();
+    let report = cluster.command(&["audit", "report"]).unwrap().stdout;
+    let report = String::from_utf8(report).unwrap();
+    assert!(
+        report.contains(&user.text) && report.contains(&name.text),
+        "{report}"
+    );
+    cluster.metadata[0].1.kill().unwrap();
+
+    let secret = Marker {
+        name: "secret of a key",
+        text: key.secret_key,
+    };
+    for folder in ["audit", "backups", "log"] {
+        let files = files_in(&cluster.folder("metadata-0").join(folder));
+        assert!(!files.is_empty(), "{folder}");
+        for path in &files {
+            let bytes = fs::read(path).unwrap();
+            for marker in [&user, &name, &body, &secret] {
+                refuse(path, &bytes, marker.name, &marker.spellings());
+            }
+        }
+    }
+}
+
 /// What an operator sends to somebody who helps contains no secret, and no name either.
 fn search_support_bundle(cluster: &Cluster, name: &Marker, hidden: &[Marker]) {
     let file = cluster.data().with_extension("support.tar");
@@ -172,12 +225,7 @@ fn search_support_bundle(cluster: &Cluster, name: &Marker, hidden: &[Marker]) {
 
 fn search(cluster: &Cluster, name: &Marker, hidden: &[Marker]) {
     let keys = key_material(cluster);
-    let mut files: Vec<PathBuf> = walkdir::WalkDir::new(cluster.data())
-        .into_iter()
-        .map(|entry| entry.expect("the data folder is readable"))
-        .filter(|entry| entry.file_type().is_file())
-        .map(walkdir::DirEntry::into_path)
-        .collect();
+    let mut files = files_in(cluster.data());
     files.push(cluster.log().to_owned());
     let (mut searched, mut disks) = (0, 0);
     for path in &files {
@@ -208,6 +256,15 @@ fn search(cluster: &Cluster, name: &Marker, hidden: &[Marker]) {
         searched > 13_000_000 && files.len() > 12 && disks > 0,
         "too little was searched: {files:?}"
     );
+}
+
+fn files_in(folder: &Path) -> Vec<PathBuf> {
+    walkdir::WalkDir::new(folder)
+        .into_iter()
+        .map(|entry| entry.expect("the folder is readable"))
+        .filter(|entry| entry.file_type().is_file())
+        .map(walkdir::DirEntry::into_path)
+        .collect()
 }
 
 fn refuse(path: &Path, bytes: &[u8], what: &str, spellings: &[Vec<u8>]) {
