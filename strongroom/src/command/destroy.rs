@@ -258,6 +258,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
         survives += &format!("; the folders of {removed}, which left the cluster");
     }
     let mut destroyed = format!("what was deleted before {before}");
+    survives += "; names in audit records";
     if !receipt.targets.is_empty() {
         survives += "; copies of the data in other objects";
         let targets = receipt.targets.iter().map(DestructionTarget::to_string);
