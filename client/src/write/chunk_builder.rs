@@ -236,7 +236,7 @@ fn encode_rows(
 ) -> Vec<ShardDigest> {
     let profile = layout.profile();
     let data_end = framed.len();
-    framed.resize(memory_footprint(layout), 0);
+    pad_with_zeros(framed, memory_footprint(layout));
     let (data, parity) = framed.split_at_mut(data_end);
 
     let mut digests = vec![ShardHasher::default(); profile.total_shards()];
@@ -270,6 +270,15 @@ fn encode_rows(
         }
     }
     digests.into_iter().map(ShardHasher::finish).collect()
+}
+
+/// `resize` would write byte by byte in the dev profile, for a seventh of an upload's time.
+fn pad_with_zeros(bytes: &mut Vec<u8>, length: usize) {
+    static ZEROS: [u8; 4096] = [0; 4096];
+    bytes.reserve_exact(length - bytes.len());
+    while bytes.len() < length {
+        bytes.extend_from_slice(&ZEROS[..ZEROS.len().min(length - bytes.len())]);
+    }
 }
 
 /// Fills in the checksum at the end of a shard's block number `row`.
