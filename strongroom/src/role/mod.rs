@@ -4,7 +4,7 @@
 //! ```text
 //! metadata.rs           one metadata server      metadata_settings.rs   its configuration
 //! backup_schedule.rs    its backups by schedule    backup_copies.rs       copies of them in S3
-//! syslog.rs             its audit records, for a SIEM
+//! audit_sinks/          its audit records, for an archive and a SIEM
 //! storage.rs            one storage server       storage_part.rs        disks and their upkeep, shared with `dev`
 //! gateway.rs            one gateway              gateway_part.rs        S3 and the admin API, shared with `dev`
 //! event_targets.rs      the targets of event notifications in a gateway's configuration
