@@ -33,8 +33,12 @@ use strongroom_tests::Joined;
 use strongroom_tests::roles::Server;
 
 /// Metrics that a healthy cluster does not have, or not within minutes, and when they appear.
-const RARE: [(&str, &str); 7] = [
+const RARE: [(&str, &str); 8] = [
     ("ALERTS", "while an alert fires"),
+    (
+        "strongroom_audit_export_failing",
+        "with a syslog server or an archive for audit records",
+    ),
     (
         "strongroom_disk_errors_total",
         "once an operation on a disk has failed",
