@@ -773,6 +773,8 @@ async fn a_backup_is_followed_to_its_end() {
     let asked_once = tokio::time::timeout(Duration::from_secs(10), asked_once).await;
     assert!(matches!(asked_once, Ok(Err(MetadataError::Unavailable(_)))));
 
+    // The copy goes to a real disk. A paused clock would jump past every timeout while that disk works.
+    tokio::time::resume();
     belongings.disk.release();
     let written = loop {
         match look().await {
