@@ -132,8 +132,8 @@ impl Observer {
         for unique in UNIQUE_ELEMENTS.iter().flat_map(|name| reply.all(name)) {
             text = text.replace(&unique, "UNIQUE");
         }
-        if let Some((signed, _)) = reply.text().split_once("{\"certificate\"") {
-            // The length of a signature varies.
+        if let Some((signed, _)) = reply.text().split_once(",\"signed\":") {
+            // The time and the length of a signature vary.
             text = signed.to_owned();
         }
         let ids = ID_ELEMENTS.iter().flat_map(|name| reply.all(name));
