@@ -97,8 +97,7 @@ fn the_leader_may_go_at_any_time() {
     assert!(report.checked.reads > 300 && report.checked.writes > 300);
     assert!(report.pause <= longest_pause(), "{report:?}");
     world.agree();
-    let digests = world.digests();
-    assert!(digests.iter().all(|digest| *digest == digests[0]));
+    world.assert_same_rows();
 }
 
 /// A log that answers from this server's own rows, without asking any other server.
@@ -235,6 +234,5 @@ fn a_fatal_error_restarts_that_one_server() {
     assert!(whys.last().unwrap().contains("does not answer"), "{whys:?}");
     assert!(report.pause <= longest_pause(), "{report:?}");
     world.agree();
-    let digests = world.digests();
-    assert!(digests.iter().all(|digest| *digest == digests[0]));
+    world.assert_same_rows();
 }

@@ -55,7 +55,5 @@ fn a_server_that_lost_its_state_is_sent_it() {
         assert_eq!(found, Some(value));
     }
     outside.block_on(gateway.shutdown());
-    let digests = world.digests();
-    assert_eq!(digests[0], digests[1]);
-    assert_eq!(digests[0], digests[2]);
+    world.assert_same_rows();
 }

@@ -37,6 +37,7 @@ use std::time::{Duration, Instant};
 use strongroom_metadata::raft::{NodeConfig, NodeStatus};
 use strongroom_metadata::replica_supervisor::{ReplicaState, StartReplica};
 use strongroom_metadata::server_secrets::{SecretsFile, ServerSecrets};
+use strongroom_metadata::store::{OpenOutcome, Store};
 use strongroom_metadata::{
     RegistrarConfig, Replica, ReplicaConfig, ReplicaSupervisor, ServerConfig, feature_level,
 };
@@ -233,18 +234,30 @@ impl World {
         });
     }
 
-    /// Stops all servers, and returns mark and digest of each store.
-    pub(crate) fn digests(self) -> Vec<(Option<Vec<u8>>, [u8; 32])> {
-        let mut digests = Vec::new();
+    /// Asserts that all servers have the same rows at the same entry, and that each finds its rows intact after a stop.
+    /// The leader may append an entry at any time, so the rows are read until their marks are equal.
+    pub(crate) fn assert_same_rows(self) {
+        let rows_of = |host: &Host| {
+            let running = host.supervised.running()?;
+            let read = |store: &Store| (store.mark(), store.digest().unwrap());
+            host.runtime
+                .block_on(running.node().linearizable(read))
+                .ok()
+        };
+        let mut rows = Vec::new();
+        eventually("all are at the same entry", || {
+            rows = self.hosts.iter().filter_map(rows_of).collect();
+            rows.len() == self.hosts.len() && rows.iter().all(|(mark, _)| *mark == rows[0].0)
+        });
+        assert!(rows.iter().all(|one| *one == rows[0]), "{rows:?}");
         for host in &self.hosts {
             host.runtime.block_on(host.supervised.stop());
         }
         for host in self.hosts {
             host.runtime.shutdown_timeout(Duration::from_secs(5));
-            let (store, _) = strongroom_metadata::Store::open(&host.folder.join("sled")).unwrap();
-            digests.push((store.mark(), store.digest().unwrap()));
+            let (_, opened) = Store::open(&host.folder.join("sled")).unwrap();
+            assert_eq!(opened, OpenOutcome::Intact);
         }
-        digests
     }
 }
 

@@ -63,9 +63,7 @@ fn a_server_that_was_away_gets_a_snapshot_over_the_wire() {
     assert!(bytes.len() > 10_000, "there are files");
     let name = b"register-1";
     assert!(!bytes.windows(name.len()).any(|window| window == name));
-    let digests = world.digests();
-    assert_eq!(digests[0], digests[1]);
-    assert_eq!(digests[0], digests[2]);
+    world.assert_same_rows();
 }
 
 /// A snapshot whose connection breaks continues from there, and not from its beginning. The rows are the same
@@ -120,7 +118,5 @@ fn a_snapshot_goes_on_where_it_broke_off() {
     assert!(flown < length * 3 / 2, "{flown} of {length}");
     world.agree();
     outside.block_on(gateway.shutdown());
-    let digests = world.digests();
-    assert_eq!(digests[0], digests[1]);
-    assert_eq!(digests[0], digests[2]);
+    world.assert_same_rows();
 }
