@@ -67,6 +67,14 @@ impl WriteBatch {
     pub(super) fn remove(&mut self, key: Vec<u8>) {
         self.0.push((key, None));
     }
+
+    /// The length of all keys and values.
+    pub(super) fn bytes(&self) -> usize {
+        let changes = self.0.iter();
+        changes
+            .map(|(key, value)| key.len() + value.as_ref().map_or(0, Vec::len))
+            .sum()
+    }
 }
 
 impl FromIterator<(Vec<u8>, Option<Vec<u8>>)> for WriteBatch {

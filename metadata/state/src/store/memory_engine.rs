@@ -21,7 +21,7 @@ impl StartEngine for InMemory {
 
 /// Rows in memory.
 #[derive(Default)]
-struct Map(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
+pub(super) struct Map(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
 impl Map {
     fn rows(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Vec<u8>>> {

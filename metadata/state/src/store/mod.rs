@@ -29,6 +29,7 @@ mod shutdown_state;
 mod sled_engine;
 pub mod txn;
 mod verification;
+mod write_buffer;
 
 use crate::store::txn::{Row, RowIter, Rows, Txn};
 use digest::RowsDigest;

@@ -2,6 +2,7 @@
 
 use super::engine::{Engine, StartEngine, WriteBatch};
 use super::error::StoreError;
+use super::write_buffer::{MAX_DELAY, WriteBuffer};
 use crate::store::txn::RowIter;
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -56,7 +57,7 @@ impl StartEngine for SledConfig {
                     }
                     std::thread::sleep(LOCK_RETRY_INTERVAL);
                 }
-                started => return Ok(Box::new(started?)),
+                started => return Ok(Box::new(WriteBuffer::new(started?, MAX_DELAY))),
             }
         }
     }

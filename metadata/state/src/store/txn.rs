@@ -63,34 +63,43 @@ impl Rows for Txn<'_> {
     }
 
     fn scan(&self, from: Bound<Vec<u8>>, to: Bound<Vec<u8>>) -> RowIter<'_> {
-        if is_empty(&from, &to) {
+        if is_empty_range(&from, &to) {
             return Box::new(std::iter::empty());
         }
-        let mut changed = self.changes.range((from.clone(), to.clone())).peekable();
-        let mut stored = self.store.scan(from, to).peekable();
-        Box::new(std::iter::from_fn(move || {
-            loop {
-                let stored_first = match (stored.peek(), changed.peek()) {
-                    (None, None) => return None,
-                    (Some(Err(_)), _) | (Some(_), None) => true,
-                    (None, Some(_)) => false,
-                    (Some(Ok((stored_key, _))), Some((key, _))) => stored_key < *key,
-                };
-                if stored_first {
-                    return stored.next();
-                }
-                let (key, value) = changed.next()?;
-                stored.next_if(|row| matches!(row, Ok((stored_key, _)) if stored_key == key));
-                if let Some(value) = value {
-                    return Some(Ok((key.clone(), value.clone())));
-                }
-            }
-        }))
+        let changed = self.changes.range((from.clone(), to.clone()));
+        let changed = changed.map(|(key, value)| (key.clone(), value.clone()));
+        with_changes(self.store.scan(from, to), changed)
     }
 }
 
+/// Rows as they are after changes. Both are in order of key.
+pub(super) fn with_changes<'a>(
+    stored: RowIter<'a>,
+    changed: impl Iterator<Item = (Vec<u8>, Option<Vec<u8>>)> + 'a,
+) -> RowIter<'a> {
+    let (mut stored, mut changed) = (stored.peekable(), changed.peekable());
+    Box::new(std::iter::from_fn(move || {
+        loop {
+            let stored_first = match (stored.peek(), changed.peek()) {
+                (None, None) => return None,
+                (Some(Err(_)), _) | (Some(_), None) => true,
+                (None, Some(_)) => false,
+                (Some(Ok((stored_key, _))), Some((key, _))) => stored_key < key,
+            };
+            if stored_first {
+                return stored.next();
+            }
+            let (key, value) = changed.next()?;
+            stored.next_if(|row| matches!(row, Ok((stored_key, _)) if *stored_key == key));
+            if let Some(value) = value {
+                return Some(Ok((key, value)));
+            }
+        }
+    }))
+}
+
 /// Whether a range ends before it begins. `BTreeMap::range` would panic.
-fn is_empty(from: &Bound<Vec<u8>>, to: &Bound<Vec<u8>>) -> bool {
+pub(super) fn is_empty_range(from: &Bound<Vec<u8>>, to: &Bound<Vec<u8>>) -> bool {
     match (from, to) {
         (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
         (Bound::Included(from), Bound::Included(to)) => from > to,
