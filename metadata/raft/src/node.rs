@@ -211,12 +211,13 @@ impl RaftNode {
             None => getrandom::u64().expect("the system has randomness"),
         };
         let raft = Runtime::scope(seed, started).await?;
-        let (rounds, rounds_task) = ReadRounds::start(ReadIndexSource {
+        let read_index = ReadIndexSource {
             raft: raft.clone(),
             links: network.links_of(id),
             election: config.election,
             patience: config.patience,
-        });
+        };
+        let (rounds, rounds_task) = ReadRounds::start(read_index, view.progress());
         let peers = Arc::new(PeerMonitor::new(
             id,
             raft.clone(),

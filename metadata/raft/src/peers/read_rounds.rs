@@ -4,6 +4,7 @@
 //! ```text
 //! on the leader    the last committed entry, once a quorum has confirmed that it leads
 //! on a follower    the leader says so, after the same confirmation
+//! without peers    the last durable entry of its own log; no round is needed if that is applied
 //! ```
 //!
 //! Every later leader has all of these entries. Reads that arrive during a round wait for the next one, and share it.
@@ -11,12 +12,16 @@
 
 use crate::network::{PeerLinks, RaftHandle};
 use crate::replicated_log::LogError;
+use crate::storage::log::LogProgress;
 use crate::type_config::TypeConfig;
+use openraft::RaftMetrics;
 use openraft::ReadPolicy;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::raft::linearizable_read::{Linearizer, ReadLogId};
+use openraft::type_config::alias::WatchReceiverOf;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 /// Reads that can wait for a round. Further ones wait for a place in the queue.
@@ -27,6 +32,8 @@ type ReadWaiter = oneshot::Sender<Result<(), LogError>>;
 /// Lets reads share rounds.
 pub(crate) struct ReadRounds {
     queue: mpsc::Sender<ReadWaiter>,
+    metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
+    log: watch::Receiver<LogProgress>,
 }
 
 /// Carries out the rounds.
@@ -41,7 +48,11 @@ pub(crate) struct ReadIndexSource {
 
 impl ReadRounds {
     /// Starts the task that carries out one round after another. It ends when the rounds are dropped.
-    pub(crate) fn start(asker: ReadIndexSource) -> (Self, JoinHandle<()>) {
+    pub(crate) fn start(
+        asker: ReadIndexSource,
+        log: watch::Receiver<LogProgress>,
+    ) -> (Self, JoinHandle<()>) {
+        let metrics = asker.raft.metrics();
         let (queue, mut incoming) = mpsc::channel::<ReadWaiter>(QUEUE);
         let task = tokio::spawn(async move {
             while let Some(first) = incoming.recv().await {
@@ -56,16 +67,42 @@ impl ReadRounds {
                 }
             }
         });
-        (Self { queue }, task)
+        (
+            Self {
+                queue,
+                metrics,
+                log,
+            },
+            task,
+        )
     }
 
     /// Waits for the next round. Afterwards this server's rows contain everything that was acknowledged before the
     /// call.
     pub(crate) async fn join(&self) -> Result<(), LogError> {
+        if self.is_alone_and_current() {
+            return Ok(());
+        }
         let (waiting, answer) = oneshot::channel();
         let queued = self.queue.send(waiting).await;
         queued.map_err(|_| LogError::Stopped)?;
         answer.await.map_err(|_| LogError::Stopped)?
+    }
+
+    /// Whether this server is the only member, and has applied all of its durable log. Then no later entry is committed
+    /// anywhere: that takes this server's log, until an entry that adds a member is durable in it. The log is read first,
+    /// so that metrics which have applied it also know such an entry.
+    fn is_alone_and_current(&self) -> bool {
+        let durable = match &*self.log.borrow() {
+            log if log.failed.is_some() => return false,
+            log => log.durable,
+        };
+        let metrics = self.metrics.borrow_watched();
+        let members = metrics.membership_config.nodes().map(|(id, _)| *id);
+        metrics.running_state.is_ok()
+            && metrics.state.is_leader()
+            && members.eq([metrics.id])
+            && metrics.last_applied.map(|id| id.index) >= durable
     }
 }
 
