@@ -4,17 +4,19 @@
 //! - An operation that was started runs to its end. Dropping its future abandons the result, never the buffer or the
 //!   file.
 //! - Reads and writes are whole: the engine completes short transfers.
-//! - Only `sync` makes the earlier writes to a file durable. Only `sync_folder` makes created, renamed and removed
-//!   names durable.
+//! - Only `sync`, also as a part of `write_and_sync`, makes the earlier writes to a file durable. Only `sync_folder`
+//!   makes created, renamed and removed names durable.
 //! - After a failed `sync`, nothing is known about the file's unsynced bytes: stop using the disk.
 //!
 //! Offsets and lengths are multiples of [`BLOCK`].
 
 use crate::buffer::Buffer;
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all};
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use types::{ByteCount, ByteOffset};
 
 /// Alignment of every offset, length and buffer.
@@ -22,6 +24,35 @@ pub const BLOCK: usize = 4096;
 
 /// An operation under way.
 pub type IoFuture<T> = BoxFuture<'static, io::Result<T>>;
+
+/// Buffers, each with its place in a file.
+pub type Writes = Vec<(ByteOffset, Buffer)>;
+
+/// Writes and their sync, under way. The result is how long the sync took.
+pub type SyncedWriteFuture = BoxFuture<'static, Result<Duration, SyncedWriteError>>;
+
+/// Which step of [`File::write_and_sync`] failed.
+#[derive(Debug)]
+pub enum SyncedWriteError {
+    /// A write, and no sync was made. If several fail, an error other than a full disk comes first.
+    Write(io::Error),
+    /// The sync.
+    Sync(io::Error),
+}
+
+impl From<SyncedWriteError> for io::Error {
+    fn from(error: SyncedWriteError) -> Self {
+        match error {
+            SyncedWriteError::Write(error) | SyncedWriteError::Sync(error) => error,
+        }
+    }
+}
+
+/// Whether there is no room, on the file system or within a quota.
+pub fn is_full(error: &io::Error) -> bool {
+    use io::ErrorKind::{QuotaExceeded, StorageFull};
+    matches!(error.kind(), StorageFull | QuotaExceeded)
+}
 
 /// Whether a read failed because of that place on the disk (EIO). It may succeed later, and other places may be intact.
 pub fn is_unreadable(error: &io::Error) -> bool {
@@ -86,6 +117,22 @@ pub trait File: Send + Sync + 'static {
 
     /// Makes all writes durable that completed before this call, and the file's length.
     fn sync(&self) -> IoFuture<()>;
+
+    /// Writes buffers, and then syncs. For a few small buffers that costs less than separate calls: the real engines
+    /// wake one thread for all of it, and give adjacent buffers to the disk as one write.
+    fn write_and_sync(self: Arc<Self>, writes: Writes) -> SyncedWriteFuture {
+        async move {
+            let writes = writes.into_iter().map(|(at, data)| self.write(at, data));
+            let errors = join_all(writes).await.into_iter().filter_map(Result::err);
+            if let Some(error) = errors.min_by_key(is_full) {
+                return Err(SyncedWriteError::Write(error));
+            }
+            let began = Instant::now();
+            self.sync().await.map_err(SyncedWriteError::Sync)?;
+            Ok(began.elapsed())
+        }
+        .boxed()
+    }
 
     /// Sets the length; new bytes read as zeros.
     fn set_length(&self, length: ByteCount) -> IoFuture<()>;

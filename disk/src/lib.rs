@@ -28,7 +28,9 @@ mod pool;
 mod sync;
 
 pub use buffer::{Buffer, free_idle_buffers};
-pub use device::{BLOCK, Disk, File, FileEntry, IoFuture, is_read_only, is_unreadable};
+pub use device::{
+    BLOCK, Disk, File, FileEntry, IoFuture, SyncedWriteError, is_full, is_read_only, is_unreadable,
+};
 pub use engine::sim;
 pub use engine_choice::{EngineChoice, open};
 pub use meter::MeteredDisk;

@@ -16,13 +16,13 @@
 //! out. That a name is free or taken is an answer, not an error.
 
 use crate::buffer::Buffer;
-use crate::device::{Disk, File, FileEntry, IoFuture};
+use crate::device::{Disk, File, FileEntry, IoFuture, SyncedWriteError, SyncedWriteFuture, Writes};
 use bytes::Bytes;
 use futures::FutureExt;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use types::{ByteCount, ByteOffset, DiskId};
 
 /// A disk whose operations are counted.
@@ -137,16 +137,21 @@ impl DiskMeters {
             let _in_flight = InFlightGuard::begin(&meters.in_flight);
             let began = Instant::now();
             let done = call.await;
-            let meter = &meters.operations[operation as usize];
-            meter.seconds.record(began.elapsed());
-            meter.ended.increment(1);
-            match &done {
-                Ok(_) => meter.bytes.increment(bytes),
-                Err(error) => meters.failed(operation, error),
-            }
+            meters.ended(operation, began.elapsed(), done.as_ref().map(|_| bytes));
             done
         }
         .boxed()
+    }
+
+    /// Counts an operation that has moved so many bytes, or failed.
+    fn ended(&self, operation: OperationKind, took: Duration, moved: Result<u64, &io::Error>) {
+        let meter = &self.operations[operation as usize];
+        meter.seconds.record(took);
+        meter.ended.increment(1);
+        match moved {
+            Ok(bytes) => meter.bytes.increment(bytes),
+            Err(error) => self.failed(operation, error),
+        }
     }
 
     fn failed(&self, operation: OperationKind, error: &io::Error) {
@@ -287,6 +292,32 @@ impl File for MeteredFile {
 
     fn sync(&self) -> IoFuture<()> {
         self.meters.count(OperationKind::Sync, 0, self.file.sync())
+    }
+
+    /// Counts one write and one sync.
+    fn write_and_sync(self: Arc<Self>, writes: Writes) -> SyncedWriteFuture {
+        use OperationKind::{Sync, Write};
+        let bytes = writes.iter().map(|(_, data)| data.len() as u64).sum();
+        async move {
+            let meters = &self.meters;
+            let _in_flight = InFlightGuard::begin(&meters.in_flight);
+            let began = Instant::now();
+            let done = Arc::clone(&self.file).write_and_sync(writes).await;
+            let took = began.elapsed();
+            match &done {
+                Ok(syncing) => {
+                    meters.ended(Write, took.saturating_sub(*syncing), Ok(bytes));
+                    meters.ended(Sync, *syncing, Ok(0));
+                }
+                Err(SyncedWriteError::Write(error)) => meters.ended(Write, took, Err(error)),
+                Err(SyncedWriteError::Sync(error)) => {
+                    meters.ended(Write, Duration::ZERO, Ok(bytes));
+                    meters.ended(Sync, took, Err(error));
+                }
+            }
+            done
+        }
+        .boxed()
     }
 
     fn set_length(&self, length: ByteCount) -> IoFuture<()> {

@@ -8,15 +8,16 @@
 //! the speed and not the promises.
 
 use crate::buffer::Buffer;
-use crate::device::{BLOCK, FileEntry};
+use crate::device::{BLOCK, FileEntry, SyncedWriteError};
 use crate::engine::directory;
 use bytes::Bytes;
 use std::fs;
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use types::{ByteCount, ByteOffset};
 
 /// A file that exists for a moment while a folder is opened. It is never listed, since a crash may leave it behind.
@@ -24,6 +25,9 @@ const PROBE_NAME: &str = ".probe";
 
 /// The kernel moves less than 2 GiB at once.
 const MAX_TRANSFER: usize = 1 << 30;
+
+/// `IOV_MAX`: the kernel takes no more buffers in one call.
+const MAX_BUFFERS: usize = 1024;
 
 /// An open, locked folder.
 pub(crate) struct Folder {
@@ -196,6 +200,47 @@ impl RawFile {
         self.file.sync_data()
     }
 
+    /// See [`File::write_and_sync`](crate::File::write_and_sync).
+    pub(crate) fn write_and_sync(
+        &self,
+        writes: &[(ByteOffset, Buffer)],
+    ) -> Result<Duration, SyncedWriteError> {
+        for adjacent in writes.chunk_by(|(at, data), (next, _)| *at + ByteCount::of(data) == *next)
+        {
+            let written = self.write_adjacent(adjacent);
+            written.map_err(SyncedWriteError::Write)?;
+        }
+        let began = Instant::now();
+        self.sync().map_err(SyncedWriteError::Sync)?;
+        Ok(began.elapsed())
+    }
+
+    /// Writes buffers that follow each other with one call. What that call leaves is written buffer by buffer.
+    fn write_adjacent(&self, writes: &[(ByteOffset, Buffer)]) -> io::Result<()> {
+        let mut room = self.max_transfer;
+        let slices = writes.iter().take(MAX_BUFFERS).map(|(_, data)| {
+            let length = data.len().min(room);
+            room -= length;
+            IoSlice::new(&data[..length])
+        });
+        let slices: Vec<IoSlice<'_>> = slices.collect();
+        let count = i32::try_from(slices.len()).expect("there are few");
+        let at = signed(writes[0].0.get())?;
+        let mut written = retry_interrupted(|| {
+            // SAFETY: `IoSlice` has the layout of `iovec`, and the buffers outlive the call.
+            let put =
+                unsafe { libc::pwritev(self.descriptor(), slices.as_ptr().cast(), count, at) };
+            usize::try_from(put).map_err(|_| io::Error::last_os_error())
+        })?;
+        for (at, data) in writes {
+            if written < data.len() {
+                self.write(*at, data)?;
+            }
+            written = written.saturating_sub(data.len());
+        }
+        Ok(())
+    }
+
     pub(crate) fn set_length(&self, length: ByteCount) -> io::Result<()> {
         self.file.set_len(length.get())
     }
@@ -210,9 +255,6 @@ impl RawFile {
     }
 
     fn fallocate(&self, mode: i32, at: ByteOffset, length: ByteCount) -> io::Result<()> {
-        let signed = |value: u64| {
-            i64::try_from(value).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))
-        };
         let (at, length) = (signed(at.get())?, signed(length.get())?);
         retry_interrupted(|| {
             // SAFETY: fallocate takes an open descriptor and integers.
@@ -254,6 +296,11 @@ pub(crate) fn advance_transfer(
         Ok(moved) if moved < BLOCK => Err(ended.into()),
         Ok(moved) => Ok(done + moved / BLOCK * BLOCK),
     }
+}
+
+/// An offset or a length as the kernel takes it.
+fn signed(value: u64) -> io::Result<i64> {
+    i64::try_from(value).map_err(|_| io::ErrorKind::InvalidInput.into())
 }
 
 /// Repeats a call that a signal interrupts.

@@ -3,7 +3,7 @@
 //! Calls for names, lengths and space are rare and may block, so threads make them.
 
 use crate::buffer::Buffer;
-use crate::device::{Disk, File, FileEntry, IoFuture};
+use crate::device::{Disk, File, FileEntry, IoFuture, SyncedWriteError, SyncedWriteFuture, Writes};
 use crate::engine::folder::{Folder, RawFile};
 use crate::engine::thread_pool::ThreadPool;
 use bytes::Bytes;
@@ -19,7 +19,11 @@ pub(crate) trait Transfers: Send + Sync + 'static {
 
     fn write(&self, file: Arc<RawFile>, at: ByteOffset, data: Buffer) -> IoFuture<()>;
 
-    fn sync(&self, file: Arc<RawFile>) -> IoFuture<()>;
+    /// The threads that sync.
+    fn sync_threads(&self) -> &ThreadPool;
+
+    /// Fails if the engine takes no more writes.
+    fn check_writable(&self) -> io::Result<()>;
 
     /// See [`Disk::engine`].
     fn engine(&self) -> String;
@@ -138,7 +142,21 @@ impl<T: Transfers> File for FolderFile<T> {
     }
 
     fn sync(&self) -> IoFuture<()> {
-        self.transfers.sync(Arc::clone(&self.raw))
+        let raw = Arc::clone(&self.raw);
+        self.transfers.sync_threads().run(move || raw.sync())
+    }
+
+    fn write_and_sync(self: Arc<Self>, writes: Writes) -> SyncedWriteFuture {
+        async move {
+            let writable = self.transfers.check_writable();
+            writable.map_err(SyncedWriteError::Write)?;
+            let raw = Arc::clone(&self.raw);
+            let threads = self.transfers.sync_threads();
+            let done = threads.run(move || Ok(raw.write_and_sync(&writes)));
+            // Without an answer, the sync may have been made and failed.
+            done.await.map_err(SyncedWriteError::Sync)?
+        }
+        .boxed()
     }
 
     fn set_length(&self, length: ByteCount) -> IoFuture<()> {

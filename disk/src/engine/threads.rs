@@ -37,8 +37,12 @@ impl Transfers for ThreadTransfers {
         self.pool.run(move || file.write(at, &data))
     }
 
-    fn sync(&self, file: Arc<RawFile>) -> IoFuture<()> {
-        self.pool.run(move || file.sync())
+    fn sync_threads(&self) -> &ThreadPool {
+        &self.pool
+    }
+
+    fn check_writable(&self) -> io::Result<()> {
+        Ok(())
     }
 
     fn engine(&self) -> String {

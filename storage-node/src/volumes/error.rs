@@ -1,7 +1,7 @@
 //! Errors of a disk, and what they mean for it.
 
 use crate::format::volume::VolumeId;
-use disk::descriptors;
+use disk::{descriptors, is_full};
 use std::io;
 
 /// Why a disk could not do something. Unless the error is transient, it stops the disk.
@@ -53,10 +53,4 @@ impl DriveError {
 /// See [`DriveError::is_transient`].
 pub(crate) fn is_transient(error: &io::Error) -> bool {
     is_full(error) || descriptors::is_out_of_descriptors(error)
-}
-
-/// Whether a file system is full, or its owner's quota is used up.
-pub(crate) fn is_full(error: &io::Error) -> bool {
-    use io::ErrorKind::{QuotaExceeded, StorageFull};
-    matches!(error.kind(), StorageFull | QuotaExceeded)
 }

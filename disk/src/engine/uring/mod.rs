@@ -2,7 +2,8 @@
 //! submit to.
 //!
 //! Other calls run on a thread beside the rings, so that no ring waits for the file system. Syncs have threads of their
-//! own: a long punch delays none, and the kernel would use a thread for them, too.
+//! own: a long punch delays none, and the kernel would use a thread for them, too. Small writes that are synced at
+//! once are made by the thread that syncs.
 
 mod ring;
 
@@ -77,8 +78,15 @@ impl Transfers for RingTransfers {
         .boxed()
     }
 
-    fn sync(&self, file: Arc<RawFile>) -> IoFuture<()> {
-        self.syncs.run(move || file.sync())
+    fn sync_threads(&self) -> &ThreadPool {
+        &self.syncs
+    }
+
+    fn check_writable(&self) -> io::Result<()> {
+        match self.ring.has_failed() {
+            true => Err(ring_failed_error()),
+            false => Ok(()),
+        }
     }
 
     fn engine(&self) -> String {

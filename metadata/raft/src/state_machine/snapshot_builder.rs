@@ -13,7 +13,6 @@
 
 use crate::rebuild;
 use crate::state_machine::{ApplyLock, OpenraftSnapshot, into_openraft_snapshot};
-use crate::storage::disk_space;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log::LogProgress;
 use crate::storage::snapshot;
@@ -72,7 +71,7 @@ impl RowSnapshotBuilder {
         loop {
             match self.attempt(&mut likely).await {
                 Err(SnapshotError::Disk(error))
-                    if self.on_full == OnFull::TryAgain && disk_space::is_full(&error) =>
+                    if self.on_full == OnFull::TryAgain && disk::is_full(&error) =>
                 {
                     self.snapshots.remove_abandoned_files().await;
                     tracing::warn!(%error, again_after = ?pause, "there is no room for a snapshot");

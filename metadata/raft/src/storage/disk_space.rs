@@ -128,9 +128,3 @@ fn wanted(likely: ByteCount, log_file_bytes: u64) -> u64 {
     let snapshots = likely.get().saturating_mul(2);
     snapshots.saturating_add(log_file_bytes)
 }
-
-/// Whether an error says that the disk is full.
-pub(crate) fn is_full(error: &io::Error) -> bool {
-    use io::ErrorKind::{QuotaExceeded, StorageFull};
-    matches!(error.kind(), StorageFull | QuotaExceeded)
-}

@@ -9,7 +9,6 @@
 //! written again unchanged, because after a failed sync another one proves nothing. Only then does another frame name
 //! it.
 
-use crate::storage::disk_space;
 use crate::storage::frame_file::{self, FrameError, FrameFile, FrameFileKind, FrameSealer};
 use crate::trail::chain::TrailFrame;
 use crate::trail::files::{TrailFile, file_name, file_numbers, pack_before};
@@ -148,9 +147,8 @@ impl TrailWriter {
         let length = buffer.len() as u64;
         // Nothing is known about the end until it is.
         self.head = None;
-        let file = &open.file.file;
-        file.write(ByteOffset::new(open.at), buffer).await?;
-        file.sync().await?;
+        let frame = vec![(ByteOffset::new(open.at), buffer)];
+        Arc::clone(&open.file.file).write_and_sync(frame).await?;
         open.at += length;
         open.frame += 1;
         self.file = Some(open);
@@ -185,7 +183,7 @@ impl TrailWriter {
         let file = match created.await {
             Ok(file) => file,
             Err(error) => {
-                if disk_space::is_full(&error) {
+                if disk::is_full(&error) {
                     // What was allocated of it is needed elsewhere.
                     drop(disk.remove(&name).await);
                 }

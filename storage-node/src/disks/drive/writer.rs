@@ -9,6 +9,8 @@
 //!         | write 2, if full | write 3, if full | ...
 //! ```
 //!
+//! A small batch is written and synced by one call, which costs less processor time. Nothing is written meanwhile.
+//!
 //! A sync makes durable what was written before it started. So no batch is acknowledged by the sync of another one.
 //! Before an acknowledgement, the volume must still have a name: a deleted file stays writable while it is open,
 //! and its records would be lost.
@@ -21,17 +23,19 @@ use crate::disks::drive::Drive;
 use crate::disks::drive::queue::{QueuedRequest, WriteQueue, WriteRefusal};
 use crate::format::record;
 use crate::format::volume::VolumeId;
-use crate::volumes::error::{DriveError, is_full};
+use crate::volumes::error::DriveError;
 use crate::volumes::plan::{Action, Batch, DeletedShards};
 use crate::volumes::volume_list_file::VolumeListFile;
-use disk::{Buffer, File};
-use futures::FutureExt;
+use disk::{Buffer, File, SyncedWriteError, is_full};
 use futures::future::{self, join, join_all};
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use types::{ByteCount, ByteOffset};
+
+/// Up to this length, the records of a batch are written and synced by one call.
+const SMALL_BATCH: ByteCount = ByteCount::new(512 << 10);
 
 /// Serves requests until all their senders are gone.
 pub(crate) async fn run(
@@ -179,11 +183,43 @@ async fn perform_next(
 }
 
 async fn append(drive: &Drive, batch: Batch, queue: &mut WriteQueue) -> Result<(), DriveError> {
+    let lengths = batch.writes.iter().map(|write| write.header.length().get());
+    if let Some(volume) = batch.volume
+        && lengths.sum::<u64>() <= SMALL_BATCH.get()
+    {
+        return append_small(drive, volume, batch, queue).await;
+    }
     if let Err(error) = write(drive, &batch, &mut queue.waiting).await {
         drive.state_mut().store.abandon_batch(&batch);
         return Err(error);
     }
     commit(drive, batch, queue).await
+}
+
+async fn append_small(
+    drive: &Drive,
+    volume: VolumeId,
+    batch: Batch,
+    queue: &mut WriteQueue,
+) -> Result<(), DriveError> {
+    let file = drive.file(volume);
+    let records = records(drive, &batch, &mut queue.waiting).collect();
+    match Arc::clone(&file).write_and_sync(records).await {
+        Ok(_) => check_linked(drive, volume, &file).await?,
+        Err(SyncedWriteError::Sync(error)) => return Err(DriveError::Sync(error)),
+        Err(SyncedWriteError::Write(error)) => {
+            drive.state_mut().store.abandon_batch(&batch);
+            return Err(DriveError::Write(error));
+        }
+    }
+    let removed = finish_append(drive, &batch);
+    // Another task may have stopped the disk meanwhile.
+    drive.check_writable()?;
+    let answered = queue.waiting.drain(..batch.decisions.len());
+    for (request, decision) in answered.zip(batch.decisions) {
+        request.answer_decision(decision, &removed);
+    }
+    Ok(())
 }
 
 /// Syncs a written batch and answers its requests. If the next batch is full before the sync is done, it is
@@ -272,27 +308,43 @@ async fn write(
     let Some(volume) = batch.volume else {
         return Ok(());
     };
-    let file = &drive.file(volume);
+    let file = drive.file(volume);
     // Each write starts before the next record is copied. So the disk does not wait for all copies.
-    let shards = batch.writes.iter().map(|write| {
+    let mut writes = Vec::new();
+    for (at, record) in records(drive, batch, waiting) {
+        let mut write = future::maybe_done(file.write(at, record));
+        let _started = futures::poll!(&mut write);
+        writes.push(write);
+    }
+    join_all(&mut writes).await;
+    let results = writes.iter_mut().map(|write| Pin::new(write).take_output());
+    worst_error(results.flatten())
+}
+
+/// The records of a batch with their positions. Each is encoded when it is taken.
+fn records<'a>(
+    drive: &Drive,
+    batch: &'a Batch,
+    waiting: &'a mut [QueuedRequest],
+) -> impl Iterator<Item = (ByteOffset, Buffer)> + Send + use<'a> {
+    let disk = drive.id;
+    let shards = batch.writes.iter().map(move |write| {
         let payload = waiting[write.request].take_payload();
-        let (payload, buffer) = payload.expect("a payload is written once");
-        let record = move || match buffer {
-            Some(buffer) => {
-                record::encode_in_place(drive.id, &write.header, buffer.into_buffer(payload))
+        let record = match payload.expect("a payload is written once") {
+            (payload, Some(buffer)) => {
+                record::encode_in_place(disk, &write.header, buffer.into_buffer(payload))
             }
-            None => record::encode(drive.id, &write.header, &payload),
+            (payload, None) => record::encode(disk, &write.header, &payload),
         };
-        async move { file.write(write.at, record()).await }.boxed()
+        (write.at, record)
     });
     let tombstones = batch.tombstones.iter();
-    let tombstones = tombstones.map(|(at, record)| file.write(*at, record.encode(drive.id)));
-    worst_error(join_all(shards.chain(tombstones)).await)
+    shards.chain(tombstones.map(move |(at, record)| (*at, record.encode(disk))))
 }
 
 /// The result of several writes. An error that stops the disk comes before one that does not.
-fn worst_error(results: Vec<io::Result<()>>) -> Result<(), DriveError> {
-    let errors = results.into_iter().filter_map(Result::err);
+fn worst_error(results: impl Iterator<Item = io::Result<()>>) -> Result<(), DriveError> {
+    let errors = results.filter_map(Result::err);
     let worst = errors
         .map(DriveError::Write)
         .min_by_key(DriveError::is_transient);

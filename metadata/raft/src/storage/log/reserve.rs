@@ -4,7 +4,6 @@
 //! proposals in time if the server itself fills its disk. Another process can fill it within milliseconds. So an empty
 //! file holds the space of one log file, and is removed when the next log file finds no other.
 
-use crate::storage::disk_space;
 use disk::Disk;
 use std::io;
 use types::ByteCount;
@@ -27,7 +26,7 @@ impl Reserve {
         self.held = match allocate(disk, size).await {
             Ok(()) => true,
             Err(error) => {
-                if !disk_space::is_full(&error) {
+                if !disk::is_full(&error) {
                     tracing::warn!(%error, "no space is reserved for the metadata log");
                 }
                 // What was allocated of it is needed elsewhere now.
@@ -39,7 +38,7 @@ impl Reserve {
 
     /// Frees the space if the error says that the disk is full. Returns whether a file may fit now.
     pub(super) async fn release(&mut self, disk: &dyn Disk, error: &io::Error) -> bool {
-        if !self.held || !disk_space::is_full(error) {
+        if !self.held || !disk::is_full(error) {
             return false;
         }
         self.held = false;

@@ -252,8 +252,8 @@ impl LogWriter {
         };
         let length = buffer.len() as u64;
         let file = &self.end.file.file;
-        file.write(ByteOffset::new(self.end.at), buffer).await?;
-        file.sync().await?;
+        let frame = vec![(ByteOffset::new(self.end.at), buffer)];
+        Arc::clone(file).write_and_sync(frame).await?;
         if file.link_count().await? == 0 {
             return Err(io::Error::other(
                 "the log's file was removed by someone else",
