@@ -1,27 +1,35 @@
 //! Hashes bodies beside their uploads.
 //!
 //! MD5 takes almost half of the processor time of a PUT, and cannot be split. So a [`BackgroundHasher`] queues the
-//! pieces of a body, and a blocking thread hashes them while the upload continues. Few threads do this for all uploads.
-//! While they are busy, batches of several bodies gather, and one thread then computes up to eight MD5 sums at once,
-//! which takes little longer than one.
+//! pieces of a body, and a thread hashes them while the upload continues. Few threads do this for all uploads. One of
+//! them computes up to eight MD5 sums at once, which takes little longer than one. So while there are more bodies than
+//! threads, a batch waits for others until its upload would soon have to wait for it.
 //!
 //! ```text
-//! idle --much is queued--> a batch waits for a thread --> it is hashed --little is queued--> idle
-//!                                  ^-----------much is queued-----------'
+//! idle --a batch is queued--> ready --the queue is long, or the body ends--> due --> hashed, with ready ones
+//!   ^                           ^------------------a further batch is queued-----------'|
+//!   `-------------------------------------------------less is queued--------------------'
 //! ```
 //!
-//! At most two batches of each body are in memory. Their pieces are shared with the upload, not copied.
+//! No timer is involved. Pieces are shared with the upload, not copied. A body that stands still keeps less than a
+//! batch, unless it is one of at most seven that are ready.
 
 use crate::checksum::digest::{BodyDigests, BodyHasher};
 use bytes::Bytes;
+use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// A batch has about this length, and no more is queued: 0.3 ms of MD5.
+/// A thread takes this much of a body at a time: 0.3 ms of MD5.
 const BATCH_BYTES: usize = 256 << 10;
-/// Fewer pieces than this are queued. Even a small piece costs a handle, and can keep a large buffer alive.
-const MAX_PIECES: usize = 64;
+/// With this much queued, a body is hashed without waiting for others.
+const DUE_BYTES: usize = 3 * BATCH_BYTES;
+/// With this much queued, the upload waits.
+const FULL_BYTES: usize = 4 * BATCH_BYTES;
+/// A shorter piece counts as this long. Even a small one costs a handle, and can keep a large buffer alive.
+const MIN_PIECE_BYTES: usize = 16 << 10;
 /// Up to this length, no thread is used: 40 µs of MD5.
 const INLINE_BYTES: usize = 32 << 10;
 /// How many bodies a thread hashes at once.
@@ -34,25 +42,31 @@ static THREADS: LazyLock<HashThreads> = LazyLock::new(|| {
         let thread = std::thread::Builder::new().name("hash".to_owned());
         thread.spawn(|| THREADS.hash()).expect("a thread starts");
     }
-    HashThreads {
-        count,
-        waiting: Mutex::default(),
-        added: Condvar::new(),
-    }
+    HashThreads::new(count)
 });
 
 /// Hashes one body in the background.
-pub(crate) struct BackgroundHasher(Arc<HashQueue>);
+pub(crate) struct BackgroundHasher {
+    queue: Arc<HashQueue>,
+    threads: &'static HashThreads,
+}
 
 struct HashQueue {
     queued: Mutex<QueuedPieces>,
+    /// Whether it is hashed without waiting for others. Only changed while `queued` is locked.
+    due: AtomicBool,
     /// Notified when a batch was hashed.
     hashed: Notify,
 }
 
 struct QueuedPieces {
-    pieces: Vec<Bytes>,
-    bytes: usize,
+    pieces: VecDeque<Bytes>,
+    /// The sum of their weights.
+    weight: usize,
+    /// No more pieces come.
+    ended: bool,
+    /// The threads have this body: it waits for one of them, or is being hashed.
+    submitted: bool,
     hasher: HasherState,
 }
 
@@ -71,174 +85,244 @@ struct Batch {
     queue: Arc<HashQueue>,
 }
 
-/// The threads that hash, and the batches that wait for them.
+/// The threads that hash, and the bodies that wait for them.
 struct HashThreads {
     count: usize,
-    waiting: Mutex<Vec<Batch>>,
-    added: Condvar,
+    /// How many bodies are being received.
+    bodies: AtomicUsize,
+    waiting: Mutex<Vec<Arc<HashQueue>>>,
+    changed: Condvar,
 }
 
 impl BackgroundHasher {
     /// Computes what `hasher` computes.
     pub(crate) fn new(hasher: BodyHasher) -> Self {
-        let queued = QueuedPieces {
-            pieces: Vec::new(),
-            bytes: 0,
-            hasher: HasherState::Idle(Box::new(hasher)),
-        };
-        Self(Arc::new(HashQueue {
-            queued: Mutex::new(queued),
-            hashed: Notify::new(),
-        }))
+        Self::on(&THREADS, hasher)
     }
 
-    /// Adds the next bytes. Waits if a whole batch is already queued behind the one that is hashed.
+    fn on(threads: &'static HashThreads, hasher: BodyHasher) -> Self {
+        let queued = QueuedPieces {
+            pieces: VecDeque::new(),
+            weight: 0,
+            ended: false,
+            submitted: false,
+            hasher: HasherState::Idle(Box::new(hasher)),
+        };
+        let queue = Arc::new(HashQueue {
+            queued: Mutex::new(queued),
+            due: AtomicBool::new(false),
+            hashed: Notify::new(),
+        });
+        threads.bodies.fetch_add(1, Ordering::Relaxed);
+        Self { queue, threads }
+    }
+
+    /// Adds the next bytes. Waits if the queue is full.
     pub(crate) async fn update(&mut self, bytes: Bytes) {
-        while self.0.lock().must_wait() {
-            self.0.hashed.notified().await;
+        while self.queue.lock().is_full() {
+            self.queue.hashed.notified().await;
         }
-        let mut queued = self.0.lock();
-        queued.bytes += bytes.len();
-        queued.pieces.push(bytes);
-        if queued.is_full() {
+        let mut queued = self.queue.lock();
+        queued.weight += weight(&bytes);
+        queued.pieces.push_back(bytes);
+        if queued.weight >= BATCH_BYTES {
             queued.hash_little();
-            let batch = queued.batch(&self.0);
-            drop(queued);
-            THREADS.add(batch);
         }
+        self.threads.submit(&self.queue, &mut queued);
     }
 
     /// The results for all bytes.
     pub(crate) async fn finish(self) -> BodyDigests {
         loop {
-            match self.0.finish() {
-                Ok(hasher) => return hasher.finish(),
-                Err(batch) => THREADS.add(batch),
+            if let Some(hasher) = self.try_finish() {
+                return hasher.finish();
             }
-            self.0.hashed.notified().await;
+            self.queue.hashed.notified().await;
         }
+    }
+
+    /// Ends the body. Returns the hasher if it has all bytes.
+    fn try_finish(&self) -> Option<Box<BodyHasher>> {
+        let mut queued = self.queue.lock();
+        queued.ended = true;
+        queued.check_hasher();
+        queued.hash_little();
+        self.threads.submit(&self.queue, &mut queued);
+        (!queued.submitted).then(|| queued.take_hasher())
+    }
+}
+
+impl Drop for BackgroundHasher {
+    /// Frees the pieces of an upload that was given up.
+    fn drop(&mut self) {
+        self.threads.bodies.fetch_sub(1, Ordering::Relaxed);
+        let mut queued = self.queue.lock();
+        queued.pieces.clear();
+        queued.weight = 0;
     }
 }
 
 impl HashQueue {
-    /// The hasher of all bytes. If it is not ready, the next batch, unless one is still being hashed.
-    fn finish(self: &Arc<Self>) -> Result<Box<BodyHasher>, Option<Batch>> {
-        let mut queued = self.lock();
-        queued.hash_little();
-        if queued.pieces.is_empty() {
-            return queued.take_hasher().ok_or(None);
-        }
-        Err(queued.batch(self))
-    }
-
     fn lock(&self) -> MutexGuard<'_, QueuedPieces> {
         lock(&self.queued)
     }
+
+    fn is_due(&self) -> bool {
+        self.due.load(Ordering::Relaxed)
+    }
+
+    /// Takes the hasher and the next pieces. All full batches are equally long, so that no lane ends early.
+    fn take_batch(self: Arc<Self>) -> Batch {
+        let mut queued = self.lock();
+        let (mut pieces, mut room) = (Vec::new(), BATCH_BYTES);
+        while room > 0
+            && let Some(mut piece) = queued.pieces.pop_front()
+        {
+            queued.weight -= weight(&piece);
+            if piece.len() > room {
+                let rest = piece.split_off(room);
+                queued.weight += weight(&rest);
+                queued.pieces.push_front(rest);
+            }
+            room -= piece.len();
+            pieces.push(piece);
+        }
+        let hasher = queued.take_hasher();
+        drop(queued);
+        Batch {
+            hasher,
+            pieces,
+            queue: self,
+        }
+    }
+}
+
+/// What a piece counts in a queue.
+fn weight(piece: &Bytes) -> usize {
+    piece.len().max(MIN_PIECE_BYTES)
 }
 
 impl QueuedPieces {
     fn is_full(&self) -> bool {
-        // One more piece would reach the limit.
-        self.bytes >= BATCH_BYTES || self.pieces.len() + 1 >= MAX_PIECES
+        self.check_hasher();
+        self.weight >= FULL_BYTES
     }
 
-    fn must_wait(&self) -> bool {
-        self.is_full() && !matches!(self.hasher, HasherState::Idle(_))
+    fn check_hasher(&self) {
+        let is_lost = matches!(self.hasher, HasherState::Lost);
+        assert!(!is_lost, "a thread panicked while it hashed this body");
     }
 
-    /// Hashes few bytes in the current task, unless the hasher is busy.
+    /// Hashes few bytes in the current task, unless the threads have the body.
     fn hash_little(&mut self) {
-        if self.bytes <= INLINE_BYTES
+        if !self.submitted
+            && self.pieces.iter().map(Bytes::len).sum::<usize>() <= INLINE_BYTES
             && let HasherState::Idle(hasher) = &mut self.hasher
         {
             for piece in self.pieces.drain(..) {
                 hasher.update(&piece);
             }
-            self.bytes = 0;
+            self.weight = 0;
         }
     }
 
-    /// All queued pieces, unless there are none or the hasher is busy.
-    fn batch(&mut self, queue: &Arc<HashQueue>) -> Option<Batch> {
-        if self.pieces.is_empty() {
-            return None;
-        }
-        self.bytes = 0;
-        Some(Batch {
-            hasher: self.take_hasher()?,
-            pieces: std::mem::take(&mut self.pieces),
-            queue: Arc::clone(queue),
-        })
-    }
-
-    fn take_hasher(&mut self) -> Option<Box<BodyHasher>> {
+    fn take_hasher(&mut self) -> Box<BodyHasher> {
         match std::mem::replace(&mut self.hasher, HasherState::Busy) {
-            HasherState::Idle(hasher) => Some(hasher),
-            HasherState::Busy => None,
-            HasherState::Lost => panic!("a thread panicked while it hashed this body"),
+            HasherState::Idle(hasher) => hasher,
+            HasherState::Busy | HasherState::Lost => unreachable!("one batch at a time has it"),
         }
-    }
-}
-
-impl Batch {
-    /// Returns the hasher. If enough was queued meanwhile, it is the next batch.
-    fn end(self, hashed: bool) -> Option<Self> {
-        let mut queued = self.queue.lock();
-        queued.hasher = if hashed {
-            HasherState::Idle(self.hasher)
-        } else {
-            HasherState::Lost
-        };
-        let next = if hashed && queued.bytes > INLINE_BYTES {
-            queued.batch(&self.queue)
-        } else {
-            None
-        };
-        drop(queued);
-        self.queue.hashed.notify_one();
-        next
     }
 }
 
 impl HashThreads {
-    /// Has a batch hashed, if there is one.
-    fn add(&self, batch: Option<Batch>) {
-        if let Some(batch) = batch {
-            lock(&self.waiting).push(batch);
-            self.added.notify_one();
+    fn new(count: usize) -> Self {
+        Self {
+            count,
+            bodies: AtomicUsize::new(0),
+            waiting: Mutex::default(),
+            changed: Condvar::new(),
+        }
+    }
+
+    /// Has a body hashed if enough of it is queued, and decides whether it waits for others.
+    fn submit(&self, queue: &Arc<HashQueue>, queued: &mut QueuedPieces) {
+        let is_ready = queued.weight >= BATCH_BYTES || (queued.ended && queued.weight > 0);
+        if !is_ready || !matches!(queued.hasher, HasherState::Idle(_)) {
+            return;
+        }
+        let has_thread = self.bodies.load(Ordering::Relaxed) <= self.count;
+        let is_due = queued.ended || queued.weight >= DUE_BYTES || has_thread;
+        if queued.submitted && (queue.is_due() || !is_due) {
+            return;
+        }
+        let mut waiting = lock(&self.waiting);
+        queue.due.store(is_due, Ordering::Relaxed);
+        if !std::mem::replace(&mut queued.submitted, true) {
+            waiting.push(Arc::clone(queue));
+        }
+        if has_work(&waiting) {
+            self.changed.notify_one();
         }
     }
 
     /// The life of a thread.
     fn hash(&self) -> ! {
         loop {
-            let mut batches = self.take();
-            let bodies = batches
-                .iter_mut()
-                .map(|batch| (&mut *batch.hasher, &batch.pieces[..]));
-            let update = AssertUnwindSafe(|| BodyHasher::update_together(bodies));
-            let hashed = catch_unwind(update).is_ok();
-            let next: Vec<_> = batches
-                .into_iter()
-                .filter_map(|batch| batch.end(hashed))
-                .collect();
-            let several = next.len() > 1;
-            lock(&self.waiting).extend(next);
-            if several {
-                // This thread takes its share itself.
-                self.added.notify_all();
-            }
+            self.hash_batches(self.take());
         }
     }
 
-    /// Waits for batches, and takes the share of one thread.
+    /// Waits for work. Takes one thread's share of the due bodies, and ready ones for the remaining lanes.
     fn take(&self) -> Vec<Batch> {
         let waiting = lock(&self.waiting);
-        let waiting = self.added.wait_while(waiting, |waiting| waiting.is_empty());
+        let waiting = self
+            .changed
+            .wait_while(waiting, |waiting| !has_work(waiting));
         let mut waiting = waiting.unwrap_or_else(PoisonError::into_inner);
-        let share = waiting.len().div_ceil(self.count).min(MAX_TOGETHER);
-        waiting.drain(..share).collect()
+        let due = waiting.iter().filter(|queue| queue.is_due()).count();
+        let share = due.div_ceil(self.count).min(MAX_TOGETHER);
+        let mut bodies: Vec<_> = waiting
+            .extract_if(.., |queue| queue.is_due())
+            .take(share)
+            .collect();
+        bodies.extend(
+            waiting
+                .extract_if(.., |queue| !queue.is_due())
+                .take(MAX_TOGETHER - share),
+        );
+        if has_work(&waiting) {
+            self.changed.notify_one();
+        }
+        drop(waiting);
+        bodies.into_iter().map(HashQueue::take_batch).collect()
     }
+
+    /// Hashes batches together, and returns each hasher to its body.
+    fn hash_batches(&self, mut batches: Vec<Batch>) {
+        let bodies = batches
+            .iter_mut()
+            .map(|batch| (&mut *batch.hasher, &batch.pieces[..]));
+        let hashed = catch_unwind(AssertUnwindSafe(|| BodyHasher::update_together(bodies)));
+        for Batch { hasher, queue, .. } in batches {
+            let mut queued = queue.lock();
+            queued.submitted = false;
+            queued.hasher = match hashed {
+                Ok(()) => HasherState::Idle(hasher),
+                Err(_) => HasherState::Lost,
+            };
+            self.submit(&queue, &mut queued);
+            let is_awaited = !queued.ended || !queued.submitted;
+            drop(queued);
+            if is_awaited {
+                queue.hashed.notify_one();
+            }
+        }
+    }
+}
+
+/// Whether a body is due, or there are enough for all lanes.
+fn has_work(waiting: &[Arc<HashQueue>]) -> bool {
+    waiting.len() >= MAX_TOGETHER || waiting.iter().any(|queue| queue.is_due())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -248,13 +332,17 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
     use types::attributes::ChecksumAlgorithm;
 
     /// A background hasher has the same result as one pass over the whole body, however it is cut.
     /// Method: bodies around each threshold, in pieces of several sizes, for several algorithms.
     #[tokio::test]
     async fn background_hashing_changes_nothing() {
-        let body: Vec<u8> = (0..=250).cycle().take(3 * BATCH_BYTES + 7).collect();
+        let body: Vec<u8> = (0..=250)
+            .cycle()
+            .take(FULL_BYTES + BATCH_BYTES + 7)
+            .collect();
         for algorithm in [
             ChecksumAlgorithm::Crc32,
             ChecksumAlgorithm::Crc32c,
@@ -295,11 +383,72 @@ mod tests {
             let mut hasher = BackgroundHasher::new(BodyHasher::new(&[ChecksumAlgorithm::Crc32]));
             for _ in 0..10_000 {
                 hasher.update(Bytes::from(piece.clone())).await;
-                assert!(hasher.0.lock().pieces.len() < MAX_PIECES);
+                assert!(hasher.queue.lock().pieces.len() <= FULL_BYTES / MIN_PIECE_BYTES);
             }
             let mut once = BodyHasher::new(&[ChecksumAlgorithm::Crc32]);
             once.update(&piece.repeat(10_000));
             assert_eq!(hasher.finish().await.md5, once.finish().md5);
         }
+    }
+
+    /// Bodies on one thread that does not run by itself.
+    fn bodies(count: usize) -> (&'static HashThreads, Vec<BackgroundHasher>) {
+        let threads = Box::leak(Box::new(HashThreads::new(1)));
+        let body = |_| BackgroundHasher::on(threads, BodyHasher::new(&[]));
+        (threads, (0..count).map(body).collect())
+    }
+
+    /// Adds a batch, unless the queue is full.
+    fn add_batch(body: &mut BackgroundHasher) -> bool {
+        let added = body.update(Bytes::from(vec![7; BATCH_BYTES]));
+        added.now_or_never().is_some()
+    }
+
+    /// Ready bodies wait until one of them is due, or all lanes are filled. Then they are hashed together.
+    #[test]
+    fn bodies_wait_for_each_other_until_one_is_due() {
+        let (threads, mut bodies) = bodies(MAX_TOGETHER);
+        let has_work = || has_work(&lock(&threads.waiting));
+        assert!(bodies[..3].iter_mut().all(add_batch) && add_batch(&mut bodies[0]));
+        assert!(!has_work());
+        assert!(add_batch(&mut bodies[0]) && has_work());
+        let batches = threads.take();
+        assert_eq!(batches.len(), 3);
+        threads.hash_batches(batches);
+        assert!(!has_work());
+        assert!(bodies[1..].iter_mut().all(add_batch) && has_work());
+        assert_eq!(threads.take().len(), MAX_TOGETHER);
+    }
+
+    /// A body that has a thread to itself does not wait, and its queue is bounded while a batch is hashed.
+    #[test]
+    fn a_busy_hasher_holds_its_upload_back() {
+        let (threads, mut bodies) = bodies(1);
+        let body = &mut bodies[0];
+        assert!(add_batch(body));
+        let batches = threads.take();
+        let added = (0..100).take_while(|_| add_batch(body)).count();
+        assert_eq!(added, FULL_BYTES / BATCH_BYTES);
+        threads.hash_batches(batches);
+        threads.hash_batches(threads.take());
+        assert!(add_batch(body));
+    }
+
+    /// Bodies that come at the same time, at different speeds, each get their own sum.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn bodies_are_not_mixed_up() {
+        let upload = async |number: u8| {
+            let piece = Bytes::from(vec![number; 1 + 7919 * usize::from(number)]);
+            let mut once = BodyHasher::new(&[]);
+            let mut hasher = BackgroundHasher::new(BodyHasher::new(&[]));
+            for _ in 0..40 {
+                once.update(&piece);
+                hasher.update(piece.clone()).await;
+                tokio::task::yield_now().await;
+            }
+            assert_eq!(hasher.finish().await.md5, once.finish().md5, "{number}");
+        };
+        let uploads = (0..20).map(|number| tokio::spawn(upload(number)));
+        futures::future::try_join_all(uploads).await.unwrap();
     }
 }
