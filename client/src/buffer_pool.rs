@@ -13,8 +13,8 @@ use types::block::SEGMENT_BYTES;
 
 /// Idle buffers for decrypted segments.
 static SEGMENT_POOL: BufferPool = BufferPool::new(16 << 20);
-/// Idle buffers for chunks on their way to disks: a few chunks of the usual profile.
-static CHUNK_POOL: BufferPool = BufferPool::new(32 << 20);
+/// Idle buffers for chunks on their way to disks: a chunk of the usual profile for each of 16 uploads.
+static CHUNK_POOL: BufferPool = BufferPool::new(100 << 20);
 /// Smaller buffers are not worth keeping.
 const MIN_POOLED_CHUNK_BYTES: usize = 1 << 20;
 

@@ -35,6 +35,8 @@ use types::wire::shard_store::{self, PutShard};
 
 /// How many groups are tried for one chunk.
 const MAX_GROUPS_TRIED: usize = 4;
+/// So many segments are coded in about the time that it takes to wake a thread for them.
+const IN_TASK_SEGMENTS: usize = 4;
 
 /// What all chunks of an upload have in common.
 pub(crate) struct UploadContext {
@@ -75,8 +77,12 @@ pub(crate) async fn write_chunk(
     }
     let place = (target.group.id, target.chunk);
     let blob = shared.blob;
+    let mode = match filling.segments() {
+        ..=IN_TASK_SEGMENTS => SealingMode::InTask,
+        _ => context.config.sealing,
+    };
     let coding = move || filling.encode(&coder, blob, first_segment, place);
-    let mut coded = Arc::new(run_cpu_work(context.config.sealing, coding).await?);
+    let mut coded = Arc::new(run_cpu_work(mode, coding).await?);
     let mut tried = FailedPlacements::default();
     let mut best: Option<(usize, WrittenChunk)> = None;
     let mut most = SlowDownCause::Disks {
