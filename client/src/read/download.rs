@@ -29,11 +29,12 @@ use crate::read::extent::{Extent, ExtentSource};
 use crate::read::extent_window::{ExtentWindow, NextExtent};
 use crate::read::fetch::{ReadPath, fetch_blocks, on_unhealthy_disk};
 use crate::read::plan::{ReadPlan, ShardRead};
+use crate::read::read_cache::CachedRead;
 use crate::read::shared_reads::SharedShardReads;
 use crate::task::OwnedTask;
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, Weak};
@@ -175,7 +176,7 @@ struct DownloadReader {
     /// Shards that the reads of the current chunk share.
     shared_reads: Option<Arc<SharedShardReads>>,
     /// Reads in flight or finished, in order.
-    reads: VecDeque<OwnedTask<Result<FetchedRead, GetError>>>,
+    reads: VecDeque<StartedRead>,
     /// The read whose blocks are being returned.
     current: Option<FetchedRead>,
     /// The next read, which has no memory yet.
@@ -190,6 +191,13 @@ struct DownloadReader {
 enum PlannedRead {
     Inline(Bytes),
     Disk(ShardRead),
+}
+
+/// A read that has its memory.
+enum StartedRead {
+    /// Its blocks were in memory, and are too few to be worth a task.
+    Done(FetchedRead),
+    Running(OwnedTask<Result<FetchedRead, GetError>>),
 }
 
 impl PlannedRead {
@@ -221,7 +229,7 @@ impl DownloadReader {
     /// Between two pieces, the reader is where the watcher can reach it. After the last one it is dropped.
     fn stream(self) -> ObjectBody {
         let kept = self.context.config.memory_timeout / IDLE_PART;
-        let place = Arc::new(Mutex::new(Some(self)));
+        let place = Arc::new(Mutex::new(Some(Box::new(self))));
         futures::stream::unfold((place, None), move |(place, mut watcher)| async move {
             let mut reader = lock(&place).take()?;
             let piece = reader.next_piece().await.transpose()?;
@@ -278,7 +286,10 @@ impl DownloadReader {
             let Some(read) = self.reads.pop_front() else {
                 return Ok(None);
             };
-            self.current = Some(join_task(read).await?);
+            self.current = Some(match read {
+                StartedRead::Done(fetched) => fetched,
+                StartedRead::Running(task) => join_task(task).await?,
+            });
             let most = self.context.config.read_ahead_limit.as_usize();
             self.window = self.window.max(NEXT_WINDOW.min(most));
         }
@@ -308,13 +319,41 @@ impl DownloadReader {
             }
             let (extent, planned) = self.next.take().expect("it was just planned");
             self.in_flight += bytes;
-            let shared = match &planned {
-                PlannedRead::Disk(read) => self.shared_reads_for(&extent, read),
-                PlannedRead::Inline(_) => None,
-            };
-            let work = execute_read(Arc::clone(&self.context), extent, planned, shared, memory);
-            self.reads.push_back(OwnedTask::spawn(work));
+            let started = self.start_read(extent, planned, memory);
+            self.reads.push_back(started);
         }
+    }
+
+    fn start_read(
+        &mut self,
+        extent: Arc<Extent>,
+        planned: PlannedRead,
+        memory: Reservation,
+    ) -> StartedRead {
+        let read = match planned {
+            PlannedRead::Inline(sealed) => {
+                let blocks = VecDeque::from([sealed]);
+                return StartedRead::Done(FetchedRead::new(
+                    extent,
+                    ShardRead::WHOLE,
+                    blocks,
+                    memory,
+                ));
+            }
+            PlannedRead::Disk(read) => read,
+        };
+        if read.blocks < DECRYPT_AHEAD_BLOCKS
+            && let Ok(chunk) = extent.chunk(read.chunk)
+            && let Some(blocks) = self
+                .context
+                .read_cache
+                .try_get(&CachedRead::of(&chunk, &read))
+        {
+            return StartedRead::Done(FetchedRead::new(extent, read, blocks, memory));
+        }
+        let shared = self.shared_reads_for(&extent, &read);
+        let work = execute_read(Arc::clone(&self.context), extent, read, shared, memory);
+        StartedRead::Running(OwnedTask::spawn(work.boxed()))
     }
 
     /// The shards that a read shares with others of its chunk, if one of them needs an unhealthy disk.
@@ -376,32 +415,13 @@ impl DownloadReader {
 async fn execute_read(
     context: Arc<ClientContext>,
     extent: Arc<Extent>,
-    planned: PlannedRead,
+    read: ShardRead,
     shared: Option<Arc<SharedShardReads>>,
     memory: Reservation,
 ) -> Result<FetchedRead, GetError> {
-    let (read, blocks) = match planned {
-        PlannedRead::Inline(sealed) => (ShardRead::WHOLE, VecDeque::from([sealed])),
-        PlannedRead::Disk(read) => {
-            let blocks = fetch_blocks(
-                &context,
-                &extent,
-                &read,
-                ReadPath::DirectOrRebuilt,
-                shared.as_deref(),
-            )
-            .await?;
-            (read, blocks)
-        }
-    };
-    let mut fetched = FetchedRead {
-        extent,
-        read,
-        decrypted: VecDeque::new(),
-        blocks,
-        memory,
-        since: Instant::now(),
-    };
+    let path = ReadPath::DirectOrRebuilt;
+    let blocks = fetch_blocks(&context, &extent, &read, path, shared.as_deref()).await?;
+    let mut fetched = FetchedRead::new(extent, read, blocks, memory);
     if fetched.blocks.len() >= DECRYPT_AHEAD_BLOCKS {
         fetched.decrypt_ahead();
     }
@@ -409,6 +429,22 @@ async fn execute_read(
 }
 
 impl FetchedRead {
+    fn new(
+        extent: Arc<Extent>,
+        read: ShardRead,
+        blocks: VecDeque<Bytes>,
+        memory: Reservation,
+    ) -> Self {
+        Self {
+            extent,
+            read,
+            decrypted: VecDeque::new(),
+            blocks,
+            memory,
+            since: Instant::now(),
+        }
+    }
+
     /// Decrypts its blocks, up to one that is damaged. That one is rebuilt when it is needed.
     fn decrypt_ahead(&mut self) {
         let mut segment = self.read.first_segment;
@@ -440,7 +476,7 @@ impl FetchedRead {
 }
 
 /// While memory is short, drops the bytes that a slow client does not take.
-async fn release_idle_reader(place: Weak<Mutex<Option<DownloadReader>>>, kept: Duration) {
+async fn release_idle_reader(place: Weak<Mutex<Option<Box<DownloadReader>>>>, kept: Duration) {
     loop {
         sleep(kept).await;
         let Some(place) = place.upgrade() else {
@@ -448,7 +484,7 @@ async fn release_idle_reader(place: Weak<Mutex<Option<DownloadReader>>>, kept: D
         };
         let mut reader = lock(&place);
         if let Some(slow) = reader.take_if(|reader| reader.is_idle_too_long(kept)) {
-            *reader = Some(slow.restarted());
+            *reader = Some(Box::new(slow.restarted()));
         }
     }
 }
@@ -480,7 +516,7 @@ pub(crate) async fn open_segment(
     let (context, its) = (Arc::clone(context), Arc::clone(extent));
     let work =
         async move { fetch_blocks(&context, &its, &read, ReadPath::RebuiltOnly, None).await };
-    let rebuilt = join_task(OwnedTask::spawn(work)).await?;
+    let rebuilt = join_task(OwnedTask::spawn(work.boxed())).await?;
     let sealed = rebuilt.front().ok_or(damaged.clone())?;
     extent.open(segment, sealed).map_err(|_| damaged)
 }

@@ -81,11 +81,19 @@ impl ReadCache {
     }
 
     pub(crate) fn get(&self, read: &CachedRead) -> Option<VecDeque<Bytes>> {
-        let cache = self.0.as_ref()?;
-        let found = cache.get(read);
-        let outcome = if found.is_some() { "hit" } else { "miss" };
-        metrics::counter!("strongroom_gateway_read_cache_total", "outcome" => outcome).increment(1);
-        found.map(|blocks| blocks.iter().cloned().collect())
+        let found = self.try_get(read);
+        if found.is_none() && self.0.is_some() {
+            metrics::counter!("strongroom_gateway_read_cache_total", "outcome" => "miss")
+                .increment(1);
+        }
+        found
+    }
+
+    /// The same for a caller that asks again before it reads from a disk: a miss is not counted.
+    pub(crate) fn try_get(&self, read: &CachedRead) -> Option<VecDeque<Bytes>> {
+        let blocks = self.0.as_ref()?.get(read)?;
+        metrics::counter!("strongroom_gateway_read_cache_total", "outcome" => "hit").increment(1);
+        Some(blocks.iter().cloned().collect())
     }
 
     pub(crate) fn insert(&self, read: CachedRead, blocks: &VecDeque<Bytes>) {
