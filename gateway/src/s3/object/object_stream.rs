@@ -12,12 +12,17 @@ use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 use types::size::ByteCount;
 
+/// Sent bytes are counted in steps of this length, because all cores share the counter.
+const COUNT_BYTES: u64 = 1 << 20;
+
 /// The bytes of a response: exactly as many as its Content-Length says.
 struct ObjectStream {
     first: Option<Bytes>,
     /// Never locked. The mutex makes the stream `Sync`, as s3s requires.
     rest: Mutex<ObjectBody>,
     remaining: ByteCount,
+    /// Bytes that were sent, and are not in the metric yet.
+    uncounted: u64,
     /// The span of the request, for log messages after its response has begun.
     span: tracing::Span,
 }
@@ -42,8 +47,24 @@ pub(super) async fn start_stream(
         first,
         rest: Mutex::new(body),
         remaining: length,
+        uncounted: 0,
         span: tracing::Span::current(),
     }))
+}
+
+impl ObjectStream {
+    fn update_metric(&mut self) {
+        let bytes = std::mem::take(&mut self.uncounted);
+        if bytes > 0 {
+            metrics::counter!("strongroom_gateway_sent_bytes_total").increment(bytes);
+        }
+    }
+}
+
+impl Drop for ObjectStream {
+    fn drop(&mut self) {
+        self.update_metric();
+    }
 }
 
 impl Stream for ObjectStream {
@@ -63,8 +84,10 @@ impl Stream for ObjectStream {
         Poll::Ready(match next {
             Some(Ok(bytes)) if ByteCount::of(&bytes) <= remaining => {
                 self.remaining = remaining - ByteCount::of(&bytes);
-                metrics::counter!("strongroom_gateway_sent_bytes_total")
-                    .increment(bytes.len() as u64);
+                self.uncounted += bytes.len() as u64;
+                if self.uncounted >= COUNT_BYTES || self.remaining == ByteCount::ZERO {
+                    self.update_metric();
+                }
                 Some(Ok(bytes))
             }
             None if remaining == ByteCount::ZERO => None,

@@ -103,7 +103,7 @@ impl S3Frontend {
     ) -> Result<HttpResponse, Infallible> {
         let id = request_id();
         if let Some(api) = Api::of(&request) {
-            let answer = self.iam.handle(api, request, &id);
+            let answer = Box::pin(self.iam.handle(api, request, &id));
             return Ok(Origins::new_request().scope(answer).await);
         }
         let context = RequestContext::new_request(&id);
@@ -116,7 +116,8 @@ impl S3Frontend {
             .page_request(&method, request.headers(), request.uri());
         let page = page.await;
         let trace = rpc::trace::request_span(&method, request.headers());
-        let answer = Arc::clone(&self).answer(request, context.clone());
+        // The future has many kilobytes, which each wrapper would copy.
+        let answer = Box::pin(Arc::clone(&self).answer(request, context.clone()));
         let origins = Origins::new_request();
         let answer = origins.clone().scope(answer);
         let answer = answer.instrument(tracing::info_span!(parent: &trace, "s3", request = %id));
@@ -152,7 +153,7 @@ impl S3Frontend {
         }
         if let Some(page) = page {
             let headers = response.headers_mut();
-            self.cors.allow_page(page, context.signer(), headers).await;
+            Box::pin(self.cors.allow_page(page, context.signer(), headers)).await;
         }
         let name = context.operation_name();
         let status = response.status().as_u16();
@@ -173,11 +174,11 @@ impl S3Frontend {
         let (parts, incoming) = request.into_parts();
         if parts.method == Method::OPTIONS {
             context.set_operation("Preflight".into());
-            let answer = self.cors.answer_preflight(&parts).await;
+            let answer = Box::pin(self.cors.answer_preflight(&parts)).await;
             return answer.unwrap_or_else(|error| error_response(&parts.method, error));
         }
         if is_form(&parts) {
-            return self.answer_form(parts, incoming, context).await;
+            return Box::pin(self.answer_form(parts, incoming, context)).await;
         }
         self.answer_request(parts, context, Payload::Body(incoming))
             .await
