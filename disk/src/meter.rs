@@ -371,7 +371,12 @@ mod tests {
                 file.write(at(0), Buffer::zeroed(3 * BLOCK)).await.unwrap();
                 file.read(at(1), block).await.unwrap();
                 assert!(file.read(at(3), block).await.is_err());
+                let append = |block| {
+                    Arc::clone(&file).write_and_sync(vec![(at(block), Buffer::zeroed(BLOCK))])
+                };
+                append(2).await.unwrap();
                 sim.set_capacity(block);
+                assert!(matches!(append(3).await, Err(SyncedWriteError::Write(_))));
                 assert!(file.write(at(3), Buffer::zeroed(BLOCK)).await.is_err());
                 sim.script(|call: &Call| match call.operation {
                     Simulated::Read => CallOutcome::Fail(libc::EIO),
@@ -395,16 +400,16 @@ mod tests {
         let text = handle.render();
         for line in [
             "operations_total{disk=\"11\",operation=\"read\"} 3",
-            "operations_total{disk=\"11\",operation=\"write\"} 2",
-            "operations_total{disk=\"11\",operation=\"sync\"} 1",
+            "operations_total{disk=\"11\",operation=\"write\"} 4",
+            "operations_total{disk=\"11\",operation=\"sync\"} 2",
             "operations_total{disk=\"11\",operation=\"other\"} 2",
             "bytes_total{disk=\"11\",operation=\"read\"} 4096",
-            "bytes_total{disk=\"11\",operation=\"write\"} 12288",
+            "bytes_total{disk=\"11\",operation=\"write\"} 16384",
             "seconds_count{disk=\"11\",operation=\"read\"} 3",
             "in_flight{disk=\"11\"} 0",
             "errors_total{disk=\"11\",operation=\"read\",kind=\"eof\"} 1",
             "errors_total{disk=\"11\",operation=\"read\",kind=\"io\"} 1",
-            "errors_total{disk=\"11\",operation=\"write\",kind=\"full\"} 1",
+            "errors_total{disk=\"11\",operation=\"write\",kind=\"full\"} 2",
         ] {
             let line = format!("strongroom_disk_{line}");
             assert!(text.lines().any(|shown| shown == line), "{line} in\n{text}");

@@ -60,6 +60,15 @@ fn what_a_call_leaves_is_moved_by_the_next() {
             std::fs::write(&outside, &theirs).unwrap();
             let read = file.read(ByteOffset::ZERO, ByteCount::of(&theirs)).await;
             assert!(read.unwrap() == theirs, "{engine}");
+            let parts = [0..1, 1..4, 4..LENGTH].map(|blocks| {
+                let bytes = blocks.start * BLOCK..blocks.end * BLOCK;
+                (
+                    ByteOffset::new(bytes.start as u64),
+                    Buffer::copy_of(&ours[bytes]),
+                )
+            });
+            file.write_and_sync(parts.into()).await.unwrap();
+            assert!(std::fs::read(&outside).unwrap() == ours, "{engine}");
         });
     }
 }

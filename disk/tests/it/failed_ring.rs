@@ -14,6 +14,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::sync::Arc;
 use strongroom_disk::{BLOCK, EngineChoice};
 
 /// Every caller gets an error, and nobody can open the folder while a write may still land in it.
@@ -41,6 +42,11 @@ fn a_failed_ring_with_writes_in_flight_keeps_the_folder_locked() {
                 file.write(at(0), filled(1, 2)).await,
                 in_flight.await,
                 file.write(at(0), filled(1, 3)).await,
+                Arc::clone(&file)
+                    .write_and_sync(vec![(at(0), filled(1, 4))])
+                    .await
+                    .map(drop)
+                    .map_err(Into::into),
                 file.read(at(0), blocks(1)).await.map(drop),
             ];
             for refused in refused {

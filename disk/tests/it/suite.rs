@@ -33,6 +33,7 @@ pub(crate) async fn suite(disk: Arc<dyn Disk>) {
     names(&*disk).await;
     bytes(&*disk).await;
     lengths(&*disk).await;
+    synced_writes(&*disk).await;
     many_at_once(disk).await;
 }
 
@@ -66,6 +67,23 @@ async fn names(disk: &dyn Disk) {
     assert_eq!(kind(disk.remove("a").await), ErrorKind::NotFound);
     disk.sync_folder().await.unwrap();
     assert_eq!(disk.list().await.unwrap(), []);
+}
+
+/// Each buffer is at its place: adjacent ones, more of them than one call takes, and others after a gap or before.
+async fn synced_writes(disk: &dyn Disk) {
+    let file = disk.create("synced").await.unwrap();
+    let mut expected = vec![0; 1200 * BLOCK];
+    let mut writes = Vec::new();
+    let adjacent = (10..1100).map(|block| (block, 1));
+    for (block, count) in adjacent.chain([(1197, 3), (2, 2), (4, 1)]) {
+        let buffer = filled(count, 1 + u8::try_from(block % 251).unwrap());
+        expected[blocks(block).as_usize()..][..buffer.len()].copy_from_slice(&buffer);
+        writes.push((at(block), buffer));
+    }
+    Arc::clone(&file).write_and_sync(writes).await.unwrap();
+    assert!(file.read(at(0), blocks(1200)).await.unwrap() == expected);
+    file.write_and_sync(Vec::new()).await.unwrap();
+    disk.remove("synced").await.unwrap();
 }
 
 async fn bytes(disk: &dyn Disk) {
