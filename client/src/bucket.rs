@@ -87,7 +87,10 @@ impl Client {
     /// When the metadata service does not answer.
     pub async fn buckets_named(&self, name: &BucketName) -> Result<Vec<Bucket>, BucketError> {
         let metadata = &self.context.metadata;
-        let named = metadata.call(|| metadata.buckets_named(name.clone())).await;
+        let (lookups, call) = (&self.context.bucket_lookups, || {
+            metadata.buckets_named(name.clone())
+        });
+        let named = metadata.call(|| lookups.look_up(name, call)).await;
         if named != Err(MetadataError::NoSuchCall) {
             return Ok(named?);
         }

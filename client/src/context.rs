@@ -8,6 +8,7 @@ use crate::nodes::placement::PlacementCache;
 use crate::nodes::read_latency::ReadLatency;
 use crate::read::read_cache::ReadCache;
 use crate::retry::{CallOutcome, MetadataCaller};
+use crate::session::bucket_lookups::BucketLookups;
 use crate::session::gateway_session::{Session, SessionManager};
 use crate::session::lease::ChunkIds;
 use crate::session::lookup_batcher::LookupBatcher;
@@ -29,6 +30,7 @@ pub(crate) struct ClientContext {
     pub(crate) config: ClientConfig,
     pub(crate) metadata: MetadataCaller,
     lookups: LookupBatcher,
+    pub(crate) bucket_lookups: BucketLookups,
     pub(crate) shards: Arc<dyn ShardStore>,
     pub(crate) sessions: SessionManager,
     pub(crate) groups: PlacementCache,
@@ -59,6 +61,7 @@ impl ClientContext {
             feature_level: AtomicU32::new(0),
             coders: Mutex::default(),
             lookups,
+            bucket_lookups: BucketLookups::default(),
             config,
             metadata,
             shards,
