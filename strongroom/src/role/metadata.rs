@@ -153,8 +153,9 @@ impl RunningMetadataServer {
     fn start_syslog(&self, config: Option<SyslogConfig>) -> Result<()> {
         if let Some(config) = config {
             let file = self.home.audit().join("syslog-arrived");
-            let sink = SyslogSink::new(&config, self.replica.node().id(), file)?;
-            self.replica.server().export_audit(Box::new(sink));
+            let (server, node) = (self.replica.server(), self.replica.node().id());
+            let sink = SyslogSink::new(&config, Arc::clone(server), node, file)?;
+            server.export_audit(Box::new(sink));
         }
         Ok(())
     }

@@ -9,9 +9,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
-use types::wire::metadata::MetadataError;
+use types::codec;
 use types::wire::trail::AuditRecord;
-use types::{Label, LabelCatalogue, codec};
 
 /// How often a sink is asked whether its connection still works.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -27,13 +26,12 @@ pub trait AuditSink: Send + 'static {
     /// `written` records.
     fn resume(&mut self, written: u64) -> u64;
 
-    /// Sends records. `before` is how many there are before them, and `names` are those of their labels. Without
-    /// records, it is called every few seconds. After an error, everything that has not arrived is sent again.
+    /// Sends records. `before` is how many there are before them. Without records, it is called every few seconds.
+    /// After an error, everything that has not arrived is sent again.
     fn send<'s>(
         &'s mut self,
         before: u64,
         records: &'s [AuditRecord],
-        names: &'s LabelCatalogue,
     ) -> BoxFuture<'s, Result<(), String>>;
 }
 
@@ -58,14 +56,13 @@ async fn export(server: Arc<MetadataServer>, mut sink: Box<dyn AuditSink>) {
     };
     let mut outage = Outage::new(sink.name());
     loop {
-        let Err(error) = export_until_error(&server, audit, &mut *sink, &mut outage).await;
+        let Err(error) = export_until_error(audit, &mut *sink, &mut outage).await;
         outage.begin(&*error);
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
 async fn export_until_error(
-    server: &MetadataServer,
     audit: &CallAudit,
     sink: &mut dyn AuditSink,
     outage: &mut Outage,
@@ -79,15 +76,14 @@ async fn export_until_error(
             loop {
                 match timeout(CHECK_INTERVAL, &mut next).await {
                     Ok(next) => break next?,
-                    Err(_) => sink.send(0, &[], &LabelCatalogue::default()).await?,
+                    Err(_) => sink.send(0, &[]).await?,
                 }
                 outage.end();
             }
         };
         let records = records.iter().map(|record| codec::decode(record));
         let records = records.collect::<Result<Vec<AuditRecord>, _>>()?;
-        let names = label_names(server, &records).await?;
-        sink.send(before, &records, &names).await?;
+        sink.send(before, &records).await?;
         outage.end();
     }
 }
@@ -126,17 +122,5 @@ impl Outage {
     fn set(&mut self, lasts: bool) -> bool {
         metrics::gauge!("strongroom_audit_export_failing", "to" => self.sink).set(u8::from(lasts));
         std::mem::replace(&mut self.lasts, lasts)
-    }
-}
-
-/// The names of labels, if a record has one.
-async fn label_names(
-    server: &MetadataServer,
-    records: &[AuditRecord],
-) -> Result<LabelCatalogue, MetadataError> {
-    let has_label = |record: &AuditRecord| record.label != Label::default();
-    match records.iter().any(has_label) {
-        true => Ok(LabelCatalogue::of_checked(server.label_names().await?)),
-        false => Ok(LabelCatalogue::default()),
     }
 }

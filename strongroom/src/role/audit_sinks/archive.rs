@@ -217,7 +217,6 @@ impl AuditSink for ArchiveSink {
         &'s mut self,
         before: u64,
         records: &'s [AuditRecord],
-        _names: &'s LabelCatalogue,
     ) -> BoxFuture<'s, Result<(), String>> {
         async move {
             let added = self.add(before, records).await;

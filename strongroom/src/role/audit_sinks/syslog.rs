@@ -14,7 +14,7 @@ use crate::role::process_config::certificate_chain;
 use anyhow::{Context, Result, bail};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use metadata::AuditSink;
+use metadata::{AuditSink, MetadataServer};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -30,8 +30,9 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use types::wire::AccountService;
 use types::wire::trail::{AuditKind, AuditRecord};
-use types::{HostAddress, LabelCatalogue, NodeId};
+use types::{HostAddress, Label, LabelCatalogue, NodeId};
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 const SETTLED: Duration = Duration::from_secs(15);
@@ -57,7 +58,8 @@ pub(crate) struct SyslogSink {
     address: HostAddress,
     tls: TlsConnector,
     host: String,
-    server: NodeId,
+    server: Arc<MetadataServer>,
+    node: NodeId,
     arrived: ArrivedCount,
     connection: Option<TlsStream<TcpStream>>,
     /// When the first of some records was sent, and how many there were in all. Without those that have arrived.
@@ -66,24 +68,26 @@ pub(crate) struct SyslogSink {
 
 impl SyslogSink {
     /// The sink of one server, which remembers its state in `file`.
-    pub(crate) fn new(config: &SyslogConfig, server: NodeId, file: PathBuf) -> Result<Self> {
+    pub(crate) fn new(
+        config: &SyslogConfig,
+        server: Arc<MetadataServer>,
+        node: NodeId,
+        file: PathBuf,
+    ) -> Result<Self> {
         Ok(Self {
             address: config.address.clone(),
             tls: tls(config)?,
             host: host_name(),
             server,
+            node,
             arrived: ArrivedCount::read(file)?,
             connection: None,
             sent: VecDeque::new(),
         })
     }
 
-    async fn deliver(
-        &mut self,
-        before: u64,
-        records: &[AuditRecord],
-        names: &LabelCatalogue,
-    ) -> Result<()> {
+    async fn deliver(&mut self, before: u64, records: &[AuditRecord]) -> Result<()> {
+        let names = &self.label_names(records).await?;
         // Only a connection that works is put back.
         let mut connection = match self.connection.take() {
             Some(mut open) => match is_closed(&mut open) {
@@ -118,6 +122,15 @@ impl SyslogSink {
         self.settle()
     }
 
+    /// The names of labels, if a record has one.
+    async fn label_names(&self, records: &[AuditRecord]) -> Result<LabelCatalogue> {
+        let has_label = |record: &AuditRecord| record.label != Label::default();
+        match records.iter().any(has_label) {
+            true => Ok(LabelCatalogue::of_checked(self.server.label_names().await?)),
+            false => Ok(LabelCatalogue::default()),
+        }
+    }
+
     async fn connect(&self) -> Result<TlsStream<TcpStream>> {
         let socket = rpc::connect_tcp(&self.address, "audit_syslog").await?;
         SockRef::from(&socket).set_tcp_user_timeout(Some(CONFIRM_TIMEOUT))?;
@@ -142,7 +155,7 @@ impl SyslogSink {
             AuditKind::Command => "begun",
             _ => &record.refused,
         };
-        let row = AuditRow::new(self.server.get(), record, result, names);
+        let row = AuditRow::new(self.node.get(), record, result, names);
         let severity = match record.refused.is_empty() {
             true => DONE,
             false => REFUSED,
@@ -190,11 +203,10 @@ impl AuditSink for SyslogSink {
         &'s mut self,
         before: u64,
         records: &'s [AuditRecord],
-        names: &'s LabelCatalogue,
     ) -> BoxFuture<'s, Result<(), String>> {
         async move {
             let address = self.address.clone();
-            let sent = self.deliver(before, records, names).await;
+            let sent = self.deliver(before, records).await;
             sent.map_err(|error| format!("audit_syslog, {address}: {error:#}"))
         }
         .boxed()
