@@ -364,7 +364,7 @@ impl RaftNode {
         self.rounds.join().await?;
         match tokio::time::timeout(self.patience, self.gate.read()).await {
             // An interrupted snapshot has left some of its rows.
-            Ok(_open) if self.store.mark().is_none() => Err(LogError::Stopped),
+            Ok(_open) if !self.store.has_mark() => Err(LogError::Stopped),
             Ok(_open) => Ok(read(&self.store)),
             Err(_) => Err(LogError::Unavailable("a snapshot is being loaded".into())),
         }

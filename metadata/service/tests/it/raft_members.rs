@@ -165,3 +165,14 @@ async fn no_change_takes_the_quorum_away() {
     assert!(leader.propose(keep(70)).await.is_ok());
     stop(nodes).await;
 }
+
+/// A server reads without asking others only while it has no peer.
+#[tokio::test(start_paused = true)]
+async fn a_server_that_was_alone_needs_its_new_peer_to_read() {
+    let servers = servers(2);
+    let mut nodes = grown(&servers).await;
+    assert!(kept(&nodes[0], 49).await.unwrap());
+    nodes.pop().unwrap().shutdown().await;
+    assert!(kept(&nodes[0], 49).await.is_err());
+    stop(nodes).await;
+}

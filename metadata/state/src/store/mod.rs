@@ -212,6 +212,11 @@ impl Store {
         self.head().mark.clone()
     }
 
+    /// Whether there is a [mark](Self::mark).
+    pub fn has_mark(&self) -> bool {
+        self.head().mark.is_some()
+    }
+
     /// A transaction over the current rows. There may only be one at a time.
     pub fn begin(&self) -> Txn<'_> {
         Txn::new(self)
