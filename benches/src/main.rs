@@ -19,7 +19,7 @@ use std::process::ExitCode;
 /// The name of a question, and the function that answers it.
 type Question = (&'static str, fn() -> Vec<Figure>);
 
-const QUESTIONS: [Question; 8] = [
+const QUESTIONS: [Question; 9] = [
     ("encode", micro::encode::figures),
     ("rebuild", micro::rebuild::figures),
     ("seal", micro::seal::figures),
@@ -27,6 +27,7 @@ const QUESTIONS: [Question; 8] = [
     ("block-check", micro::block_check::figures),
     ("blake3", micro::blake3::figures),
     ("md5", micro::md5::figures),
+    ("contention", micro::contention::figures),
     ("policy", micro::policy::figures),
 ];
 

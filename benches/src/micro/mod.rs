@@ -2,6 +2,7 @@
 
 pub(crate) mod blake3;
 pub(crate) mod block_check;
+pub(crate) mod contention;
 pub(crate) mod encode;
 pub(crate) mod md5;
 pub(crate) mod open;
