@@ -34,7 +34,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use types::{ByteCount, ByteOffset};
 
-/// Up to this length, the records of a batch are written and synced by one call.
+/// Up to this length, the records of a batch are written and synced by one call, unless they fill more than half a batch.
 const SMALL_BATCH: ByteCount = ByteCount::new(512 << 10);
 
 /// Serves requests until all their senders are gone.
@@ -185,7 +185,7 @@ async fn perform_next(
 async fn append(drive: &Drive, batch: Batch, queue: &mut WriteQueue) -> Result<(), DriveError> {
     let lengths = batch.writes.iter().map(|write| write.header.length().get());
     if let Some(volume) = batch.volume
-        && lengths.sum::<u64>() <= SMALL_BATCH.get()
+        && lengths.sum::<u64>() <= SMALL_BATCH.get().min(drive.batch_limit.get() / 2)
     {
         return append_small(drive, volume, batch, queue).await;
     }
