@@ -60,36 +60,21 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         let again = |id: &String| is_chosen(id);
         bench.run.add(earlier.without(again))?;
     }
-    if !cases.is_empty() {
-        let wanted = |name: &str| !options.without.iter().any(|without| without == name);
-        let folder = |name: &str| bench.folder.join(name);
-        if wanted(seaweedfs::NAME) {
-            let server = seaweedfs::start(workspace, &folder(seaweedfs::NAME), &bench.folder)?;
-            bench.servers.push(server);
-        }
-        if wanted(minio::NAME) {
-            bench
-                .servers
-                .push(minio::start(workspace, &folder(minio::NAME))?);
-        }
-        if wanted(garage::NAME) {
-            bench
-                .servers
-                .push(garage::start(workspace, &folder(garage::NAME))?);
-        }
-        for peer in &options.peer {
-            bench.servers.push(Server::peer(peer)?);
-        }
-        bench.servers.retain(|server| wanted(&server.name));
-        bench.prepare(&cases)?;
-    }
     if disk::CASES.iter().any(|(id, ..)| is_chosen(id)) && disk::is_there() {
         bench.disk(is_chosen)?;
         bench.run.write(&out)?;
     }
-    for case in cases {
-        bench.case(case)?;
-        bench.run.write(&out)?;
+    // Stores keep deleted data for a while. So each case that uploads gets empty ones, or they would fill the disk.
+    let (uploads, reads): (Vec<Case>, Vec<Case>) = cases.iter().partition(|case| case.uploads());
+    let together = std::iter::once(&reads[..]).chain(uploads.chunks(1));
+    for cases in together.filter(|cases| !cases.is_empty()) {
+        bench.start_own_servers()?;
+        bench.start_peers(workspace, options)?;
+        bench.prepare(cases)?;
+        for case in cases {
+            bench.case(*case)?;
+            bench.run.write(&out)?;
+        }
     }
     eprintln!();
     eprintln!("{}", table::of(&bench.run)?);
@@ -103,6 +88,7 @@ pub(crate) fn short(workspace: &Workspace) -> Result<Run> {
     let mut bench = Bench::begin(workspace, "dev", SHORT, 5)?;
     let wanted = |case: &Case| IN_SHORT.contains(&case.id().as_str());
     let cases: Vec<Case> = Case::all().filter(wanted).collect();
+    bench.start_own_servers()?;
     bench.prepare(&cases)?;
     for case in cases {
         bench.case(case)?;
@@ -113,6 +99,7 @@ pub(crate) fn short(workspace: &Workspace) -> Result<Run> {
 
 struct Bench {
     folder: PathBuf,
+    strongroom: PathBuf,
     load: PathBuf,
     sizes: Sizes,
     repetitions: u64,
@@ -121,7 +108,6 @@ struct Bench {
 }
 
 impl Bench {
-    /// Starts Strongroom and the reference.
     fn begin(workspace: &Workspace, profile: &str, sizes: Sizes, repetitions: u64) -> Result<Self> {
         let folder = workspace.target().join("bench");
         fs::create_dir_all(&folder).context("making target/bench")?;
@@ -130,18 +116,49 @@ impl Bench {
         let load = programs.join("load");
         command::run(Command::new(&load).arg("certificate").arg(&folder))?;
         let run = Run::new(profile, sizes.large, &folder);
-        let servers = vec![
-            Server::strongroom(&programs.join("strongroom"), default_cache_mib())?,
-            Server::reference(&load, &folder)?,
-        ];
         Ok(Self {
             folder,
+            strongroom: programs.join("strongroom"),
             load,
             sizes,
             repetitions,
-            servers,
+            servers: Vec::new(),
             run,
         })
+    }
+
+    /// Stops all servers, which removes their data, and starts Strongroom and the reference.
+    fn start_own_servers(&mut self) -> Result<()> {
+        self.servers.clear();
+        self.servers = vec![
+            Server::strongroom(&self.strongroom, default_cache_mib())?,
+            Server::reference(&self.load, &self.folder)?,
+        ];
+        Ok(())
+    }
+
+    /// Adds the other stores.
+    fn start_peers(&mut self, workspace: &Workspace, options: &Options) -> Result<()> {
+        let wanted = |name: &str| !options.without.iter().any(|without| without == name);
+        let (servers, folder) = (&mut self.servers, |name: &str| self.folder.join(name));
+        if wanted(seaweedfs::NAME) {
+            servers.push(seaweedfs::start(
+                workspace,
+                &folder(seaweedfs::NAME),
+                &self.folder,
+            )?);
+        }
+        if wanted(minio::NAME) {
+            servers.push(minio::start(workspace, &folder(minio::NAME))?);
+        }
+        if wanted(garage::NAME) {
+            servers.push(garage::start(workspace, &folder(garage::NAME))?);
+        }
+        for peer in &options.peer {
+            servers.push(Server::peer(peer)?);
+        }
+        servers.retain(|server| wanted(&server.name));
+        Ok(())
     }
 
     /// Creates the buckets and the objects that GETs read.

@@ -150,6 +150,10 @@ impl Server {
             let attempt = sample::take(load, self, scheme, 1, &json!("bucket"));
             match attempt {
                 Ok(_) => return Ok(()),
+                // A server that the user has started keeps its bucket from one case to the next.
+                Err(error) if format!("{error:#}").contains("BucketAlreadyOwnedByYou") => {
+                    return Ok(());
+                }
                 Err(error) if begun.elapsed() > READY_WITHIN => return Err(error),
                 Err(_) => std::thread::sleep(Duration::from_millis(200)),
             }
