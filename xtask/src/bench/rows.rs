@@ -89,7 +89,7 @@ pub(crate) const ROWS: [Row; 16] = [
     row("get-single", "GET of 100 KB × 1", Kind::GetSmall, 1, false, HTTP, WARM),
     row("first-large", "first byte of 1 GiB", Kind::FirstLarge, 1, false, HTTP, COLD),
     row("first-small", "first byte of 100 KB", Kind::FirstSmall, 1, false, HTTP, COLD),
-    row("streams", "GET of 1 GiB × 4, after a start", Kind::Streams, STREAMS, false, HTTP, WARM),
+    row("streams", "GET of 1 GiB × 4, after a start without a read cache", Kind::Streams, STREAMS, false, HTTP, WARM),
 ];
 
 /// The cases of a short run: one of each kind that a change is likely to slow down.

@@ -65,10 +65,18 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         bench.run.write(&out)?;
     }
     // Stores keep deleted data for a while. So each case that uploads gets empty ones, or they would fill the disk.
-    let (uploads, reads): (Vec<Case>, Vec<Case>) = cases.iter().partition(|case| case.uploads());
-    let together = std::iter::once(&reads[..]).chain(uploads.chunks(1));
+    // The memory of streams is measured without a read cache, which would grow by all that they read.
+    let is_streams = |case: &Case| case.row.kind == Kind::Streams;
+    let (alone, reads): (Vec<Case>, Vec<Case>) = cases
+        .iter()
+        .partition(|case| case.uploads() || is_streams(case));
+    let together = std::iter::once(&reads[..]).chain(alone.chunks(1));
     for cases in together.filter(|cases| !cases.is_empty()) {
-        bench.start_own_servers()?;
+        bench.start_own_servers(if is_streams(&cases[0]) {
+            0
+        } else {
+            default_cache_mib()
+        })?;
         bench.start_peers(workspace, options)?;
         bench.prepare(cases)?;
         for case in cases {
@@ -88,7 +96,7 @@ pub(crate) fn short(workspace: &Workspace) -> Result<Run> {
     let mut bench = Bench::begin(workspace, "dev", SHORT, 5)?;
     let wanted = |case: &Case| IN_SHORT.contains(&case.id().as_str());
     let cases: Vec<Case> = Case::all().filter(wanted).collect();
-    bench.start_own_servers()?;
+    bench.start_own_servers(default_cache_mib())?;
     bench.prepare(&cases)?;
     for case in cases {
         bench.case(case)?;
@@ -128,10 +136,10 @@ impl Bench {
     }
 
     /// Stops all servers, which removes their data, and starts Strongroom and the reference.
-    fn start_own_servers(&mut self) -> Result<()> {
+    fn start_own_servers(&mut self, cache_mib: u64) -> Result<()> {
         self.servers.clear();
         self.servers = vec![
-            Server::strongroom(&self.strongroom, default_cache_mib())?,
+            Server::strongroom(&self.strongroom, cache_mib)?,
             Server::reference(&self.load, &self.folder)?,
         ];
         Ok(())
