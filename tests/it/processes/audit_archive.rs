@@ -92,7 +92,10 @@ async fn the_archive_has_every_record_once() {
             let failing = cluster.metadata_metric(0, "strongroom_audit_export_failing");
             failing.is_ok_and(|failing| failing == 1.0)
         });
-        assert_eq!(cluster.log_lines("has no active access key").unwrap(), 1);
+        // The line is written after the metric is set.
+        let warnings = || cluster.log_lines("has no active access key").unwrap();
+        wait_until("the failure is logged", SOON, || warnings() > 0);
+        assert_eq!(warnings(), 1);
         cluster.credentials_of("auditor", "level 2").unwrap()
     });
     let url = format!("http://{}", cluster.gateway.address("s3").unwrap());

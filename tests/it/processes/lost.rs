@@ -66,7 +66,10 @@ async fn a_lost_write_is_found() {
     let face = Face::S3(client);
     let faces = [face.clone(), face.clone()];
     let tasks = shared.send(&faces, "lost/", &mut dice);
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    block_in_place(|| {
+        let requests = || shared.seen.lock().unwrap().len();
+        wait_until("there is some load", SOON, || requests() > 100);
+    });
     shared.stop.store(true, Ordering::Relaxed);
     for task in tasks {
         task.await.unwrap();
