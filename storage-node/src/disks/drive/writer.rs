@@ -24,7 +24,7 @@ use crate::disks::drive::queue::{QueuedRequest, WriteQueue, WriteRefusal};
 use crate::format::record;
 use crate::format::volume::VolumeId;
 use crate::volumes::error::DriveError;
-use crate::volumes::plan::{Action, Batch, DeletedShards};
+use crate::volumes::plan::{Action, Batch};
 use crate::volumes::volume_list_file::VolumeListFile;
 use disk::{Buffer, File, SyncedWriteError, is_full};
 use futures::future::{self, join, join_all};
@@ -212,38 +212,21 @@ async fn append_small(
             return Err(DriveError::Write(error));
         }
     }
-    let removed = finish_append(drive, &batch);
-    // Another task may have stopped the disk meanwhile.
-    drive.check_writable()?;
-    let answered = queue.waiting.drain(..batch.decisions.len());
-    for (request, decision) in answered.zip(batch.decisions) {
-        request.answer_decision(decision, &removed);
-    }
-    Ok(())
+    acknowledge(drive, batch, &mut queue.waiting)
 }
 
 /// Syncs a written batch and answers its requests. If the next batch is full before the sync is done, it is
 /// written meanwhile.
 async fn commit(drive: &Drive, batch: Batch, queue: &mut WriteQueue) -> Result<(), DriveError> {
-    let answered: Vec<QueuedRequest> = queue.waiting.drain(..batch.decisions.len()).collect();
-    let (removed, next_batch) = match batch.volume {
-        None => (Ok(Vec::new()), None),
-        Some(volume) => {
-            let (synced, next_batch) = sync_and_write_ahead(drive, volume, &batch, queue).await;
-            (synced.map(|()| finish_append(drive, &batch)), next_batch)
-        }
+    let mut its_requests: Vec<QueuedRequest> =
+        queue.waiting.drain(..batch.decisions.len()).collect();
+    let (synced, next_batch) = match batch.volume {
+        None => (Ok(()), None),
+        Some(volume) => sync_and_write_ahead(drive, volume, &batch, queue).await,
     };
-    // Another task may have stopped the disk meanwhile.
-    let removed = removed.and_then(|removed| drive.check_writable().map(|()| removed));
-    let removed = match removed {
-        Ok(removed) => removed,
-        Err(error) => {
-            queue.waiting.splice(..0, answered);
-            return Err(error);
-        }
-    };
-    for (request, decision) in answered.into_iter().zip(batch.decisions) {
-        request.answer_decision(decision, &removed);
+    if let Err(error) = synced.and_then(|()| acknowledge(drive, batch, &mut its_requests)) {
+        queue.waiting.splice(..0, its_requests);
+        return Err(error);
     }
     let Some((next_batch, written)) = next_batch else {
         return Ok(());
@@ -254,10 +237,25 @@ async fn commit(drive: &Drive, batch: Batch, queue: &mut WriteQueue) -> Result<(
     written.map(|()| queue.written_ahead = Some(next_batch))
 }
 
-fn finish_append(drive: &Drive, batch: &Batch) -> Vec<DeletedShards> {
-    let records = batch.writes.len() + batch.tombstones.len();
-    drive.records_per_sync.record(records as f64);
-    drive.state_mut().store.finish_append(batch)
+/// Records a durable batch, and answers its requests, which are the first of `waiting`. After an error they still wait.
+fn acknowledge(
+    drive: &Drive,
+    batch: Batch,
+    waiting: &mut Vec<QueuedRequest>,
+) -> Result<(), DriveError> {
+    let mut removed = Vec::new();
+    if batch.volume.is_some() {
+        let records = batch.writes.len() + batch.tombstones.len();
+        drive.records_per_sync.record(records as f64);
+        removed = drive.state_mut().store.finish_append(&batch);
+    }
+    // Another task may have stopped the disk meanwhile.
+    drive.check_writable()?;
+    let answered = waiting.drain(..batch.decisions.len());
+    for (request, decision) in answered.zip(batch.decisions) {
+        request.answer_decision(decision, &removed);
+    }
+    Ok(())
 }
 
 /// Syncs. Returns the result, and the next batch if it was written meanwhile. When this returns, no write is
