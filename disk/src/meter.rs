@@ -168,11 +168,11 @@ impl DiskMeters {
 
 /// The label of an error; `None` if it is an answer.
 fn error_kind(error: &io::Error) -> Option<&'static str> {
-    use io::ErrorKind::{AlreadyExists, NotFound, QuotaExceeded, StorageFull, UnexpectedEof};
+    use io::ErrorKind::{AlreadyExists, NotFound, UnexpectedEof};
     match error.kind() {
         NotFound | AlreadyExists => None,
-        StorageFull | QuotaExceeded => Some("full"),
         UnexpectedEof => Some("eof"),
+        _ if crate::is_full(error) => Some("full"),
         _ if crate::is_unreadable(error) => Some("io"),
         _ => Some("other"),
     }

@@ -1,6 +1,6 @@
 //! Limits the number of connections, in total and per client address.
 //!
-//! A client that is_closed connections open, in error or not, must not keep others out. So one address can have at most
+//! A client that keeps connections open, in error or not, must not keep others out. So one address can have at most
 //! [`SHARE_FACTOR`] times as many connections as are free:
 //!
 //! ```text
@@ -202,7 +202,7 @@ mod tests {
         std::iter::from_fn(next).collect()
     }
 
-    /// An address that wants all connections is_closed some to others. Closed connections can be used again.
+    /// An address that wants all connections leaves some to others. Closed connections can be used again.
     /// Method: one address after the other opens as many of 100 connections as it gets.
     #[tokio::test]
     async fn no_address_gets_all() {

@@ -56,14 +56,10 @@ impl<E: Engine> WriteBuffer<E> {
         if !all.is_empty() {
             self.engine.apply(all.into_iter().collect())?;
         }
-        self.forget(backlog);
-        Ok(())
-    }
-
-    fn forget(&self, backlog: &mut Backlog) {
         *self.changes.write().unwrap_or_else(PoisonError::into_inner) = Arc::default();
         backlog.bytes = 0;
         backlog.passed_on = Some(Instant::now());
+        Ok(())
     }
 
     fn read_changes<T>(&self, read: impl FnOnce(&Arc<Changes>) -> T) -> T {
