@@ -8,6 +8,7 @@ use crate::nodes::disk_health::{DiskHealth, DiskUse};
 use crate::nodes::group_choice::{GroupCandidate, choose_candidate, random_below};
 use crate::retry::MetadataCaller;
 use erasure::ChunkLayout;
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
@@ -27,13 +28,19 @@ const MAX_SCANNED_GROUPS: usize = 1000;
 /// The cached table, and what this gateway noticed about disks and groups.
 pub(crate) struct PlacementCache {
     metadata: MetadataCaller,
-    table: Mutex<Arc<GroupTable>>,
-    /// The profiles of its groups.
-    profiles: Mutex<Vec<Profile>>,
+    known: Mutex<Arc<IndexedTable>>,
     fetched: Mutex<Option<Instant>>,
     fetching: tokio::sync::Mutex<()>,
     pub(crate) disks: DiskHealth,
     load: Mutex<HashMap<GroupId, GroupLoadToken>>,
+}
+
+/// A table with an index, so that an upload does not read through all groups.
+#[derive(Default)]
+struct IndexedTable {
+    table: Arc<GroupTable>,
+    /// For each profile of the table, the positions of its groups that take chunks.
+    open: HashMap<Profile, Vec<usize>>,
 }
 
 /// Counts the chunks that are being written to a group: one for each clone, except the one in the map.
@@ -53,8 +60,7 @@ impl PlacementCache {
     pub(crate) fn new(metadata: MetadataCaller) -> Self {
         Self {
             metadata,
-            table: Mutex::default(),
-            profiles: Mutex::default(),
+            known: Mutex::default(),
             fetched: Mutex::default(),
             fetching: tokio::sync::Mutex::default(),
             disks: DiskHealth::default(),
@@ -64,7 +70,7 @@ impl PlacementCache {
 
     /// The table as it is known now. Empty before the first fetch.
     pub(crate) fn table(&self) -> Arc<GroupTable> {
-        Arc::clone(&lock(&self.table))
+        Arc::clone(&lock(&self.known).table)
     }
 
     /// A table that was fetched after this call, or one newer than `seen` that another caller fetched.
@@ -76,10 +82,7 @@ impl PlacementCache {
         }
         let fetch = || self.metadata.group_table(known.version);
         if let Some(newer) = self.metadata.call(fetch).await? {
-            let profiles: HashSet<Profile> =
-                newer.groups.iter().map(|group| group.profile).collect();
-            *lock(&self.profiles) = profiles.into_iter().collect();
-            *lock(&self.table) = Arc::new(newer);
+            *lock(&self.known) = Arc::new(IndexedTable::new(newer));
         }
         *lock(&self.fetched) = Some(Instant::now());
         Ok(self.table())
@@ -105,8 +108,8 @@ impl PlacementCache {
 
     /// Profiles for chunks while no group of `profile` can take them. The one that tolerates most losses comes first.
     pub(crate) fn fallback_profiles(&self, profile: Profile) -> Vec<Profile> {
-        let profiles = lock(&self.profiles);
-        let fallbacks = profiles.iter().copied();
+        let known = lock(&self.known);
+        let fallbacks = known.open.keys().copied();
         let mut fallbacks: Vec<_> = fallbacks
             .filter(|fallback| fallback.is_fallback_for(profile))
             .collect();
@@ -167,26 +170,18 @@ impl PlacementCache {
         tolerable: usize,
         mut random: impl FnMut() -> u64,
     ) -> Option<Group> {
-        let table = self.table();
-        let open: Vec<&Group> = table
-            .groups
-            .iter()
-            .filter(|group| {
-                group.profile == profile
-                    && group.admission == GroupState::Open
-                    && group.members.len() == profile.total_shards()
-                    && !tried.groups.contains(&(group.id, group.epoch))
-            })
-            .collect();
+        let known = Arc::clone(&lock(&self.known));
+        let open = known.untried_groups(profile, tried);
+        let group = |at: usize| &known.table.groups[at];
         let most = match self.disks.any_unhealthy(DiskUse::Write) {
             true => MAX_SCANNED_GROUPS,
             false => SAMPLED_GROUPS,
         };
         let compared: Vec<&Group> = if open.len() <= most {
-            open
+            open.iter().copied().map(group).collect()
         } else {
             (0..SAMPLED_GROUPS)
-                .map(|_| open[random_below(random(), open.len())])
+                .map(|_| group(open[random_below(random(), open.len())]))
                 .collect()
         };
         let candidates: Vec<GroupCandidate> = compared
@@ -216,5 +211,36 @@ impl PlacementCache {
                 .get(&group.id)
                 .map_or(0, |load| Arc::strong_count(&load.0) - 1),
         }
+    }
+}
+
+impl IndexedTable {
+    fn new(table: GroupTable) -> Self {
+        let mut open: HashMap<Profile, Vec<usize>> = HashMap::new();
+        for (at, group) in table.groups.iter().enumerate() {
+            let of_profile = open.entry(group.profile).or_default();
+            if group.admission == GroupState::Open
+                && group.members.len() == group.profile.total_shards()
+            {
+                of_profile.push(at);
+            }
+        }
+        Self {
+            table: Arc::new(table),
+            open,
+        }
+    }
+
+    /// The positions of the open groups of a profile, without those that were tried in their present epoch.
+    fn untried_groups(&self, profile: Profile, tried: &FailedPlacements) -> Cow<'_, [usize]> {
+        let open = self.open.get(&profile).map_or(&[][..], Vec::as_slice);
+        if tried.groups.is_empty() {
+            return open.into();
+        }
+        let is_untried = |at: &usize| {
+            let group = &self.table.groups[*at];
+            !tried.groups.contains(&(group.id, group.epoch))
+        };
+        open.iter().copied().filter(is_untried).collect()
     }
 }
