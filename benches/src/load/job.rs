@@ -36,6 +36,8 @@ pub(crate) enum Work {
         objects: u64,
         requests: u64,
     },
+    /// A GET of each object, each on a new connection. The total time includes connecting.
+    Connect { length: u64, objects: u64 },
     /// One object by ranges, as clients download in parallel.
     Ranges { length: u64, part: u64 },
     /// HEAD instead of GET.

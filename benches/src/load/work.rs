@@ -54,6 +54,10 @@ pub(crate) fn run(job: &Job) -> Result<Seen> {
             let object = pick(length, from, objects, index);
             bench.get(connection, object, 0..length)
         }),
+        Work::Connect { length, objects } => bench.measure(objects, |connection, index| {
+            *connection = bench.connect()?;
+            bench.get(connection, pick(length, 0, objects, index), 0..length)
+        }),
         Work::Ranges { length, part } => {
             bench.measure(length.div_ceil(part), |connection, index| {
                 let object = Object { seed: 0, length };

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 pub(crate) const MIB: u64 = 1 << 20;
 /// Size of the parts that parallel clients transfer: the default of boto3.
 const PART: u64 = 8 * MIB;
-/// The smallest uploads that are measured.
+/// The largest object that travels in its commit.
 const TINY: u64 = 4096;
 /// Requests on new connections, for the time to the first byte.
 const FIRSTS: u64 = 40;
@@ -45,6 +45,8 @@ pub(crate) enum Kind {
     /// Two of six disks are missing.
     Degraded,
     GetSmall,
+    /// Each request opens a connection.
+    Connect,
     HeadSmall,
     FirstLarge,
     FirstSmall,
@@ -52,6 +54,8 @@ pub(crate) enum Kind {
     Parts,
     PutSmall,
     PutTiny,
+    /// One byte more, so that each object has shards of its own.
+    PutUnpacked,
 }
 
 pub(crate) struct Row {
@@ -73,7 +77,7 @@ const WARM: &[&str] = &["warm"];
 const NONE: &[&str] = &[""];
 
 #[rustfmt::skip]
-pub(crate) const ROWS: [Row; 16] = [
+pub(crate) const ROWS: [Row; 19] = [
     row("get-large", "GET of 1 GiB, one stream", Kind::Get, 1, false, BOTH, CACHES),
     row("get-large-ranges", "GET of 1 GiB, 8 MiB ranges × 4", Kind::Ranges, 4, false, BOTH, CACHES),
     row("get-small", "GET of 100 KB × 8", Kind::GetSmall, 8, false, BOTH, CACHES),
@@ -82,11 +86,14 @@ pub(crate) const ROWS: [Row; 16] = [
     row("put-large-parts-16", "PUT of 1 GiB, 8 MiB parts × 16", Kind::Parts, 16, false, HTTP, NONE),
     row("put-large-boto", "PUT of 1 GiB, 8 MiB parts × 4, framed as boto3 does", Kind::Parts, 4, true, BOTH, NONE),
     row("put-small", "PUT of 100 KB × 8", Kind::PutSmall, 8, false, BOTH, NONE),
+    row("put-small-64", "PUT of 100 KB × 64", Kind::PutSmall, 64, false, HTTP, NONE),
     row("put-tiny", "PUT of 4 KiB × 8", Kind::PutTiny, 8, false, HTTP, NONE),
+    row("put-unpacked", "PUT of 4 KiB and a byte × 8", Kind::PutUnpacked, 8, false, HTTP, NONE),
     row("degraded-large", "GET of 1 GiB, 2 of 6 disks lost", Kind::Degraded, 1, false, HTTP, COLD),
     row("degraded-small", "GET of 100 KB × 8, 2 of 6 disks lost", Kind::Degraded, 8, false, HTTP, COLD),
     row("lookup", "HEAD of 100 KB × 1", Kind::HeadSmall, 1, false, HTTP, WARM),
     row("get-single", "GET of 100 KB × 1", Kind::GetSmall, 1, false, HTTP, WARM),
+    row("connect", "GET of 100 KB × 8, each on a new connection", Kind::Connect, 8, false, HTTP, WARM),
     row("first-large", "first byte of 1 GiB", Kind::FirstLarge, 1, false, HTTP, COLD),
     row("first-small", "first byte of 100 KB", Kind::FirstSmall, 1, false, HTTP, COLD),
     row("streams", "GET of 1 GiB × 4, after a start without a read cache", Kind::Streams, STREAMS, false, HTTP, WARM),
@@ -166,7 +173,7 @@ impl Case {
     pub(crate) fn uploads(&self) -> bool {
         matches!(
             self.row.kind,
-            Kind::Put | Kind::Parts | Kind::PutSmall | Kind::PutTiny
+            Kind::Put | Kind::Parts | Kind::PutSmall | Kind::PutTiny | Kind::PutUnpacked
         )
     }
 
@@ -189,6 +196,7 @@ impl Case {
             Kind::Degraded => get(1),
             Kind::Ranges => json!({"ranges": {"length": large, "part": PART}}),
             Kind::GetSmall => get_small,
+            Kind::Connect => json!({"connect": {"length": small, "objects": objects}}),
             Kind::HeadSmall => {
                 json!({"head": {"length": small, "objects": objects, "requests": objects}})
             }
@@ -200,7 +208,7 @@ impl Case {
             Kind::Parts => {
                 json!({"parts": {"length": large, "from": from, "part": PART, "framing": framing}})
             }
-            Kind::PutSmall | Kind::PutTiny => {
+            Kind::PutSmall | Kind::PutTiny | Kind::PutUnpacked => {
                 let length = self.length(sizes);
                 json!({"put": {"length": length, "from": from, "objects": count, "framing": framing}})
             }
@@ -223,6 +231,7 @@ impl Case {
     fn length(&self, sizes: Sizes) -> u64 {
         match self.row.kind {
             Kind::PutTiny => TINY,
+            Kind::PutUnpacked => TINY + 1,
             _ if self.is_small() => sizes.small,
             _ => sizes.large,
         }
@@ -239,7 +248,13 @@ impl Case {
 }
 
 fn is_small(row: &Row) -> bool {
-    let small = [Kind::HeadSmall, Kind::GetSmall, Kind::PutTiny];
+    let small = [
+        Kind::HeadSmall,
+        Kind::GetSmall,
+        Kind::Connect,
+        Kind::PutTiny,
+        Kind::PutUnpacked,
+    ];
     row.name.contains("small") || small.contains(&row.kind)
 }
 
