@@ -13,9 +13,9 @@
 //! target/bundle/NAME.tar.gz.sig  its signature, as `ssh-keygen -Y verify` reads it
 //! ```
 
-use crate::run::{cargo, run};
+use crate::run::run;
 use crate::workspace::Workspace;
-use crate::{chart, debian};
+use crate::{chart, debian, release};
 use anyhow::{Context, Result, ensure};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -52,7 +52,7 @@ pub(crate) fn write(options: &Options) -> Result<()> {
     let workspace = Workspace::read()?;
     let program = match &options.program {
         Some(program) => program.clone(),
-        None => build(&workspace)?,
+        None => release::build(&workspace)?,
     };
     let folder = workspace.target().join("bundle");
     let version = &workspace.member("strongroom")?.version;
@@ -118,11 +118,6 @@ fn make_key(folder: &Path) -> Result<(PathBuf, PathBuf)> {
     let public = fs::read_to_string(folder.join("release.pub"))?;
     fs::write(&signers, format!("strongroom {public}"))?;
     Ok((key, signers))
-}
-
-fn build(workspace: &Workspace) -> Result<PathBuf> {
-    run(cargo("build").args(["--release", "--locked", "--package", "strongroom"]))?;
-    Ok(workspace.target().join("release/strongroom"))
 }
 
 /// Copies a file or a folder into `to`, without what was built there.

@@ -28,6 +28,7 @@ mod programs;
 mod python;
 mod python_lint;
 mod python_package;
+mod release;
 mod report;
 mod root_keys;
 mod run;
@@ -115,6 +116,8 @@ enum Command {
         #[arg(long)]
         optimised: bool,
     },
+    /// Build the program that is released: twice, with a workload in between that guides the optimiser
+    Release,
     /// Pack the program, packages for Debian and Red Hat, `deploy/`, documentation and checksums into one signed archive
     Bundle(bundle::Options),
     /// Run S3 clients through one scenario, over http and https
@@ -188,6 +191,7 @@ fn main() -> ExitCode {
         Command::Bench { what } => bench::run(what),
         Command::Upgrade => upgrade::test(),
         Command::Install { optimised } => install::test(optimised),
+        Command::Release => release::command(),
         Command::Bundle(options) => bundle::write(&options),
         Command::Soak {
             what,

@@ -145,17 +145,9 @@ impl<'c> Setup<'c> {
         scheme: &'static str,
         label: &str,
     ) -> Result<Self> {
-        let key = cluster.credentials_of("steward", label)?;
-        let address = cluster
-            .gateway
-            .address(if scheme == "http" { "s3" } else { "s3-tls" })?;
-        let ca = cluster.folder("metadata-0").join("ca.pem");
-        let (id, secret, ca) = (key.access_key, key.secret_key, ca.display());
         let setup = Self {
             cluster,
-            server: Server::peer(&format!(
-                "strongroom={scheme}://{address},{id},{secret},{ca}"
-            ))?,
+            server: Server::gateway(cluster, cluster.credentials_of("steward", label)?)?,
             scheme,
             load: programs.join("load"),
         };

@@ -18,6 +18,7 @@
 //! audit.rs      what labels, TLS and the audit cost
 //! beside.rs     this build beside another one
 //! training.rs   what a training job gets
+//! workload.rs   the requests that guide the optimiser of a release
 //! ```
 
 mod audit;
@@ -40,6 +41,9 @@ mod seaweedfs;
 mod servers;
 mod table;
 mod training;
+mod workload;
+
+pub(crate) use workload::exercise;
 
 use crate::run as command;
 use crate::workspace::Workspace;
@@ -162,13 +166,18 @@ fn build(name: &str) -> Result<()> {
     command::run(build.args(["--release", "-p", "strongroom-benches", "--bin", name]))
 }
 
-/// A short run with the dev profile, compared with the kept ratios to the reference. It fails if it cannot measure or
-/// reads a wrong byte, but not because something is slow: the machine may be busy.
-pub(crate) fn short(workspace: &Workspace, keep: bool) -> Result<()> {
+/// Builds the load program with the dev profile, as the tests do.
+fn build_dev_load() -> Result<()> {
     let mut build = command::cargo("build");
     // `--examples`: see `suite::program`.
     let load = ["--bin", "load", "--examples"];
-    command::run(features::select(&mut build, &["strongroom-benches"]).args(load))?;
+    command::run(features::select(&mut build, &["strongroom-benches"]).args(load))
+}
+
+/// A short run with the dev profile, compared with the kept ratios to the reference. It fails if it cannot measure or
+/// reads a wrong byte, but not because something is slow: the machine may be busy.
+pub(crate) fn short(workspace: &Workspace, keep: bool) -> Result<()> {
+    build_dev_load()?;
     let run = s3::short(workspace)?;
     ratios::print(workspace.root(), &run, keep)
 }

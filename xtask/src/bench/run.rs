@@ -13,7 +13,7 @@ use std::process::Command;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Run {
-    /// `release` or `dev`.
+    /// `guided release`, `release` or `dev`.
     pub(crate) profile: String,
     /// The commit that was measured.
     pub(crate) commit: String,

@@ -10,6 +10,7 @@ use super::run::Run;
 use super::sample::{self, Sample};
 use super::servers::{Lost, REFERENCE, STRONGROOM, Server, default_cache_mib};
 use super::{garage, goals, minio, seaweedfs, table};
+use crate::release;
 use crate::run as command;
 use crate::workspace::Workspace;
 use anyhow::{Context, Result, ensure};
@@ -32,6 +33,9 @@ pub(crate) struct Options {
     /// Leave out a server: `seaweedfs`, `minio` or `garage`
     #[arg(long, value_name = "NAME")]
     without: Vec<String>,
+    /// Measure the program of `cargo xtask release`, not a plain release build
+    #[arg(long, conflicts_with = "short")]
+    guided: bool,
     /// Keep the cases of the last run that are not measured now
     #[arg(long)]
     add: bool,
@@ -53,6 +57,10 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         |id: &str| options.rows.is_empty() || options.rows.iter().any(|prefix| begins(id, prefix));
     let cases: Vec<Case> = Case::all().filter(|case| is_chosen(&case.id())).collect();
     let mut bench = Bench::begin(workspace, "release", FULL, options.repetitions)?;
+    if options.guided {
+        bench.strongroom = release::build(workspace)?;
+        bench.run.profile = "guided release".into();
+    }
     let out = options.out.clone();
     let out = out.unwrap_or_else(|| bench.folder.join("s3.json"));
     if options.add && out.exists() {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use strongroom_tests::{Cluster, Keeper, Shape};
+use strongroom_tests::{Cluster, Credentials, Joined, Keeper, Shape};
 
 pub(crate) const STRONGROOM: &str = "strongroom";
 pub(crate) const REFERENCE: &str = "reference";
@@ -56,6 +56,20 @@ impl Server {
         };
         server.look_up();
         Ok(server)
+    }
+
+    /// The gateway of a cluster of processes, which serves both schemes.
+    pub(crate) fn gateway(cluster: &Joined, key: Credentials) -> Result<Self> {
+        let (gateway, home) = (&cluster.gateway, cluster.folder("metadata-0"));
+        Ok(Self {
+            name: STRONGROOM.into(),
+            http: Some(format!("http://{}", gateway.address("s3")?)),
+            https: Some(format!("https://{}", gateway.address("s3-tls")?)),
+            ca: Some(home.join("ca.pem")),
+            access_key: key.access_key,
+            secret_key: key.secret_key,
+            behind: Behind::Somebody,
+        })
     }
 
     /// The load program's own server.
