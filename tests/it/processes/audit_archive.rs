@@ -45,21 +45,54 @@ async fn archived(auditor: &Client) -> Vec<Value> {
     rows
 }
 
+/// Waits until the rows of the archive are complete.
+async fn archived_once(auditor: &Client, is_complete: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+    let began = Instant::now();
+    loop {
+        let rows = archived(auditor).await;
+        if is_complete(&rows) {
+            return rows;
+        }
+        assert!(began.elapsed() < SOON, "incomplete: {rows:#?}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
 /// Reads an object, and waits until the archive has that request.
 async fn read_until_archived(client: &Client, auditor: &Client) -> Vec<Value> {
     let read = client.get_object().bucket(BUCKET).key("é").send().await;
-    let (id, began) = (
-        read.unwrap().request_id().unwrap().to_owned(),
-        Instant::now(),
+    let id = read.unwrap().request_id().unwrap().to_owned();
+    archived_once(auditor, |rows| rows.iter().any(|row| row["request"] == *id)).await
+}
+
+/// Kills a metadata server and starts it again. It then writes a file each second.
+fn restart(cluster: &mut Joined, at: usize) {
+    let (_, server) = &mut cluster.metadata[at];
+    server.set("STRONGROOM_TEST_ARCHIVE", "1");
+    server.kill().unwrap();
+    server.start().unwrap();
+}
+
+/// Turns the archive on for all metadata servers. Its user has no key yet.
+fn turn_on(cluster: &mut Joined) {
+    let gateway = cluster.gateway.address("s3-tls").unwrap();
+    let lines = format!(
+        "audit_archive = \"https://{gateway}/{ARCHIVE}\"\naudit_archive_user = \"auditor\""
     );
-    loop {
-        let rows = archived(auditor).await;
-        if rows.iter().any(|row| row["request"] == *id) {
-            return rows;
-        }
-        assert!(began.elapsed() < SOON, "{id} is not in {rows:#?}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
+    cluster.command(&["user", "add", "auditor"]).unwrap();
+    for at in 0..cluster.metadata.len() {
+        let name = format!("metadata-{at}");
+        cluster.configure(&name, "metadata", &lines).unwrap();
+        restart(cluster, at);
     }
+}
+
+/// Makes a key for the archive's user, and a client with it.
+fn new_auditor(cluster: &Joined) -> Client {
+    let key = cluster.credentials_of("auditor", "level 2").unwrap();
+    let url = format!("http://{}", cluster.gateway.address("s3").unwrap());
+    let connector = Builder::new().build_http();
+    support::client_at(url, connector, &key.access_key, &key.secret_key)
 }
 
 /// The archive has what a report has, each record once: also those from before it existed, from while it could not be
@@ -74,20 +107,8 @@ async fn the_archive_has_every_record_once() {
     support::put(&client, BUCKET, "é", content(100))
         .await
         .unwrap();
-    let restart = |cluster: &mut Joined| {
-        let (_, server) = &mut cluster.metadata[0];
-        server.set("STRONGROOM_TEST_ARCHIVE", "1");
-        server.kill().unwrap();
-        server.start().unwrap();
-    };
-    let key = block_in_place(|| {
-        let gateway = cluster.gateway.address("s3-tls").unwrap();
-        let lines = format!(
-            "audit_archive = \"https://{gateway}/{ARCHIVE}\"\naudit_archive_user = \"auditor\""
-        );
-        cluster.configure("metadata-0", "metadata", &lines).unwrap();
-        cluster.command(&["user", "add", "auditor"]).unwrap();
-        restart(&mut cluster);
+    let auditor = block_in_place(|| {
+        turn_on(&mut cluster);
         wait_until("the failure is shown", SOON, || {
             let failing = cluster.metadata_metric(0, "strongroom_audit_export_failing");
             failing.is_ok_and(|failing| failing == 1.0)
@@ -96,13 +117,10 @@ async fn the_archive_has_every_record_once() {
         let warnings = || cluster.log_lines("has no active access key").unwrap();
         wait_until("the failure is logged", SOON, || warnings() > 0);
         assert_eq!(warnings(), 1);
-        cluster.credentials_of("auditor", "level 2").unwrap()
+        new_auditor(&cluster)
     });
-    let url = format!("http://{}", cluster.gateway.address("s3").unwrap());
-    let connector = Builder::new().build_http();
-    let auditor = support::client_at(url, connector, &key.access_key, &key.secret_key);
     read_until_archived(&client, &auditor).await;
-    block_in_place(|| restart(&mut cluster));
+    block_in_place(|| restart(&mut cluster, 0));
     let mut rows = read_until_archived(&client, &auditor).await;
 
     let mut numbers = BTreeSet::new();
@@ -129,4 +147,24 @@ async fn the_archive_has_every_record_once() {
     assert!(refused.is(403, "AccessDenied"), "{refused:?}");
     let hidden = client.list_objects_v2().bucket(ARCHIVE).send().await;
     assert!(support::refusal(hidden.unwrap_err()).is(404, "NoSuchBucket"));
+}
+
+/// Followers archive their records, too.
+/// Method: each of three servers has recorded its own starts; the archive must get those of all.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn followers_archive_their_records() {
+    let mut cluster = Joined::start_on("joined-audit-followers", AUDITED, 3, 1, 1).unwrap();
+    let auditor = block_in_place(|| {
+        cluster.serve_tls().unwrap();
+        turn_on(&mut cluster);
+        wait_until("a server leads", SOON, || cluster.leader().is_ok());
+        new_auditor(&cluster)
+    });
+    let servers: BTreeSet<u64> = cluster.metadata.iter().map(|(id, _)| *id).collect();
+    archived_once(&auditor, |rows| {
+        let starts = rows.iter().filter(|row| row["operation"] == "audit_on");
+        let started = starts.filter_map(|row| row["server"].as_u64());
+        started.collect::<BTreeSet<_>>() == servers
+    })
+    .await;
 }
