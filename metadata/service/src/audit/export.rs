@@ -57,7 +57,7 @@ async fn export(server: Arc<MetadataServer>, mut sink: Box<dyn AuditSink>) {
     let mut outage = Outage::new(sink.name());
     loop {
         let Err(error) = export_until_error(audit, &mut *sink, &mut outage).await;
-        outage.begin(&*error);
+        outage.note(&*error);
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
@@ -88,39 +88,73 @@ async fn export_until_error(
     }
 }
 
-/// Whether a sink fails. An outage is one line in the log, and so is its end.
+/// Whether a sink fails. Each cause of an outage is one line in the log, and so is its end.
+///
+/// The first cause is often not the lasting one: a server that has just started knows no leader.
 struct Outage {
     sink: &'static str,
-    lasts: bool,
+    /// Those that were logged. Empty while the sink works.
+    causes: Vec<String>,
 }
 
 impl Outage {
+    /// Bounds the lines of an outage whose error reads differently each time.
+    const MAX_CAUSES: usize = 16;
+
     fn new(sink: &'static str) -> Self {
-        let mut outage = Self { sink, lasts: false };
-        outage.set(false);
+        let causes = Vec::new();
+        let outage = Self { sink, causes };
+        outage.show();
         outage
     }
 
-    fn begin(&mut self, error: &(dyn Error + 'static)) {
-        if !self.set(true) {
-            tracing::warn!(
-                to = self.sink,
-                error,
-                "records of the audit trail wait to be sent"
-            );
+    fn note(&mut self, error: &(dyn Error + 'static)) {
+        let cause = error.to_string();
+        if self.causes.contains(&cause) || self.causes.len() == Self::MAX_CAUSES {
+            return;
         }
+        self.causes.push(cause);
+        self.show();
+        tracing::warn!(
+            to = self.sink,
+            error,
+            "records of the audit trail wait to be sent"
+        );
     }
 
     fn end(&mut self) {
-        if self.lasts {
-            self.set(false);
+        if !self.causes.is_empty() {
+            self.causes.clear();
+            self.show();
             tracing::info!(to = self.sink, "records of the audit trail are sent again");
         }
     }
 
-    /// Returns whether it lasted before.
-    fn set(&mut self, lasts: bool) -> bool {
-        metrics::gauge!("strongroom_audit_export_failing", "to" => self.sink).set(u8::from(lasts));
-        std::mem::replace(&mut self.lasts, lasts)
+    fn show(&self) {
+        let failing = u8::from(!self.causes.is_empty());
+        metrics::gauge!("strongroom_audit_export_failing", "to" => self.sink).set(failing);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A cause that comes later is logged too, each once, and again in the next outage.
+    #[test]
+    fn each_cause_of_an_outage_is_noted_once() {
+        let mut outage = Outage::new("archive");
+        let note = |outage: &mut Outage, cause: &str| outage.note(&std::io::Error::other(cause));
+        for cause in ["no leader", "no key", "no key", "no leader"] {
+            note(&mut outage, cause);
+        }
+        assert_eq!(outage.causes, ["no leader", "no key"]);
+        outage.end();
+        note(&mut outage, "no key");
+        assert_eq!(outage.causes, ["no key"]);
+        for request in 0..100 {
+            note(&mut outage, &format!("request {request} failed"));
+        }
+        assert_eq!(outage.causes.len(), Outage::MAX_CAUSES);
     }
 }
