@@ -23,7 +23,8 @@ def test_the_examples_of_the_manual_run(tmp_path: Path, bucket: str) -> None:
         for key in Client().keys("corpus"):
             s3.delete_object(Bucket="corpus", Key=key)
         s3.delete_bucket(Bucket="corpus")
-    manual = (PACKAGE.parent / "docs/python.md").read_text()
+    pages = ("python.md", "shards.md", "checkpoints.md")
+    manual = "".join((PACKAGE.parent / "docs" / page).read_text() for page in pages)
     text = manual + (PACKAGE / "README.md").read_text()
     script = tmp_path / "manual.py"
     script.write_text("".join(re.findall(r"```python\n(.*?)```", text, re.DOTALL)))
