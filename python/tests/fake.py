@@ -7,15 +7,20 @@ from __future__ import annotations
 import hashlib
 import io
 import json
+import re
 import tarfile
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, unquote, urlsplit
-from xml.sax.saxutils import escape
+from xml.sax.saxutils import escape, unescape
+
+BEGIN = 1_767_323_045
+"""When objects were uploaded, unless a test says otherwise."""
 
 
 class Store:
@@ -34,9 +39,23 @@ class Store:
         self.items: list[int] = []
         """The number of items in each batch."""
         self.url = ""
+        self.page = 3
+        """Entries in a page of a listing."""
+        self.now = BEGIN
+        """The date of the next upload, in seconds."""
+        self.dates: dict[str, int] = {}
+        self.intercept: Callable[[str, str], tuple[int, str] | None] = lambda method, target: None
+        """Sees each request before it takes effect, and may refuse it with status and code."""
+        self.replace_answer: Callable[[str, str], tuple[int, str] | None] = self.intercept
+        """The same after a change has taken effect."""
+        self.changing = threading.Lock()
 
     def put(self, bucket: str, key: str, body: bytes) -> None:
         self.objects[f"{bucket}/{key}"] = body
+        self.dates[f"{bucket}/{key}"] = self.now
+
+    def tag(self, path: str) -> str:
+        return hashlib.md5(self.objects[path]).hexdigest()
 
 
 @contextmanager
@@ -87,9 +106,11 @@ class Handler(BaseHTTPRequestHandler):
         """Reads the head of a request. The server answers it only if this returns `True`."""
         if not super().parse_request():
             return False
-        if time.monotonic() < self.store.away_until:
+        away = time.monotonic() < self.store.away_until
+        refusal = (503, "SlowDown") if away else self.store.intercept(self.command, self.path)
+        if refusal:
             self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            self._refuse(503, "SlowDown")
+            self._refuse(*refusal)
             return False
         return True
 
@@ -98,6 +119,9 @@ class Handler(BaseHTTPRequestHandler):
         if query.get("list-type"):
             self._list(path, query)
             return
+        if "uploads" in query:
+            self._answer(200, b"<ListMultipartUploadsResult/>")
+            return
         self.store.requests["GET"] += 1
         found = self._find(path, self.headers.get("Range"))
         if isinstance(found, tuple):
@@ -105,13 +129,31 @@ class Handler(BaseHTTPRequestHandler):
         else:
             self._answer(206 if self.headers.get("Range") else 200, found)
 
+    def do_HEAD(self) -> None:
+        path, _ = self._request()
+        with self.store.changing:
+            if path in self.store.objects:
+                date = self.store.dates.get(path, BEGIN)
+                self._answer(200, self.store.objects[path], date, self.store.tag(path))
+            else:
+                self._refuse(404, "NoSuchKey")
+
     def do_PUT(self) -> None:
         path, _ = self._request()
-        self.store.objects[path] = self.body
-        self._answer(200, b"")
+        bucket, _, key = path.partition("/")
+        self._change(path, lambda: self.store.put(bucket, key, self.body))
+
+    def do_DELETE(self) -> None:
+        path, _ = self._request()
+        self._change(path, lambda: self.store.objects.pop(path, None))
 
     def do_POST(self) -> None:
         bucket, query = self._request()
+        if "delete" in query:
+            keys = map(unescape, re.findall("<Key>(.*?)</Key>", self.body.decode()))
+            objects = self.store.objects
+            self._change(bucket, lambda: [objects.pop(f"{bucket}/{key}", None) for key in keys])
+            return
         assert "batch" in query, "no other POST is known"
         self.store.requests["batch"] += 1
         if self.store.no_batches:
@@ -148,6 +190,24 @@ class Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         return unquote(url.path).strip("/"), parse_qs(url.query, keep_blank_values=True)
 
+    def _change(self, path: str, change: Callable[[], object]) -> None:
+        """Makes a change if the conditions of the request hold, and answers."""
+        refusal = None
+        with self.store.changing:
+            tag = self.store.tag(path) if path in self.store.objects else None
+            if self.headers["If-Match"] and not tag:
+                refusal = 404, "NoSuchKey"
+            elif tag and (
+                self.headers["If-None-Match"] or self.headers.get("If-Match", tag) != tag
+            ):
+                refusal = 412, "PreconditionFailed"
+            else:
+                change()
+        if refusal := refusal or self.store.replace_answer(self.command, self.path):
+            self._refuse(*refusal)
+        else:
+            self._answer(200, b"<DeleteResult/>" if self.command == "POST" else b"")
+
     def _find(self, path: str, span: str | None) -> bytes | tuple[int, str]:
         body = self.store.objects.get(path)
         if body is None:
@@ -164,15 +224,21 @@ class Handler(BaseHTTPRequestHandler):
     def _list(self, bucket: str, query: dict[str, list[str]]) -> None:
         prefix = f"{bucket}/{query.get('prefix', [''])[0]}"
         after = query.get("continuation-token", [""])[0]
-        keys = sorted(key for key in self.store.objects if key.startswith(prefix) and key > after)
-        page, more = keys[:3], keys[3:]
-        contents = "".join(
-            f"<Contents><Key>{escape(key.partition('/')[2])}</Key>"
-            f"<Size>{len(self.store.objects[key])}</Size>"
-            "<LastModified>2026-01-02T03:04:05.678Z</LastModified>"
-            f"<ETag>{hashlib.md5(self.store.objects[key]).hexdigest()}</ETag></Contents>"
-            for key in page
-        )
+        if "start-after" in query:
+            after = f"{bucket}/{query['start-after'][0]}"
+        entries = {}
+        with self.store.changing:
+            for path in [each for each in self.store.objects if each.startswith(prefix)]:
+                folder, slash, _ = path[len(prefix) :].partition("/")
+                if slash and "delimiter" in query:
+                    name = escape(f"{prefix}{folder}/".partition("/")[2])
+                    entry = f"<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>"
+                    entries[f"{prefix}{folder}/"] = entry
+                else:
+                    entries[path] = self._entry(path)
+        keys = sorted(key for key in entries if key > after)
+        page, more = keys[: self.store.page], keys[self.store.page :]
+        contents = "".join(entries[key] for key in page)
         token = f"<NextContinuationToken>{escape(page[-1])}</NextContinuationToken>" if more else ""
         text = (
             f"<ListBucketResult><IsTruncated>{str(bool(more)).lower()}</IsTruncated>"
@@ -180,15 +246,27 @@ class Handler(BaseHTTPRequestHandler):
         )
         self._answer(200, text.encode())
 
+    def _entry(self, path: str) -> str:
+        date = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(self.store.dates.get(path, BEGIN)))
+        return (
+            f"<Contents><Key>{escape(path.partition('/')[2])}</Key>"
+            f"<Size>{len(self.store.objects[path])}</Size>"
+            f"<LastModified>{date}.678Z</LastModified>"
+            f"<ETag>{self.store.tag(path)}</ETag></Contents>"
+        )
+
     def _refuse(self, status: int, code: str) -> None:
         self._answer(status, f"<Error><Code>{code}</Code><Message>no</Message></Error>".encode())
 
-    def _answer(self, status: int, body: bytes) -> None:
+    def _answer(self, status: int, body: bytes, date: int = BEGIN, tag: str = "") -> None:
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
-        self.send_header("Last-Modified", "Fri, 02 Jan 2026 03:04:05 GMT")
+        self.send_header("Last-Modified", formatdate(date, usegmt=True))
+        if tag:
+            self.send_header("ETag", tag)
         self.end_headers()
-        self.wfile.write(body)
+        if self.command != "HEAD":
+            self.wfile.write(body)
 
     def _stream(self, body: bytes, end: int | None) -> None:
         """Sends chunks, and breaks off where the test says."""
