@@ -12,6 +12,7 @@ from strongroom.batch import Item, Missing
 from strongroom.client import Client, models
 from strongroom.errors import (
     ChangedDataError,
+    DamagedCheckpointError,
     MissingItemError,
     StaleIndexError,
     UnavailableError,
@@ -21,6 +22,7 @@ from strongroom.samples import Object, Objects, Samples, Shards
 __all__ = [
     "ChangedDataError",
     "Client",
+    "DamagedCheckpointError",
     "Item",
     "Missing",
     "MissingItemError",

@@ -32,3 +32,7 @@ class StaleIndexError(ValueError):
 
 class ChangedDataError(ValueError):
     """A run cannot be resumed, because its data set has changed."""
+
+
+class DamagedCheckpointError(OSError):
+    """A checkpoint lacks data, or its bytes are not those that were saved."""
