@@ -33,6 +33,11 @@ def test_an_item_is_one_line(item: str | Item, document: dict[str, object]) -> N
     assert json.loads(line) == document
 
 
+def test_a_member_whose_name_is_not_utf_8_is_refused() -> None:
+    with pytest.raises(ValueError, match=r"'\\udcff.jpg' of a.tar has a name that is not UTF-8"):
+        request_line(Item("a.tar", member="\udcff.jpg"))
+
+
 @pytest.mark.parametrize("seed", range(50))
 def test_answers_are_read_as_they_were_written(seed: int) -> None:
     """Method: a tar from Python's `tarfile`, which arrives in pieces of random length."""

@@ -6,11 +6,13 @@ import io
 import subprocess
 import sys
 import tarfile
+from unittest.mock import patch
 
 import pytest
 from fake import Store
 
 from strongroom import Client, Object, Objects, Shards, StaleIndexError
+from strongroom.__main__ import main
 from strongroom.shard_index import split_name
 
 
@@ -73,15 +75,18 @@ def test_members_are_grouped_as_webdataset_does(store: Store, s3: Client, format
     assert samples.read([4, 0]) == [SAMPLES[4], SAMPLES[0]]
 
 
-def write_index() -> str:
-    command = [sys.executable, "-m", "strongroom", "index", "s3://corpus/shards"]
-    return subprocess.run(command, check=True, capture_output=True, text=True).stdout
+def write_index() -> None:
+    command = ["strongroom", "index", "s3://corpus/shards"]
+    with patch.object(sys, "argv", command):
+        main()
 
 
 def test_an_index_replaces_the_shards(store: Store) -> None:
     put_shards(store)
     read = Shards("corpus", "shards/")
-    assert write_index() == "s3://corpus/shards/shards.jsonl: 5 samples in 2 shards\n"
+    command = [sys.executable, "-m", "strongroom", "index", "s3://corpus/shards"]
+    said = subprocess.run(command, check=True, capture_output=True, text=True).stdout
+    assert said == "s3://corpus/shards/shards.jsonl: 5 samples in 2 shards\n"
     store.requests.clear()
     indexed = Shards("corpus", "shards/")
     assert store.requests == {"batch": 1}
@@ -117,6 +122,66 @@ def test_a_shard_that_changes_is_noticed(
     store.put("corpus", "shards/0.tar", shard(members))
     with pytest.raises(StaleIndexError, match="s3://corpus/shards/0.tar has changed"):
         samples.read([1])
+
+
+FIRST = {"0.cls": b"1", "0.txt": b"a" * 100}
+REPLACEMENTS = {
+    "another label": FIRST | {"0.cls": b"2"},
+    "another extension": {"0.lab": b"1", "0.txt": b"a" * 100},
+    "longer within its block": FIRST | {"0.txt": b"a" * 300},
+    "longer than its block": FIRST | {"0.txt": b"a" * 3000},
+}
+
+
+@pytest.mark.parametrize("has_batches", [True, False])
+@pytest.mark.parametrize(
+    "body", [*map(shard, REPLACEMENTS.values()), b""], ids=[*REPLACEMENTS, "empty"]
+)
+def test_a_shard_that_is_replaced_by_a_similar_one_is_noticed(
+    store: Store, s3: Client, body: bytes, has_batches: bool
+) -> None:
+    store.no_batches = None if has_batches else (405, "MethodNotAllowed")
+    store.put("corpus", "shards/0.tar", shard(FIRST))
+    samples = Shards("corpus", "shards/", client=s3)
+    assert samples.read([0]) == [{"__key__": "0", "cls": b"1", "txt": b"a" * 100}]
+    store.put("corpus", "shards/0.tar", body)
+    with pytest.raises(StaleIndexError, match="s3://corpus/shards/0.tar has changed"):
+        samples.read([0])
+
+
+def test_contents_change_with_the_bytes_of_samples_only(store: Store, s3: Client) -> None:
+    def made(body: bytes) -> tuple[str, set[str]]:
+        store.put("corpus", "0.tar", body)
+        samples = Shards("corpus", client=s3)
+        return samples.fingerprint, set(samples.contents.split())
+
+    first = made(shard(FIRST))
+    relabelled = made(shard(REPLACEMENTS["another label"]))
+    with_another_etag = made(shard(FIRST) + bytes(512))
+    assert first[0] == relabelled[0] == with_another_etag[0]
+    assert not first[1] & relabelled[1]
+    assert first[1] & with_another_etag[1]
+
+
+def test_an_index_has_the_members_that_lie_apart(store: Store, s3: Client) -> None:
+    members = {"a.jpg": b"1", "b.jpg": b"2", "b.\udcff": b"3", "./a.cls": b"4", "b.cls": b"5"}
+    store.put("corpus", "shards/0.tar", shard(members | {"a.\udcff": b"6"}))
+    write_index()
+    store.items.clear()
+    samples = Shards("corpus", "shards/", client=s3)
+    assert samples.read([1, 0]) == [
+        {"__key__": "b", "jpg": b"2", "\udcff": b"3", "cls": b"5"},
+        {"__key__": "a", "jpg": b"1", "cls": b"4", "\udcff": b"6"},
+    ]
+    assert store.items == [1, 5]
+
+
+def test_no_index_is_written_if_a_shard_is_refused(store: Store) -> None:
+    put_shards(store)
+    store.put("corpus", "shards/2.tar", shard(FIRST)[:1536])
+    with pytest.raises(SystemExit, match="s3://corpus/shards/2.tar: the tar has no end mark"):
+        write_index()
+    assert "corpus/shards/shards.jsonl" not in store.objects
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,8 @@ import argparse
 import sys
 
 from strongroom.client import Client, models
-from strongroom.shard_index import INDEX, find_shards, index_line
+from strongroom.shard_index import INDEX, index_line
+from strongroom.shard_listing import ShardListing
 
 
 def main() -> None:
@@ -30,7 +31,10 @@ def main() -> None:
     if prefix and not prefix.endswith("/"):
         prefix += "/"
     client = Client()
-    shards = list(find_shards(client, bucket, prefix))
+    try:
+        shards = list(ShardListing(client, bucket, prefix).shards(need_checksums=True))
+    except ValueError as error:
+        sys.exit(str(error))
     samples = sum(len(shard.key) for shard in shards)
     if not samples:
         sys.exit(f"s3://{bucket}/{prefix} has no tar shards with samples")

@@ -46,6 +46,11 @@ def request_line(item: str | Item) -> str:
     if range is not None:
         line += f',"range":[{range[0]},{range[1]}]'
     if member is not None:
+        if not member.isascii() and any("\ud800" <= letter <= "\udfff" for letter in member):
+            raise ValueError(
+                f"the member {member!r} of {key} has a name that is not UTF-8, which a batch "
+                "cannot ask for. Read it by its range, or with strongroom.Shards"
+            )
         line += ',"member":' + quote(member)
     if bucket is not None:
         line += ',"bucket":' + quote(bucket)

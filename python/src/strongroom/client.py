@@ -41,6 +41,11 @@ UNKNOWN_CALL = {400, 404, 405, 411, 412, 415, 501}
 """How S3 stores answer a call that they do not know."""
 ASKED_AGAIN = 600.0
 """Seconds after which a store without batches is asked again: it may have been upgraded."""
+ADVICE = {
+    "UnreadableMember": ". It is a sparse file or a link out of the shard, or the shard is "
+    "compressed or damaged. strongroom.Shards reads sparse files, and names the other faults"
+}
+"""What an error adds to the code of a missing item."""
 
 _without_batches: dict[str, float] = {}
 """By endpoint, the time until which it is not asked for batches."""
@@ -366,9 +371,8 @@ def _present(bucket: str, found: Iterator[tuple[str | Item, bytes | Missing]]) -
         if isinstance(body, Missing):
             what = _address(bucket, item)
             item = Item(item) if isinstance(item, str) else item
-            raise MissingItemError(
-                f"{what} cannot be read: {body.code}", item.bucket or bucket, item.key, body.code
-            )
+            message = f"{what} cannot be read: {body.code}{ADVICE.get(body.code, '')}"
+            raise MissingItemError(message, item.bucket or bucket, item.key, body.code)
         yield body
 
 

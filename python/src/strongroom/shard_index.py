@@ -2,34 +2,62 @@
 
 The object `shards.jsonl` beside the shards has a line for each of them:
 
-    {"shard":"000007.tar","etag":"…","begin":[0,21,…],"blocks":[21,30,…],"key":[3052450511,…]}
+    {"shard":"000007.tar","etag":"…","begin":[0,21,…],"blocks":[21,30,…],"key":[3052450511,…],
+     "checksum":[771566984,…],"apart":[[1,"cls",2,2],…]}
 
 In blocks of 512 bytes, `begin` is where the first header of a sample lies, and `blocks` its length
-up to the end of its last member. `key` is the CRC-32 of its name, which tells whether the sample is
-still there.
+up to the end of the members that follow each other there. `key` is the CRC-32 of its name, and
+`checksum` covers all its members: they tell whether the sample is still there.
+
+`apart` has the members whose bytes lie elsewhere, because they are links or the tar is not sorted:
+the number of the sample in the shard, the extension, and begin and blocks of the file.
+
+Lines of earlier releases have neither `checksum` nor `apart`; see `unchecked_index`.
 """
 
 from __future__ import annotations
 
 import hashlib
-import io
 import json
 from array import array
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property
-from itertools import accumulate, groupby
+from itertools import accumulate
 from typing import NamedTuple
 from zlib import crc32
 
-from strongroom.batch import Item
-from strongroom.client import Client
-from strongroom.tar import BLOCK, members
+from strongroom.tar import BLOCK, Member
 
 INDEX = "shards.jsonl"
-READERS = 4
-PIECE_BYTES = 8 << 20
+
+
+class Apart:
+    """The members of a shard that lie apart from their samples, in 20 bytes each."""
+
+    def __init__(self, rows: Iterable[tuple[int, str, int, int]] = ()) -> None:
+        """The rows are in the order of their samples."""
+        self._sample, self._begin, self._blocks = array("I"), array("I"), array("I")
+        self._extension: list[str] = []
+        known: dict[str, str] = {}
+        for sample, extension, begin, blocks in rows:
+            self._sample.append(sample)
+            self._extension.append(known.setdefault(extension, extension))
+            self._begin.append(begin)
+            self._blocks.append(blocks)
+
+    def __iter__(self) -> Iterator[tuple[int, str, int, int]]:
+        return zip(self._sample, self._extension, self._begin, self._blocks, strict=True)
+
+    def of(self, sample: int) -> list[tuple[str, tuple[int, int]]]:
+        """Extension, offset and length of each member of a sample."""
+        if not self._sample:
+            return []
+        rows = range(bisect_left(self._sample, sample), bisect_right(self._sample, sample))
+        return [
+            (self._extension[row], (self._begin[row] * BLOCK, self._blocks[row] * BLOCK))
+            for row in rows
+        ]
 
 
 class Shard(NamedTuple):
@@ -40,19 +68,14 @@ class Shard(NamedTuple):
     begin: array[int]
     blocks: array[int]
     key: array[int]
-
-
-class Place(NamedTuple):
-    """Where a sample lies."""
-
-    shard: str
-    offset: int
-    length: int
-    key: int
+    checksum: array[int] | None
+    apart: Apart
+    size: int = 0
+    """Of the object. It is from the listing, and not in the line."""
 
 
 class ShardIndex:
-    """The places of all samples, in 12 bytes each, since every worker has them."""
+    """The places of all samples, in 16 bytes each, since every worker has them."""
 
     def __init__(self, shards: Iterable[Shard]) -> None:
         self.shards = [shard for shard in shards if shard.key]
@@ -62,22 +85,35 @@ class ShardIndex:
     def __len__(self) -> int:
         return self._ends[-1] if self._ends else 0
 
-    def __getitem__(self, sample: int) -> Place:
+    def __getitem__(self, sample: int) -> tuple[Shard, int]:
+        """The shard of a sample, and the number of the sample in it."""
         sample = range(len(self))[sample]
         number = bisect_right(self._ends, sample)
-        name, _, begin, blocks, key = self.shards[number]
-        # Counted from the end of the shard, so from the end of its arrays.
-        sample -= self._ends[number]
-        return Place(name, begin[sample] * BLOCK, blocks[sample] * BLOCK, key[sample])
+        shard = self.shards[number]
+        return shard, sample - self._ends[number] + len(shard.key)
 
     @cached_property
     def fingerprint(self) -> str:
+        """Of names and places. Saved states have it, so it must stay as it is."""
         digest = hashlib.blake2b(digest_size=16)
-        for name, _, *places in self.shards:
-            digest.update(f"{name} {len(places[0])} ".encode())
-            for numbers in places:
+        for shard in self.shards:
+            digest.update(f"{shard.name} {len(shard.begin)} ".encode())
+            for numbers in (shard.begin, shard.blocks, shard.key):
                 digest.update(numbers.tobytes())
         return digest.hexdigest()
+
+    @cached_property
+    def contents(self) -> str:
+        """A word for the ETags, and one for the checksums if all shards have them.
+
+        ETags may change when shards are copied. Checksums appear when an index is written again.
+        """
+        etags, checksums = hashlib.blake2b(digest_size=16), hashlib.blake2b(digest_size=16)
+        for shard in self.shards:
+            etags.update(f"{shard.etag} ".encode())
+            checksums.update(shard.checksum or b"")
+        is_checked = all(shard.checksum is not None for shard in self.shards)
+        return etags.hexdigest() + (f" {checksums.hexdigest()}" if is_checked else "")
 
 
 def split_name(name: str) -> tuple[str, str]:
@@ -87,100 +123,44 @@ def split_name(name: str) -> tuple[str, str]:
     return folder + slash + stem, extension.lower() if stem else ""
 
 
-def find_shards(client: Client, bucket: str, prefix: str) -> Iterator[Shard]:
-    """All objects `*.tar` below the prefix. Those that have changed since the index was written,
-    or are not in it, are read from front to back.
-    """
-    found = {entry["Key"][len(prefix) :]: entry for entry in client.listing(bucket, prefix)}
-    known = {}
-    if INDEX in found:
-        index = _File(client, bucket, prefix + INDEX, found[INDEX]["Size"])
-        known = {shard.name: shard for shard in _parse(index)}
-
-    def find(name: str) -> Shard:
-        entry = found[name]
-        if name in known and known[name].etag == entry["ETag"]:
-            return known[name]
-        return _scan(_File(client, bucket, entry["Key"], entry["Size"]), name, entry["ETag"])
-
-    with ThreadPoolExecutor(READERS, "strongroom-index") as readers:
-        yield from readers.map(find, (name for name in found if name.endswith(".tar")))
-
-
-def index_line(shard: Shard) -> str:
-    """A line of the index."""
-    name, etag, begin, blocks, key = shard
-    places = {"begin": begin.tolist(), "blocks": blocks.tolist(), "key": key.tolist()}
-    fields = {"shard": name, "etag": etag, **places}
-    return json.dumps(fields, ensure_ascii=False, separators=(",", ":")) + "\n"
-
-
-def _parse(file: _File) -> Iterator[Shard]:
-    for number, line in enumerate(io.BufferedReader(file, PIECE_BYTES), 1):
-        try:
-            found = json.loads(line)
-            places = (array("I", found[name]) for name in ("begin", "blocks", "key"))
-            yield Shard(found["shard"], found["etag"], *places)
-        except (ValueError, KeyError, TypeError, OverflowError) as error:
-            raise ValueError(f"{file.address}, line {number}: {error!r}") from None
-
-
-def _scan(file: _File, name: str, etag: str) -> Shard:
-    """Finds the samples of a shard. Like webdataset, this leaves out files without an extension."""
-    shard = Shard(name, etag, array("I"), array("I"), array("I"))
-    try:
-        found = (
-            (*split_name(member.name), member)
-            for member in members(io.BufferedReader(file, PIECE_BYTES))
-        )
-        named = (each for each in found if each[1])
-        for key, sample in groupby(named, lambda each: each[0]):
-            extensions, parts = zip(*((each[1], each[2]) for each in sample), strict=True)
-            if len(set(extensions)) < len(extensions):
-                raise ValueError(f"the sample {key} has two members with the same extension")
-            end = parts[-1].data + parts[-1].size
-            if end > file.size:
-                raise ValueError(f"the tar ends within {parts[-1].name}")
-            begin = parts[0].begin // BLOCK
-            shard.begin.append(begin)
-            shard.blocks.append(-(-end // BLOCK) - begin)
-            shard.key.append(key_hash(key))
-    except ValueError as error:
-        raise ValueError(f"{file.address}: {error}") from None
-    return shard
-
-
 def key_hash(key: str) -> int:
     return crc32(key.encode("utf-8", "surrogateescape"))
 
 
-class _File(io.RawIOBase):
-    """An object as a file. Only the pieces that are read are asked for."""
+def add_to_checksum(checksum: int, extension: str, file: Member, stored: int) -> int:
+    """The checksum of a sample with one more file. `stored` is the CRC of its bytes in the tar."""
+    text = f"{extension}/{file.size} {stored} "
+    if file.sparse:
+        text += f"{file.sparse.size} " + "".join(f"{at}+{size} " for at, size in file.sparse.pieces)
+    return crc32(text.encode("utf-8", "surrogateescape"), checksum)
 
-    def __init__(self, client: Client, bucket: str, key: str, size: int) -> None:
-        self._client, self._bucket, self._key = client, bucket, key
-        self.size = size
-        self._at = 0
 
-    @property
-    def address(self) -> str:
-        return f"s3://{self._bucket}/{self._key}"
+def index_line(shard: Shard) -> str:
+    """A line of the index."""
+    fields: dict[str, object] = {"shard": shard.name, "etag": shard.etag}
+    for name in ("begin", "blocks", "key", "checksum"):
+        fields[name] = getattr(shard, name).tolist()
+    if apart := list(shard.apart):
+        fields["apart"] = apart
+    return json.dumps(fields, separators=(",", ":")) + "\n"
 
-    def readable(self) -> bool:
-        return True
 
-    def seekable(self) -> bool:
-        return True
-
-    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
-        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._at, io.SEEK_END: self.size}[whence]
-        self._at = base + offset
-        return self._at
-
-    def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
-        length = min(len(buffer), max(self.size - self._at, 0))
-        if length:
-            item = Item(self._key, (self._at, length))
-            [buffer[:length]] = self._client.get(self._bucket, [item])
-            self._at += length
-        return length
+def parse_index(lines: Iterable[bytes], address: str) -> Iterator[Shard]:
+    for number, line in enumerate(lines, 1):
+        try:
+            found = json.loads(line)
+            begin, blocks, key = (array("I", found[name]) for name in ("begin", "blocks", "key"))
+            checksum = array("I", found["checksum"]) if "checksum" in found else None
+            if (
+                not len(begin)
+                == len(blocks)
+                == len(key)
+                == len(key if checksum is None else checksum)
+            ):
+                raise ValueError("the lists differ in length")
+            apart = Apart(found.get("apart", ()))
+            yield Shard(found["shard"], found["etag"], begin, blocks, key, checksum, apart)
+        except (ValueError, KeyError, TypeError, OverflowError) as error:
+            raise ValueError(
+                f"{address}, line {number}: {error!r}. Delete the index and write it again"
+            ) from None
