@@ -1,4 +1,4 @@
-"""Checks the Helm chart: its schemas, and that the commands of its containers make a cluster.
+"""Checks the Helm chart: its schemas, where its pods may run, and that they make a cluster.
 
 Method: every pod is a pair of plain processes on a loopback address of its node, with folders for
 its volumes. The steps are those that the chart prints after an installation. With names for the
@@ -33,15 +33,45 @@ CONTAINER = ROOT / "deploy/container"
 DEADLINE = 120
 
 
-def rendered(helm: str, network: str) -> list[dict[str, Any]]:
+def rendered(helm: str, values: str) -> list[dict[str, Any]]:
     """The objects of the chart. Kubernetes' own schemas accept them."""
     subprocess.run([helm, "lint", "--strict", str(CHART)], check=True)
-    command = [helm, "template", "sr", str(CHART), "--namespace", "store", "--set", network]
+    command = [helm, "template", "sr", str(CHART), "--namespace", "store", "--set", values]
     text = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     objects = [found for found in yaml.safe_load_all(text) if found]
     for found in objects:
         kubernetes_validate.validate(found, "1.37", strict=True)
     return objects
+
+
+def check_spread(helm: str) -> None:
+    """Servers of a role must have a node each, unless the values say that they may share one."""
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+    preferred = "preferredDuringSchedulingIgnoredDuringExecution"
+    for values, rule in {
+        "hostNetwork=true": required,
+        "hostNetwork=false": required,
+        # As in an upgrade that reuses the values of an earlier chart.
+        "hostNetwork=false,shareNodes=null": required,
+        "hostNetwork=false,shareNodes=true": preferred,
+    }.items():
+        servers = [found for found in rendered(helm, values) if found["kind"] == "StatefulSet"]
+        pods = [server["spec"]["template"] for server in servers]
+        assert len(pods) == 3
+        for pod in pods:
+            rules = pod["spec"]["affinity"]["podAntiAffinity"]
+            assert list(rules) == [rule], values
+            (term,) = (each.get("podAffinityTerm", each) for each in rules[rule])
+            assert term["topologyKey"] == "kubernetes.io/hostname"
+            labels = term["labelSelector"]["matchLabels"].items()
+            assert [each for each in pods if labels <= each["metadata"]["labels"].items()] == [pod]
+    for values, reason in {
+        "shareNodes=true": "shareNodes needs hostNetwork=false",
+        "shareNodes=no,hostNetwork=false": "shareNodes is true or false",
+    }.items():
+        command = [helm, "template", "sr", str(CHART), "--set", values]
+        refusal = subprocess.run(command, capture_output=True, text=True)
+        assert refusal.returncode and reason in refusal.stderr, refusal
 
 
 def wait_until(what: str, condition: Callable[[], bool]) -> None:
@@ -181,6 +211,8 @@ def run_with_names() -> None:
 def main() -> None:
     """Checks the chart."""
     helm, program, *hosts = sys.argv[1:]
+    if not hosts:
+        check_spread(helm)
     network = f"hostNetwork={'false' if hosts else 'true'}"
     servers = [found for found in rendered(helm, network) if found["kind"] == "StatefulSet"]
     # Addresses of this machine alone, which hardly anybody else uses.

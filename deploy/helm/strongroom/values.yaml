@@ -19,6 +19,11 @@ seccompProfile: ""
 #   false  at the names of their pods, which keep them when they get another IP address
 hostNetwork: true
 
+# Whether servers of one role may run on the same node.
+#   false  each needs a node of its own, and its pod is Pending until there is one
+#   true   for a trial with fewer nodes; needs `hostNetwork: false`. The loss of one node can then lose data
+shareNodes: false
+
 metadata:
   replicas: 3
   tag: ""

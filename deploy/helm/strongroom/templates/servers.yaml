@@ -2,6 +2,14 @@
 {{- $release := .Release }}
 {{- $chart := .Chart }}
 {{- $values := .Values }}
+{{- /* `helm upgrade --reuse-values` of an earlier release has no such value. */}}
+{{- $shareNodes := $values.shareNodes | default false }}
+{{- if not (kindIs "bool" $shareNodes) }}
+{{- fail "shareNodes is true or false, without quotes" }}
+{{- end }}
+{{- if and $shareNodes $values.hostNetwork }}
+{{- fail "shareNodes needs hostNetwork=false, since the servers of a role have the same ports" }}
+{{- end }}
 {{- range $role := list "metadata" "storage" "gateway" }}
 {{- $server := get $values $role }}
 {{- $name := printf "%s-%s" $release.Name $role }}
@@ -46,6 +54,22 @@ spec:
           localhostProfile: {{ $values.seccompProfile }}
           {{- else }}
           type: RuntimeDefault
+          {{- end }}
+      # The cluster takes each server for a machine that fails by itself.
+      affinity:
+        podAntiAffinity:
+          {{- if $shareNodes }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: *labels
+          {{- else }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: *labels
           {{- end }}
       {{- with $server.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
