@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import socket
@@ -14,6 +15,11 @@ import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 import torch.multiprocessing as mp
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.httpsession import URLLib3Session
+from botocore.session import Session
+from torch.distributed.checkpoint.state_dict_saver import AsyncCheckpointerType
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.tensor import Replicate, Shard, distribute_tensor
 
@@ -67,8 +73,7 @@ def test_the_newest_are_kept(bucket: str) -> None:
         dcp.save({"step": step}, storage_writer=writer, checkpoint_id=place)
     Client().s3.put_object(Bucket=bucket, Key="run/notes/a.txt", Body=b"")
     dcp.save({"step": 12}, storage_writer=writer, checkpoint_id=f"s3://{bucket}/run/step-12")
-    folders = {key.split("/")[1] for key in Client().keys(bucket)}
-    assert folders == {"step-11", "step-12", "notes"}
+    assert folders(bucket) == {"step-11", "step-12", "notes"}
     assert latest(f"s3://{bucket}/run") == f"s3://{bucket}/run/step-12"
 
 
@@ -130,6 +135,93 @@ def test_abandoned_saves_are_removed(bucket: str, monkeypatch: pytest.MonkeyPatc
     assert left["Key"] == "run/step-1/other"
 
 
+@pytest.mark.parametrize("bucket", ["http"], indirect=True)
+def test_a_version_of_the_bucket_keeps_a_deleted_checkpoint(bucket: str) -> None:
+    for step in (2, 1):
+        dcp.save(state(step), storage_writer=Writer(f"s3://{bucket}/run/step-{step}"))
+    tag = AWSRequest("PUT", f"{os.environ['AWS_ENDPOINT_URL']}/{bucket}?dataset=v1")
+    S3SigV4Auth(Session().get_credentials(), "s3", "us-east-1").add_auth(tag)
+    assert URLLib3Session().send(tag.prepare()).status_code == 200
+    dcp.save({"step": 3}, storage_writer=Writer(f"s3://{bucket}/run/step-3", keep=1))
+    assert folders(bucket) == {"step-3"}
+    newest = latest(f"s3://{bucket}--v1/run")
+    assert newest == f"s3://{bucket}--v1/run/step-1"
+    assert same(load(newest), state(1))
+
+
+@pytest.mark.parametrize("bucket", ["http"], indirect=True)
+@pytest.mark.filterwarnings("error:s3:UserWarning")
+def test_locked_versions_stay_behind_delete_markers(bucket: str) -> None:
+    s3 = Client().s3
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    rule = {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}
+    lock = {"ObjectLockEnabled": "Enabled", "Rule": rule}
+    s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=lock)
+    for number, step in enumerate((1, 2, 1, 1)):
+        place = f"s3://{bucket}/run/step-{step}"
+        dcp.save(state(number), storage_writer=Writer(place, keep=1))
+        assert latest(f"s3://{bucket}/run") == place
+        assert len(list(Client().keys(bucket))) == 2
+    assert same(load(place), state(3))
+    assert len(s3.list_object_versions(Bucket=bucket)["Versions"]) == 8
+
+
+@pytest.mark.parametrize("bucket", ["http"], indirect=True)
+@pytest.mark.parametrize("protected", ["*", "*.distcp"])
+def test_a_refused_delete_is_a_warning_and_is_made_up_for(
+    bucket: str, protected: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def save(step: int) -> None:
+        dcp.save({"step": step}, storage_writer=Writer(f"s3://{bucket}/run/step-{step}", keep=1))
+
+    resource = f"arn:aws:s3:::{bucket}/run/step-1/{protected}"
+    deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", "Resource": resource}
+    policy = json.dumps({"Version": "2012-10-17", "Statement": [deny]})
+    Client().s3.put_bucket_policy(Bucket=bucket, Policy=policy)
+    save(1)
+    with pytest.warns(UserWarning, match="step-2 is saved, but older data .*AccessDenied"):
+        save(2)
+    assert len(list(Client().keys(bucket, "run/step-1/"))) == (2 if protected == "*" else 1)
+    Client().s3.delete_bucket_policy(Bucket=bucket)
+    monkeypatch.setattr(checkpoint, "ABANDONED", timedelta(seconds=-5))
+    save(3)
+    assert folders(bucket) == {"step-3"}
+
+
+@pytest.mark.parametrize("bucket", ["http"], indirect=True)
+def test_listings_jump_over_other_folders(bucket: str) -> None:
+    """Method: pages of two keys, and names that a listing has to encode."""
+
+    def short_pages(params: dict[str, Any], **_: Any) -> None:
+        params["MaxKeys"] = 2
+
+    client = Client()
+    client.s3.meta.events.register("before-parameter-build.s3.ListObjectsV2", short_pages)
+    others = {f"r ü+n/step-1{folder}/{each}" for folder in ("/0 ä", "-a") for each in range(5)}
+    for key in others:
+        client.s3.put_object(Bucket=bucket, Key=key, Body=b"")
+    for step in (1, 2):
+        place = f"s3://{bucket}/r ü+n/step-{step}"
+        writer = Writer(place, keep=1, client=client, single_file_per_rank=False)
+        dcp.save({"a": 1, "b": 2, "c": 3}, storage_writer=writer)
+    assert latest(f"s3://{bucket}/r ü+n", client=client) == place
+    assert {key for key in client.keys(bucket) if "step-2" not in key} == others
+
+
+@pytest.mark.parametrize("bucket", ["http"], indirect=True)
+def test_a_whole_bucket_can_be_the_place(bucket: str) -> None:
+    dcp.save({"step": 0}, storage_writer=Writer(f"s3://{bucket}/step-0"))
+    for step in (1, 2):
+        with pytest.warns(UserWarning, match="keep=1 deletes no checkpoint"):
+            dcp.save(state(step), storage_writer=Writer(f"s3://{bucket}", keep=1))
+    assert same(load(f"s3://{bucket}"), state(2))
+    assert len(list(Client().keys(bucket))) == 4
+
+
+def folders(bucket: str) -> set[str]:
+    return {key.split("/")[1] for key in Client().keys(bucket)}
+
+
 def join_ranks(rank: int, size: int, port: int) -> None:
     """Makes this process one of several that save or load together."""
     os.environ.update(MASTER_ADDR="127.0.0.1", MASTER_PORT=str(port), GLOO_SOCKET_IFNAME="lo")
@@ -173,6 +265,29 @@ def run_rank(rank: int, size: int, port: int, save: bool, run: str) -> None:
 def test_many_ranks_save_and_others_load(bucket: str) -> None:
     for size, save in ((3, True), (2, False)):
         start_ranks(run_rank, size, save, f"s3://{bucket}/run")
+
+
+def save_in_other_processes(rank: int, size: int, port: int, run: str) -> None:
+    join_ranks(rank, size, port)
+    writer = Writer(keep=1)
+    for step in (1, 2):
+        dcp.async_save(
+            {"step": step},
+            checkpoint_id=f"{run}/step-{step}",
+            storage_writer=writer,
+            planner=dcp.DefaultSavePlanner(enable_plan_caching=True),
+            async_checkpointer_type=AsyncCheckpointerType.PROCESS,
+        ).result(300)
+    dist.destroy_process_group()
+
+
+@pytest.mark.parametrize("bucket", ["http"], indirect=True)
+def test_a_writer_can_be_sent_to_the_process_of_async_save(bucket: str) -> None:
+    start_ranks(save_in_other_processes, 1, f"s3://{bucket}/run")
+    assert folders(bucket) == {"step-2"}
+    found = {"step": None}
+    dcp.load(found, storage_reader=Reader(f"s3://{bucket}/run/step-2"))
+    assert found == {"step": 2}
 
 
 def die_while_saving(rank: int, size: int, port: int, run: str, victim: int) -> None:

@@ -1,0 +1,207 @@
+"""Finds the checkpoints in a folder, and checks that they are whole. It changes nothing.
+
+Finding them takes a listing of the folder's own entries and a batch of heads. So the cost does not
+depend on the size of the checkpoints, or on what else lies in the folders below.
+"""
+
+from __future__ import annotations
+
+import os
+import warnings
+from collections.abc import Collection, Mapping
+from typing import NamedTuple
+
+from botocore.exceptions import ClientError
+
+from strongroom.batch import Item, Missing
+from strongroom.checkpoint import metadata_file, retention
+from strongroom.checkpoint.location import ATTEMPT, METADATA, Location, locate
+from strongroom.checkpoint.metadata_file import HEAD_BYTES, Files, Head
+from strongroom.checkpoint.retention import Checkpoint, Stored
+from strongroom.client import Client
+from strongroom.errors import DamagedCheckpointError, MissingItemError
+from strongroom.outage import status
+
+UNREADABLE = (DamagedCheckpointError, MissingItemError)
+"""How reading a `.metadata` fails if it is damaged, gone or forbidden."""
+KEY_BYTES = 1024
+LAST_CHARACTER = "\U0010ffff"
+LOOKS = 10
+"""How often `latest` begins again because a run saves and deletes while it looks."""
+
+
+class Survey(NamedTuple):
+    checkpoints: list[Checkpoint]
+    """Newest first."""
+    unreadable: dict[Location, DamagedCheckpointError | MissingItemError]
+    """Folders of which nothing is known."""
+
+
+def latest(run: str, *, client: Client | None = None) -> str | None:
+    """The newest complete checkpoint below `s3://BUCKET/RUN`, if there is one.
+
+    A checkpoint that lacks data, as an interrupted copy does, is passed over with a warning.
+    """
+    client, folder = client or Client(), locate(run)
+    found = survey(client, folders(client, folder))
+    for _ in range(LOOKS):
+        newest, faults = _newest_whole(client, found.checkpoints)
+        if newest and not faults:
+            break
+        before, found = found, survey(client, folders(client, folder))
+        if found.checkpoints == before.checkpoints:
+            break
+    else:
+        raise RuntimeError(f"{folder}: its checkpoints are deleted too fast. Raise `keep=`")
+    for place, error in found.unreadable.items():
+        file = place / METADATA
+        if isinstance(error, DamagedCheckpointError):
+            faults.append(f"{place} is passed over: {error}")
+        elif file.key in client.keys(file.bucket, file.key):
+            raise error
+    older = found.checkpoints[found.checkpoints.index(newest) + 1 :] if newest else []
+    if newest and (rival := retention.rival(newest, older)):
+        faults.append(
+            f"{rival.place} has no sequence, and counts as older than {newest.place}. "
+            "If it is the newer one, give its address to `Reader`"
+        )
+    for fault in faults:
+        warnings.warn(fault, stacklevel=2)
+    return str(newest.place) if newest else None
+
+
+def folders(client: Client, folder: Location) -> list[Location]:
+    """The folders in a folder."""
+    request = {"Bucket": folder.bucket, "Prefix": folder.prefix, "Delimiter": "/"}
+    found = []
+    while True:
+        page = client.call("list_objects_v2", **request)
+        found += [each["Prefix"][:-1] for each in page.get("CommonPrefixes", ())]
+        if not page.get("IsTruncated"):
+            break
+        request["ContinuationToken"] = page["NextContinuationToken"]
+    places = (Location(folder.bucket, key) for key in found)
+    return [each for each in places if each.name and _fits(each / METADATA)]
+
+
+def beside(client: Client, place: Location) -> list[Location]:
+    """A place and the other folders beside it. A whole bucket has none beside it."""
+    return sorted({place, *folders(client, place.parent)}) if place.key else [place]
+
+
+def heads(
+    client: Client, places: list[Location]
+) -> dict[Location, Head | DamagedCheckpointError | MissingItemError | None]:
+    """For each of the places that has a `.metadata`: its head, or why that is not known."""
+    found: dict[Location, Head | DamagedCheckpointError | MissingItemError | None] = {}
+    items = [Item((place / METADATA).key, (0, HEAD_BYTES)) for place in places]
+    bodies = client.get(places[0].bucket, items, missing="mark") if places else []
+    for place, body in zip(places, bodies, strict=True):
+        file = place / METADATA
+        if isinstance(body, Missing) and body.status == 404:
+            continue
+        # An empty object has no range, which is answered with 416.
+        if isinstance(body, Missing) and body.status != 416:
+            found[place] = MissingItemError(f"{file} cannot be read: {body.code}", *file, body.code)
+            continue
+        try:
+            found[place] = metadata_file.head(file, body if isinstance(body, bytes) else b"")
+        except DamagedCheckpointError as error:
+            found[place] = error
+    return found
+
+
+def survey(client: Client, places: list[Location]) -> Survey:
+    checkpoints, unreadable, without_head = [], {}, []
+    for place, head in heads(client, places).items():
+        if isinstance(head, Head):
+            checkpoints.append(Checkpoint(place, head))
+        elif head is None:
+            without_head.append(place)
+        else:
+            unreadable[place] = head
+    dates = client.threads.map(lambda place: stored(client, place / METADATA), without_head)
+    for place, found in zip(without_head, dates, strict=True):
+        if found:
+            checkpoints.append(Checkpoint(place, None, found))
+    return Survey(retention.ordered(checkpoints), unreadable)
+
+
+def files(client: Client, checkpoint: Checkpoint) -> Files:
+    """The files that a checkpoint names. Raises one of `UNREADABLE`, also if it was replaced."""
+    file, head = checkpoint.place / METADATA, checkpoint.head
+    span = (0, HEAD_BYTES + head.list_bytes) if head else None
+    [content] = client.get(file.bucket, [Item(file.key, span)])
+    if metadata_file.head(file, content) != head:
+        raise MissingItemError(f"{file} was replaced while it was read", *file)
+    return metadata_file.files(file, content)
+
+
+def lacking(
+    client: Client, place: Location, named: Files, listed: Mapping[Location, Stored]
+) -> str | None:
+    """Why a checkpoint is not whole, if it is not. `listed` saves a request for each file."""
+
+    def size(file: Location) -> int | None:
+        found = listed.get(file) or stored(client, file)
+        return found.size if found else None
+
+    return retention.lacking(place, named, size)
+
+
+def stored(client: Client, file: Location) -> Stored | None:
+    try:
+        found = client.call("head_object", **file.request)
+    except ClientError as error:
+        if status(error) == 404:
+            return None
+        raise
+    return Stored(found["ContentLength"], found["LastModified"], found["ETag"])
+
+
+def objects(client: Client, places: Collection[Location]) -> dict[Location, Stored]:
+    """Lists some places of one folder, with all files of their attempts.
+
+    The listing jumps over any other folder that fills a page, so some other objects are left out.
+    """
+    prefixes = {place.prefix for place in places}
+    bucket, depth = next((place.bucket, place.prefix.count("/")) for place in places)
+    request = {"Bucket": bucket, "Prefix": os.path.commonprefix(list(prefixes))}
+    found, position = {}, dict[str, str]()
+    while True:
+        page = client.call("list_objects_v2", **request, **position)
+        key = ""
+        for each in page.get("Contents", ()):
+            key = each["Key"]
+            found[Location(bucket, key)] = Stored(each["Size"], each["LastModified"], each["ETag"])
+        if not page.get("IsTruncated"):
+            return found
+        position = {"ContinuationToken": page["NextContinuationToken"]}
+        path = [f"{name}/" for name in key.split("/")[:-1]]
+        if len(path) >= depth and "".join(path[:depth]) not in prefixes:
+            other = "".join(path[:depth])
+        elif len(path) > depth and not ATTEMPT.fullmatch(path[depth][:-1]):
+            other = "".join(path[: depth + 1])
+        else:
+            continue
+        position = {"StartAfter": max(key, other + LAST_CHARACTER)}
+
+
+def _newest_whole(
+    client: Client, checkpoints: list[Checkpoint]
+) -> tuple[Checkpoint | None, list[str]]:
+    """The first whole checkpoint, and what is wrong with those before it."""
+    faults: list[str] = []
+    for each in checkpoints:
+        try:
+            fault = lacking(client, each.place, files(client, each), objects(client, [each.place]))
+        except UNREADABLE as error:
+            fault = str(error)
+        if fault is None:
+            return each, faults
+        faults.append(f"{each.place} is passed over: {fault}")
+    return None, faults
+
+
+def _fits(file: Location) -> bool:
+    return len(file.key.encode()) <= KEY_BYTES

@@ -1,0 +1,74 @@
+"""Loads a checkpoint for `torch.distributed.checkpoint`."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+from collections import defaultdict
+from contextlib import closing
+from typing import Any
+
+from torch.distributed.checkpoint.filesystem import FileSystemReader
+from torch.distributed.checkpoint.planner import LoadPlan, LoadPlanner, ReadItem
+from torch.futures import Future
+
+from strongroom import checkpoint
+from strongroom.checkpoint import ranges
+from strongroom.checkpoint.ranges import Limits, Range
+from strongroom.checkpoint.streams import OneRange, Store
+from strongroom.client import Client
+
+
+class Reader(FileSystemReader):
+    """Loads a checkpoint. Tensors are read in parallel, small ones many at a time. Each is verified
+    before PyTorch sees it.
+    """
+
+    fs: Any
+
+    def __init__(self, path: str, *, client: Client | None = None, **options: Any) -> None:
+        super().__init__(str(path), **options)
+        self.client = client or Client()
+        self.fs = Store(self.client)
+        self.path = self.fs.init_path(path)
+
+    @property
+    def checkpoint_id(self) -> str:
+        return str(self.path)
+
+    @classmethod
+    def validate_checkpoint_id(cls, checkpoint_id: str | os.PathLike[str]) -> bool:
+        return Store.validate_checkpoint_id(checkpoint_id)
+
+    def prepare_local_plan(self, plan: LoadPlan) -> LoadPlan:
+        """Each rank reads `.metadata` by itself. The name of a file tells which save it found."""
+        first = next((stored.relative_path for stored in self.storage_data.values()), "")
+        return dataclasses.replace(plan, storage_data=(self.checkpoint_id, first))
+
+    def prepare_global_plan(self, plans: list[LoadPlan]) -> list[LoadPlan]:
+        saves: dict[str, str] = {}
+        for place, first in (plan.storage_data for plan in plans if plan.storage_data):
+            if saves.setdefault(place, first) != first:
+                raise RuntimeError(f"{place} was replaced while the ranks read it. Load it again")
+        return plans
+
+    def read_data(self, plan: LoadPlan, planner: LoadPlanner) -> Any:
+        # With another sharding, several items need parts of the same stored range.
+        items: dict[Range, list[ReadItem]] = defaultdict(list)
+        for item in plan.items:
+            stored = self.storage_data[item.storage_index]
+            file, checksum = self.path / stored.relative_path, getattr(stored, "crc32", None)
+            items[Range(file, stored.offset, stored.length, checksum)].append(item)
+        in_order = sorted(items, key=lambda each: (each.file, each.offset))
+        limits = Limits(checkpoint.REQUEST_BYTES, checkpoint.REQUEST_ITEMS, checkpoint.REQUESTS)
+        store = self.fs
+        try:
+            with closing(ranges.read(self.client, in_order, limits)) as contents:
+                for each, content in contents:
+                    self.fs = OneRange(self.client, each, content)
+                    super().read_data(dataclasses.replace(plan, items=items[each]), planner).wait()
+        finally:
+            self.fs = store
+        done = Future()
+        done.set_result(None)
+        return done

@@ -1,0 +1,167 @@
+"""Saves a checkpoint for `torch.distributed.checkpoint`.
+
+PyTorch may cache a plan, and people use one writer for many saves. So neither holds anything that
+belongs to one save: each rank names its files when it writes them, and tells the coordinator in its
+results.
+"""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+import os
+import threading
+import uuid
+import warnings
+from collections.abc import Iterator
+from typing import Any
+
+from torch.distributed.checkpoint.filesystem import FileSystemWriter
+from torch.distributed.checkpoint.metadata import Metadata, MetadataIndex, TensorStorageMetadata
+from torch.distributed.checkpoint.planner import SavePlan, SavePlanner
+from torch.distributed.checkpoint.storage import WriteResult
+
+from strongroom import checkpoint
+from strongroom.checkpoint import commit, metadata_file, retention
+from strongroom.checkpoint.location import Location, locate
+from strongroom.checkpoint.streams import Memory, Store, Uploads
+from strongroom.client import Client
+from strongroom.errors import DamagedCheckpointError
+
+
+class Writer(FileSystemWriter):
+    """Saves a checkpoint. It appears when all ranks have saved everything, or never.
+
+    `keep=3` then deletes all but the three newest checkpoints in the same folder whose names differ
+    from its own only in their numbers. The other options are those of `FileSystemWriter`.
+    """
+
+    fs: Any
+
+    def __init__(
+        self,
+        path: str | None = None,
+        *,
+        keep: int | None = None,
+        client: Client | None = None,
+        **options: Any,
+    ) -> None:
+        if keep is not None and keep < 1:
+            raise ValueError(f"keep={keep}: at least 1")
+        serialization = options.get("serialization_format")
+        if serialization and serialization.value != "torch_save":
+            raise ValueError(
+                f"serialization_format={serialization}: such a checkpoint cannot be loaded by "
+                "`Reader` or `FileSystemReader`. Leave the option out"
+            )
+        # An object is durable when the store has answered, so there is nothing to sync.
+        super().__init__(path or "", **{**options, "sync_files": False})
+        self.client = client or Client()
+        self.keep = keep
+        self.fs = Store(self.client)
+        # `torch.distributed.checkpoint.save` may name the place instead.
+        self.path: Any = locate(path) if path else None
+        self._running = _Running()
+
+    @property
+    def checkpoint_id(self) -> str:
+        return str(self.path)
+
+    @classmethod
+    def validate_checkpoint_id(cls, checkpoint_id: str | os.PathLike[str]) -> bool:
+        return Store.validate_checkpoint_id(checkpoint_id)
+
+    def reset(self, checkpoint_id: str | os.PathLike[str] | None = None) -> None:
+        super().reset(checkpoint_id)
+        self._running.next_place = locate(checkpoint_id) if checkpoint_id else None
+
+    def set_up_storage_writer(self, is_coordinator: bool, *args: Any, **options: Any) -> None:
+        running = self._running
+        place = running.next_place or self.path
+        running.next_place, running.place, running.save = None, place, None
+        if options.get("use_collectives") is False:
+            raise ValueError("without collectives, no rank knows when the checkpoint is complete")
+        if place is None:
+            raise ValueError("neither the Writer nor `checkpoint_id` names a place")
+        super().set_up_storage_writer(is_coordinator, *args, **options)
+        if is_coordinator:
+            if self.keep and len(retention.series(place)) == 1:
+                warnings.warn(
+                    f"keep={self.keep} deletes no checkpoint beside {place}, because that name has "
+                    "no number. Use names such as step-100",
+                    stacklevel=2,
+                )
+            running.save = commit.begin(self.client, place, overwrite=self.overwrite)
+
+    def prepare_local_plan(self, plan: SavePlan) -> SavePlan:
+        return plan
+
+    def write_data(self, plan: SavePlan, planner: SavePlanner) -> Any:
+        uploads = Uploads(self.client)
+        step = self._step(uploads)
+        prefix = f"{uuid.uuid4()}/{plan.storage_data.prefix}"
+        names = dataclasses.replace(plan.storage_data, prefix=prefix)
+        plan = dataclasses.replace(plan, storage_data=names)
+        written = super(Writer, step).write_data(plan, planner)
+        # PyTorch does not pass on the errors of its additional threads.
+        if len(written.value()) != len(plan.items):
+            raise uploads.failure or RuntimeError(f"{step.path}: not everything was written")
+        for stored in (result.storage_data for result in written.value()):
+            # An attribute, and no class of ours, so that PyTorch alone can read the metadata.
+            checksums = uploads.checksums[step.path / stored.relative_path]
+            stored.crc32 = checksums[stored.offset, stored.length]
+        return written
+
+    def finish(self, metadata: Metadata, results: list[list[WriteResult]]) -> None:
+        memory, save = Memory(self.client), self._save
+        super(Writer, self._step(memory)).finish(metadata, results)
+        for index in _items(metadata):
+            if index not in metadata.storage_data:
+                raise DamagedCheckpointError(
+                    f"{save.place} is not saved: no rank has written {index.fqn}. "
+                    "Save it again without plan caching"
+                )
+        files = metadata_file.needed(
+            (each.relative_path, each.offset, each.length)
+            for each in metadata.storage_data.values()
+        )
+        prepared = commit.prepare(self.client, save, files, memory.content)
+        self._publish(prepared.content)
+        commit.conclude(self.client, prepared, self.keep, checkpoint.ABANDONED)
+
+    def _publish(self, content: bytes) -> None:
+        commit.publish(self.client, self._save, content)
+
+    @property
+    def _save(self) -> commit.Save:
+        if self._running.save is None:
+            raise RuntimeError(f"{self.path}: a save must end in the thread in which it began")
+        return self._running.save
+
+    def _step(self, fs: Store) -> Writer:
+        """A copy for one step of PyTorch's writer, which takes both from its attributes."""
+        step = copy.copy(self)
+        step.fs, step.path = fs, self._running.place or self.path
+        return step
+
+
+class _Running(threading.local):
+    """The save of this thread. With `async_save`, each has a thread, and they can overlap."""
+
+    next_place: Location | None = None
+    place: Location | None = None
+    save: commit.Save | None = None
+    """Only the coordinator has it."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """`async_save` can send the writer to another process."""
+        return _Running, ()
+
+
+def _items(metadata: Metadata) -> Iterator[MetadataIndex]:
+    """Everything that a load may ask for."""
+    for name, described in metadata.state_dict_metadata.items():
+        if isinstance(described, TensorStorageMetadata):
+            yield from (MetadataIndex(name, c.offsets) for c in described.chunks if all(c.sizes))
+        else:
+            yield MetadataIndex(name)
