@@ -63,7 +63,7 @@ def test_a_run_reads_every_sample_once(seed: int) -> None:
             turns = [batch for turn in zip_all(batches) for batch in turn]
             assert turns == list(share.batches(position))
             read += [each for batch in turns[:steps] for each in batch]
-        position += steps * batch_size * ranks
+        position = share.after(position, steps)
     assert sorted(read) == list(range(length))
 
 
@@ -87,6 +87,31 @@ def test_every_rank_has_as_many_batches_as_announced(seed: int) -> None:
             assert set(found) == {length // (batch_size * ranks)}
         assert shares[0].is_over(max(found) * shares[0].step)
         assert not found[-1] or not shares[0].is_over((max(found) - 1) * shares[0].step)
+
+
+@pytest.mark.parametrize("batch_size", [1, 2, 3, 5])
+@pytest.mark.parametrize("ranks", [1, 2, 3, 8])
+def test_all_ranks_take_the_same_number_of_steps(batch_size: int, ranks: int) -> None:
+    """Method: every number of samples left, up to three steps. The steps are uneven only where no
+    division into batches of at most `batch_size` is even.
+    """
+    length = 3 * batch_size * ranks + 1
+    shares = [Share(length, batch_size, rank, ranks) for rank in range(ranks)]
+    for position in range(length):
+        left, steps = length - position, shares[0].steps(position)
+        batches = [list(share.batches(position)) for share in shares]
+        is_possible = any(n * ranks <= left <= n * ranks * batch_size for n in range(1, 5))
+        assert shares[0].is_even(position) == is_possible
+        assert ({len(own) for own in batches} == {steps}) == is_possible
+        assert all(len(batch) <= batch_size for own in batches for batch in own)
+        read = [each for own in batches for batch in own for each in batch]
+        assert sorted(read) == list(range(position, length))
+        # A run that resumes after any step gets the batches of the undisturbed run.
+        for step in range(steps):
+            resumed = shares[0].after(position, step)
+            assert [list(share.batches(resumed)) for share in shares] == [
+                own[step:] for own in batches
+            ]
 
 
 def test_a_worker_of_a_long_epoch_starts_at_once() -> None:

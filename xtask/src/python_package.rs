@@ -12,7 +12,7 @@ use std::process::Command;
 use strongroom_tests::Cluster;
 
 /// Everything that the tests in `extras/` and `examples/training/` import.
-const EXTRAS: [&str; 8] = [
+const EXTRAS: [&str; 14] = [
     "python=3.12",
     "pip",
     "pytorch-cpu=2.13",
@@ -21,6 +21,13 @@ const EXTRAS: [&str; 8] = [
     "pandas",
     "pyarrow",
     "datasets=5",
+    "torchdata=0.11",
+    "lightning=2.6",
+    "accelerate=1.13",
+    "transformers=5.17",
+    "hypothesis=6.170",
+    // For bsdtar.
+    "libarchive=3.8",
     "pytest",
 ];
 

@@ -3,6 +3,10 @@
 In each step of a training run, every rank reads one batch. The batches of a step lie side by side,
 so after any number of steps exactly the first positions of the epoch have been read. That is why a
 single number says where a run is, whatever number of ranks and workers it continues with.
+
+Ranks wait for each other in every step, so each needs a batch in the last step, too. If that step
+would have fewer samples than ranks, it shares evenly with the step before. No sample is repeated,
+and no batch is larger than `batch_size`.
 """
 
 from __future__ import annotations
@@ -24,31 +28,53 @@ class Share:
 
     @property
     def step(self) -> int:
-        """The samples that all ranks read in a step."""
+        """The samples that all ranks read in a full step."""
         return self.batch_size * self.world_size
+
+    def steps(self, position: int) -> int:
+        """The number of steps from this position to the end of the epoch."""
+        full, left = divmod(max(self.length - position, 0), self.step)
+        return full + (left > 0 and not self.drop_last)
 
     def is_over(self, position: int) -> bool:
         """Whether no step begins at this position."""
-        return self.length - position < (self.step if self.drop_last else 1)
+        return not self.steps(position)
+
+    def after(self, position: int, steps: int) -> int:
+        """The position so many steps later, or where the epoch ends."""
+        remaining = self.steps(position)
+        if steps >= remaining:
+            return position + remaining * self.step if self.drop_last else self.length
+        reached = position + steps * self.step
+        left = self.length - reached
+        if steps and left < self.world_size and self.batch_size > 1:
+            return self.length - (self.step + left) // 2
+        return reached
+
+    def is_even(self, position: int) -> bool:
+        """Whether every rank has a batch in every step from this position on.
+
+        It is false only with fewer samples left than ranks, or with batches of one sample that do
+        not divide among the ranks.
+        """
+        steps = self.steps(position)
+        return not steps or self.length - self.after(position, steps - 1) >= self.world_size
+
+    def batch(self, position: int, step: int) -> range:
+        """This rank's positions in a step, counted from `position`."""
+        first = self.after(position, step)
+        size = self.after(position, step + 1) - first
+        begin, end = (size * rank // self.world_size for rank in (self.rank, self.rank + 1))
+        return range(first + begin, first + end)
 
     def batches(self, position: int, worker: int = 0, workers: int = 1) -> Iterator[range]:
         """The batches from this position on that a worker reads. Workers take turns, as PyTorch
         asks them.
         """
-        for first in range(position + worker * self.step, self.length, workers * self.step):
-            if first + self.step <= self.length:
-                begin = first + self.rank * self.batch_size
-                yield range(begin, begin + self.batch_size)
-            elif not self.drop_last:
-                # The ranks divide what is left. With fewer samples than ranks, some have no last
-                # batch.
-                left = self.length - first
-                begin, end = (left * rank // self.world_size for rank in (self.rank, self.rank + 1))
-                if begin < end:
-                    yield range(first + begin, first + end)
+        steps = range(worker, self.steps(position), workers)
+        return filter(None, (self.batch(position, step) for step in steps))
 
     def __len__(self) -> int:
         """The number of batches of this rank in the whole epoch."""
-        steps, left = divmod(self.length, self.step)
-        last = left * (self.rank + 1) // self.world_size > left * self.rank // self.world_size
-        return steps + (last and not self.drop_last)
+        steps = self.steps(0)
+        return steps and steps - (not self.batch(0, steps - 1))

@@ -1,0 +1,33 @@
+"""The data set for loaders that choose the samples themselves."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, TypeVar
+
+import torch.utils.data
+
+from strongroom.samples import Samples
+from strongroom.torch.reading import as_it_is, transformed
+
+T = TypeVar("T")
+
+
+class MapDataset(torch.utils.data.Dataset[T], Generic[T]):
+    """The samples by their numbers.
+
+    `DataLoader`, `Subset` and `random_split` ask for a whole batch at once.
+    """
+
+    def __init__(self, samples: Samples[Any], transform: Callable[[Any], T] | None = None) -> None:
+        self.samples = samples
+        self.transform = transform or as_it_is
+
+    def __len__(self) -> int:
+        return len(self.samples)
+
+    def __getitem__(self, index: int) -> T:
+        return self.__getitems__([index])[0]
+
+    def __getitems__(self, indices: Sequence[int]) -> list[T]:
+        return transformed(self.samples.read(indices), self.transform)

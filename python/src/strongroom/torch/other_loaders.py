@@ -1,0 +1,148 @@
+"""The iterators that a `StreamingDataset` gives to loaders other than its own.
+
+torchdata's `StatefulDataLoader` saves the state of each iterator, and loads it before the first
+batch. So an iterator decides nothing until it is asked for that batch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
+
+from strongroom.cursor import Place
+from strongroom.torch.mailbox import Slot
+from strongroom.torch.reading import kept_random_numbers, read_batches
+
+if TYPE_CHECKING:
+    from strongroom.torch.streaming import StreamingDataset
+
+T = TypeVar("T")
+
+
+class _Progress(NamedTuple):
+    epoch: int
+    position: int
+    """After the step of the iterator's last batch. At the end of an epoch, it stays there."""
+    workers: int
+    step: int
+
+
+class _Batches(Iterator[list[T]], Generic[T]):
+    def __init__(self, dataset: StreamingDataset[T], workers: int) -> None:
+        self._dataset = dataset
+        self._workers = workers
+        self._place: Place | None = None
+        """Known once a state is loaded or the loop has begun."""
+        self._saved_step = 0
+        self._running: Iterator[tuple[Place, list[T]]] | None = None
+
+    def __next__(self) -> list[T]:
+        if self._running is None:
+            self._check_step()
+            self._running = self._begin()
+        self._place, batch = next(self._running)
+        return batch
+
+    def state_dict(self) -> tuple[int, ...]:
+        # `torch.distributed.checkpoint` would make a key of each entry of a dictionary, and miss
+        # those keys in checkpoints whose iterators had no state.
+        share = self._dataset.share
+        place = self._place or self._dataset._cursor.start(share)
+        return tuple(_Progress(*place, self._workers, share.step))
+
+    def load_state_dict(self, state: tuple[int, ...]) -> None:
+        saved = _Progress(*state)
+        if saved.workers != self._workers:
+            raise ValueError(
+                f"the state of StatefulDataLoader was saved with num_workers={saved.workers}: use "
+                "that number again. With strongroom.torch.DataLoader, it may change"
+            )
+        self._place, self._saved_step = Place(saved.epoch, saved.position), saved.step
+
+    def _check_step(self) -> None:
+        # Not while the state is loaded: there, Lightning would hide the error behind its own.
+        if self._dataset._is_in_lightning and self._saved_step not in (0, self._dataset.share.step):
+            raise ValueError(
+                "Lightning would end this epoch at the wrong batch: the state of "
+                f"StatefulDataLoader was saved with batch size times ranks = {self._saved_step}. "
+                "Keep that product. With strongroom.torch.DataLoader, it may change"
+            )
+
+    def _begin(self) -> Iterator[tuple[Place, list[T]]]:
+        """The batches, each with the place after it.
+
+        They do not refer to this iterator, so its thread ends as soon as the loader drops it.
+        """
+        raise NotImplementedError
+
+
+class CountedBatches(_Batches[T]):
+    """The batches of a loader without workers."""
+
+    def __init__(self, dataset: StreamingDataset[T]) -> None:
+        super().__init__(dataset, workers=0)
+
+    def _begin(self) -> Iterator[tuple[Place, list[T]]]:
+        dataset = self._dataset
+        if self._place:
+            dataset._cursor.restore(self._place)
+            dataset._cursor.set_epoch(self._place.epoch, dataset.share)
+        loop = dataset.begin()
+        dataset._has_plan = False
+
+        def batches() -> Iterator[tuple[Place, list[T]]]:
+            planned = dataset._planned_batches()
+            while True:
+                with kept_random_numbers():
+                    batch = next(planned, None)
+                if batch is None:
+                    return dataset.end_epoch(loop)
+                dataset.count_batch(loop)
+                yield loop.place, batch
+
+        return batches()
+
+
+class WorkerBatches(_Batches[T]):
+    """The batches of one worker.
+
+    A worker knows only its own last batch, and the run stopped after the latest batch of any
+    worker. So workers that load states tell each other through the mailbox. `StatefulDataLoader`
+    asks for no batch until all have done so, and then asks the worker after the latest one first.
+    """
+
+    def __init__(self, dataset: StreamingDataset[T], worker: int, workers: int) -> None:
+        super().__init__(dataset, workers)
+        self._worker = worker
+
+    def load_state_dict(self, state: tuple[int, ...]) -> None:
+        super().load_state_dict(state)
+        self._dataset._mailbox.put(Slot.LOADED, self._place, self._worker)
+
+    def _begin(self) -> Iterator[tuple[Place, list[T]]]:
+        dataset, workers = self._dataset, self._workers
+        start, turn = self._resumed() if self._place else (self._from_cursor(), self._worker)
+        plan = dataset._plan(start)
+        dataset._loaded_order = None
+        dataset._mailbox.put(Slot.BEGUN, True, self._worker)
+        batches = read_batches(dataset.samples, dataset.transform, plan, turn, workers)
+        return (
+            (Place(start.epoch, plan.share.after(start.position, turn + own * workers + 1)), batch)
+            for own, batch in enumerate(batches)
+        )
+
+    def _resumed(self) -> tuple[Place, int]:
+        """Where the loop goes on, and this worker's turn."""
+        mailbox = self._dataset._mailbox
+        start, latest = max((mailbox.get(Slot.LOADED, each), each) for each in range(self._workers))
+        return start, (self._worker - latest - 1) % self._workers
+
+    def _from_cursor(self) -> Place:
+        dataset = self._dataset
+        start = dataset._cursor.start(dataset.share)
+        if start.position and dataset._mailbox.get(Slot.BEGUN, self._worker):
+            raise RuntimeError(
+                f"this loop would read only the rest of epoch {start.epoch} again: call "
+                "dataset.set_epoch(epoch) before each loop, or use strongroom.torch.DataLoader"
+            )
+        return start

@@ -1,0 +1,279 @@
+"""The data set that knows where a run is.
+
+The cursor lives in the process that trains, and moves only past batches that the training has
+received. Workers read ahead, so they never move it. A loop is counted in one of three ways:
+
+    strongroom.torch.DataLoader     counts what it returns; its workers follow its plan
+    another loader, no workers      the iterator counts what it returns
+    another loader with workers     nobody counts; each worker reports to `StatefulDataLoader`
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Any, Generic, TypeVar
+
+import torch
+import torch.distributed
+import torch.utils.data
+from torch.utils.data import get_worker_info
+
+from strongroom.cursor import Cursor, Loop, Place, check_share
+from strongroom.errors import ChangedDataError
+from strongroom.ranks import RankFinder, Ranks
+from strongroom.samples import Samples, Shards
+from strongroom.share import Share
+from strongroom.torch import with_accelerate, with_lightning
+from strongroom.torch.callers import calls_from
+from strongroom.torch.mailbox import Mailbox, Slot
+from strongroom.torch.other_loaders import CountedBatches, WorkerBatches
+from strongroom.torch.reading import Plan, as_it_is, read_batches
+
+T = TypeVar("T")
+
+
+class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
+    """Batches of samples in an order that depends on the seed and the epoch only.
+
+    A loop goes on where the last one stopped, and ends with the epoch. With `restart`, which is for
+    evaluation, every loop reads the same epoch from its beginning.
+
+    Every sample comes once in an epoch, on one rank. All ranks get the same number of batches: the
+    last one or two are smaller, or `drop_last` leaves out the step that is not full. If there are
+    too few samples for that, the ranks of a process group raise a `ValueError`, unless `uneven`
+    says that they do not wait for each other.
+
+    Rank and number of ranks are by default those of `torch.distributed`, of `torchrun` or of
+    `srun`, at the time when a loop begins.
+    """
+
+    def __init__(
+        self,
+        samples: Samples[Any],
+        batch_size: int,
+        transform: Callable[[Any], T] | None = None,
+        *,
+        seed: int = 0,
+        shuffle: bool = True,
+        drop_last: bool = False,
+        restart: bool = False,
+        uneven: bool = False,
+        rank: int | None = None,
+        world_size: int | None = None,
+    ) -> None:
+        if batch_size < 1:
+            raise ValueError(f"batch_size={batch_size}: at least 1")
+        self.samples = samples
+        self.transform = transform or as_it_is
+        self.restart = restart
+        self.uneven = uneven
+        self._whole = Share(len(samples), batch_size, drop_last=drop_last)
+        self._finder = RankFinder(rank, world_size)
+        self._cursor = Cursor()
+        self._loop: Loop | None = None
+        """The loop that began last."""
+        self._has_plan = False
+        """Iterators and workers that start now follow the plan in the mailbox."""
+        self._is_read_ahead = False
+        """A loader of Accelerate takes each batch before the training needs it."""
+        self._is_in_lightning = False
+        self._loaded_order: tuple[int, bool] | None = None
+        """In a worker, between loading a state and reading the first batch."""
+        self._mailbox = Mailbox()
+        self._mailbox.put(Slot.ORDER, (seed, shuffle))
+        self._publish()
+        # The number of ranks may still grow, so each loop checks again.
+        is_named = rank is not None and world_size is not None
+        known = self.share if is_named else replace(self._whole, world_size=world_size or 1)
+        check_share(known, 0, needs_even_steps=False)
+
+    @property
+    def seed(self) -> int:
+        return self._order()[0]
+
+    @seed.setter
+    def seed(self, seed: int) -> None:
+        self._mailbox.put(Slot.ORDER, (seed, self.shuffle))
+
+    @property
+    def shuffle(self) -> bool:
+        return self._order()[1]
+
+    @shuffle.setter
+    def shuffle(self, shuffle: bool) -> None:
+        self._mailbox.put(Slot.ORDER, (self.seed, shuffle))
+
+    @property
+    def share(self) -> Share:
+        """The part of this rank, as far as the ranks are known by now."""
+        rank, world_size = self._ranks()
+        return replace(self._whole, rank=rank or 0, world_size=world_size)
+
+    @property
+    def epoch(self) -> int:
+        """The epoch that the next batch belongs to."""
+        return self._place().epoch
+
+    def set_epoch(self, epoch: int) -> None:
+        """Goes to the beginning of an epoch. After `load_state_dict`, it keeps the loaded position.
+
+        Only other loaders with workers need this call.
+        """
+        if self._mailbox.has_any(Slot.BEGUN):
+            self._cursor.is_restored = False
+        self._is_read_ahead = with_accelerate.wraps(self.share)
+        # Accelerate counts epochs from 0 again after a resume.
+        if not (self._is_read_ahead and self._cursor.is_restored):
+            self._cursor.set_epoch(epoch, self.share)
+        self._publish()
+
+    def state_dict(self) -> dict[str, Any]:
+        """Where the run is: small, and the same on every rank."""
+        if get_worker_info() is None:
+            self._check_counted()
+        epoch, position = self._place()
+        # `torch.distributed.checkpoint` refuses a checkpoint that lacks one of these keys. So a new
+        # key would make all earlier checkpoints unreadable.
+        return {
+            "version": 1,
+            "epoch": epoch,
+            "position": position,
+            "seed": self.seed,
+            "shuffle": self.shuffle,
+            "samples": len(self.samples),
+            "fingerprint": "\n".join([self.samples.fingerprint, *self._contents()]),
+        }
+
+    def load_state_dict(self, state: dict[str, Any]) -> None:
+        """Continues there, with any number of workers, any number of ranks and any batch size."""
+        if state["version"] != 1:
+            raise ValueError("the state was saved by a later release of strongroom")
+        if not self._has_samples_of(state):
+            raise ChangedDataError(
+                f"the data set has changed: the state was saved with {state['samples']} samples, "
+                f"now there are {len(self.samples)}, or others"
+            )
+        order = state["seed"], state["shuffle"]
+        if worker := get_worker_info():
+            # `StatefulDataLoader` loads states in its workers. `WorkerBatches` gets the position.
+            self._loaded_order = order
+            if worker.id == 0:
+                self._mailbox.put(Slot.ORDER, order)
+            return
+        self._mailbox.put(Slot.ORDER, order)
+        if self.restart:
+            self._cursor.go_to(Place(state["epoch"], 0))
+        else:
+            self._cursor.restore(Place(state["epoch"], state["position"]))
+        self._publish()
+
+    def __len__(self) -> int:
+        """The number of batches of a whole epoch."""
+        self._is_in_lightning |= with_lightning.calling_trainer() is not None
+        return len(self.share)
+
+    def __iter__(self) -> Iterator[list[T]]:
+        if self._has_plan:
+            return self._planned_batches()
+        if worker := get_worker_info():
+            self._cursor = self._mailbox.get(Slot.CURSOR)
+            return WorkerBatches(self, worker.id, worker.num_workers)
+        return CountedBatches(self)
+
+    def __getstate__(self) -> dict[str, Any]:
+        # A spawned worker has no process group to ask.
+        self._look_for_group()
+        return dict(vars(self))
+
+    def begin(self) -> Loop:
+        """A loader begins a loop, and will count the batches that it returns."""
+        share, cursor = self.share, self._cursor
+        if self.restart:
+            cursor = replace(cursor)
+            self._cursor.go_to(Place(cursor.place.epoch, 0))
+        elif with_lightning.evaluates():
+            cursor = Cursor()
+        plan = self._plan(cursor.start(share))
+        self._loop = Loop.begin(cursor, share)
+        self._mailbox.put(Slot.PLAN, plan)
+        self._publish()
+        self._has_plan = True
+        return self._loop
+
+    def count_batch(self, loop: Loop | None = None) -> None:
+        """The loader returns a batch of this loop, or of the last one that began."""
+        self._has_plan = False
+        if loop := loop or self._loop:
+            loop.count()
+        self._publish()
+
+    def end_epoch(self, loop: Loop | None = None) -> None:
+        self._has_plan = False
+        if loop := loop or self._loop:
+            loop.end()
+        self._publish()
+
+    def _planned_batches(self) -> Iterator[list[T]]:
+        worker = get_worker_info()
+        turn, workers = (worker.id, worker.num_workers) if worker else (0, 1)
+        plan = self._mailbox.get(Slot.PLAN)
+        yield from read_batches(self.samples, self.transform, plan, turn, workers)
+
+    def _plan(self, start: Place) -> Plan:
+        rank, world_size = self._ranks()
+        if rank is None:
+            raise RuntimeError(
+                f"this process is one of {world_size} ranks, and nothing says which: call "
+                "torch.distributed.init_process_group before the loop, set RANK, or pass rank= to "
+                "StreamingDataset"
+            )
+        needs_even_steps = self._finder.group is not None and not self.uneven
+        check_share(self.share, start.position, needs_even_steps=needs_even_steps)
+        return Plan(self.share, start, *self._order())
+
+    def _publish(self) -> None:
+        self._mailbox.put(Slot.CURSOR, self._cursor)
+        self._mailbox.clear(Slot.BEGUN)
+
+    def _place(self) -> Place:
+        return self._cursor.next_place(self.share)
+
+    def _order(self) -> tuple[int, bool]:
+        order: tuple[int, bool] = self._loaded_order or self._mailbox.get(Slot.ORDER)
+        return order
+
+    def _ranks(self) -> Ranks:
+        self._look_for_group()
+        return self._finder.find(os.environ)
+
+    def _look_for_group(self) -> None:
+        if torch.distributed.is_available() and torch.distributed.is_initialized():
+            rank, world_size = torch.distributed.get_rank(), torch.distributed.get_world_size()
+            self._finder.group = Ranks(rank, world_size)
+
+    def _check_counted(self) -> None:
+        if self._mailbox.has_any(Slot.BEGUN) and not self.restart:
+            raise RuntimeError(
+                "workers of another loader read these batches, and the data set does not know how "
+                "many it has returned: use strongroom.torch.DataLoader, or save the state_dict() "
+                "of torchdata's StatefulDataLoader"
+            )
+        is_ahead = self._is_read_ahead and self._cursor.place.position
+        # Accelerate asks a `StatefulDataLoader` before it reads ahead.
+        if is_ahead and not any(calls_from("torchdata")):
+            raise RuntimeError(
+                "Accelerate has read a batch ahead, which a resumed run would skip: pass a "
+                "strongroom.torch.DataLoader to accelerator.prepare"
+            )
+
+    def _contents(self) -> list[str]:
+        return self.samples.contents.split() if isinstance(self.samples, Shards) else []
+
+    def _has_samples_of(self, state: dict[str, Any]) -> bool:
+        saved, own = state["fingerprint"], self.samples.fingerprint
+        if saved == own:
+            return True
+        fingerprint, *contents = saved.split("\n")
+        return fingerprint == own and not set(contents).isdisjoint(self._contents())
