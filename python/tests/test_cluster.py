@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import gzip
 import random
 import tarfile
 from pathlib import Path
 
 import pytest
+from archives import GNU_TAR, Archive, archives, check_members, seeded
 from botocore.exceptions import ClientError
+from hypothesis import given
 
-from strongroom import Client, Item, Missing, Objects
+from strongroom import Client, Item, Missing, MissingItemError, Objects
 
 
 def test_batches_have_the_bytes_of_single_objects(bucket: str) -> None:
@@ -42,6 +45,27 @@ def test_a_member_of_a_shard_is_read(bucket: str, tmp_path: Path) -> None:
     items = [Item("0.tar", member="7.txt"), Item("0.tar", member="8.txt")]
     found = s3.get(bucket, items, missing="mark")
     assert found == [b"seven", Missing(404, "NoSuchMember")]
+
+
+@pytest.mark.parametrize("bucket", ["http"], indirect=True)
+def test_the_gateway_reads_members_of_gnu_tar_as_tarfile_does(bucket: str) -> None:
+    client = Client()
+
+    @seeded(60)
+    @given(archives(GNU_TAR))
+    def check(archive: Archive) -> None:
+        check_members(archive, client, bucket)
+
+    check()
+
+
+def test_a_member_of_a_compressed_shard_is_refused_by_name(bucket: str) -> None:
+    s3 = Client()
+    s3.call("put_object", Bucket=bucket, Key="0.tgz", Body=gzip.compress(bytes(1024)))
+    with pytest.raises(
+        MissingItemError, match="0.tgz, member 7.txt .*UnreadableMember.*compressed"
+    ):
+        s3.get(bucket, [Item("0.tgz", member="7.txt")])
 
 
 def test_an_error_names_the_bucket(bucket: str) -> None:

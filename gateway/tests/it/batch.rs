@@ -119,6 +119,7 @@ async fn missing_items_fail_or_are_marked() {
     let world = world().await;
     let at = world.address;
     put(at, "/bucket/shard", "no tar").await;
+    put(at, "/bucket/cut", &shard(&[("a", &[1; 600])])[..1000]).await;
     for (item, status, code) in [
         (r#"{"key":"none"}"#, 404, "NoSuchKey"),
         (r#"{"bucket":"none","key":"100"}"#, 404, "NoSuchBucket"),
@@ -130,6 +131,7 @@ async fn missing_items_fail_or_are_marked() {
         (r#"{"key":"100","range":[100,1]}"#, 416, "InvalidRange"),
         (r#"{"key":"100","range":[101,0]}"#, 416, "InvalidRange"),
         (r#"{"key":"shard","member":"a"}"#, 404, "NoSuchMember"),
+        (r#"{"key":"cut","member":"a"}"#, 400, "UnreadableMember"),
         (r#"{"key":"none","member":"a"}"#, 404, "NoSuchKey"),
     ] {
         let lines = format!("{{\"key\":\"100\"}}\n{item}\n{{\"key\":\"0\"}}");
@@ -141,6 +143,7 @@ async fn missing_items_fail_or_are_marked() {
         );
         let message = failed.all("Message").concat();
         assert!(message.contains("Line 2, key "), "{item}: {message}");
+        assert_eq!(message.ends_with(", member a"), item.contains("member"));
         assert!(failed.all("BucketName").is_empty(), "{item}");
         for ask in [marking(&lines), batch(&lines).query("missing", "mark")] {
             let marked = entries(&ask.send(at).await);

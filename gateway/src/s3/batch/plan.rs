@@ -4,7 +4,7 @@
 //! looked up like any other, without its keys, and the answer is the one for a missing object.
 
 use super::lines::{Item, Wanted};
-use super::members::{ShardIndex, ShardName};
+use super::members::{MemberError, ShardIndex, ShardName};
 use crate::auth::caller::Requester;
 use crate::s3::Adapter;
 use crate::s3::access::BucketReader;
@@ -195,7 +195,7 @@ impl Planner {
                 match (index, located) {
                     (Some(index), Some(located)) if index.version == located.version => {
                         let found = index.member(member).map(|_| located);
-                        found.ok_or_else(no_such_member)
+                        found.map_err(member_refusal)
                     }
                     (index, _) => {
                         let outdated = index.map(|index| index.version);
@@ -229,7 +229,7 @@ impl Planner {
             let located = client.locate(&[wanted]).await.pop();
             match located.expect("there is an answer to each lookup") {
                 Ok(located) if located.version == index.version => {
-                    return found.map(|_| located).ok_or_else(no_such_member);
+                    return found.map(|_| located).map_err(member_refusal);
                 }
                 Ok(_) | Err(GetError::RangeNotSatisfiable { .. }) => {
                     outdated = Some(index.version);
@@ -325,9 +325,18 @@ fn absent(item: &Item) -> S3Error {
     }
 }
 
-fn no_such_member() -> S3Error {
-    let text = "The object has no member with this name, or it is no tar.";
-    custom_error(StatusCode::NOT_FOUND, "NoSuchMember", text)
+fn member_refusal(error: MemberError) -> S3Error {
+    match error {
+        MemberError::Absent => {
+            let text = "The object has no member with this name, or it is no tar.";
+            custom_error(StatusCode::NOT_FOUND, "NoSuchMember", text)
+        }
+        MemberError::Unreadable(reason) => custom_error(
+            StatusCode::BAD_REQUEST,
+            "UnreadableMember",
+            reason.to_string(),
+        ),
+    }
 }
 
 /// The answer for an object that the caller may read, and whose lookup has failed.
@@ -355,7 +364,10 @@ fn failure(item: &Item, error: &S3Error, status: StatusCode) -> S3Error {
         _ => error.message().unwrap_or("The item cannot be read."),
     };
     let (line, key) = (item.line, item.key.as_str());
-    let text = xml::mask_control_characters(format!("{text} Line {line}, key {key}"));
+    let text = xml::mask_control_characters(match &item.wanted {
+        Wanted::Member(member) => format!("{text} Line {line}, key {key}, member {member}"),
+        Wanted::Range(_) => format!("{text} Line {line}, key {key}"),
+    });
     let mut failure = S3Error::with_message(error.code().clone(), text);
     failure.set_status_code(status);
     failure

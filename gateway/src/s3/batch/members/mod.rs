@@ -3,22 +3,26 @@
 //! ```text
 //! shard, member --known index--> range of the shard --lookup--> the same version? read it
 //!                    ^                                   `----> another one: index that
-//!                    `-- the whole shard is read once (`scanner`)
+//!                    `-- the whole shard is read once (`scanner`), for its names (`tree`)
 //! ```
 //!
 //! An index is in the memory of this gateway only. It says of which version it is, and counts only for that one.
 
+mod pax;
 mod scanner;
+mod tree;
 
 use crate::s3::error::ToS3;
 use client::{Client, GetError};
 use futures::StreamExt;
 use s3s::{S3Error, S3ErrorCode};
-use scanner::{MAX_INDEX_BYTES, Members, Scanner, TooManyMembers, plain_name};
+use scanner::Scanner;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Semaphore;
+pub(super) use tree::MemberError;
+use tree::{MAX_INDEX_BYTES, TooManyMembers, Tree};
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{Bucket, LookupRange, ObjectVersion};
 use types::{BucketId, ObjectKey, VersionId};
@@ -53,7 +57,7 @@ impl Hash for ShardName {
 /// Where the members of one version of a shard are.
 pub(super) struct ShardIndex {
     pub(super) version: VersionId,
-    members: Members,
+    members: Tree,
     bytes: usize,
 }
 
@@ -91,8 +95,8 @@ enum ScanError {
 
 impl ShardIndex {
     /// The range of a member: its first byte, and its length.
-    pub(super) fn member(&self, name: &str) -> Option<(u64, u64)> {
-        self.members.get(plain_name(name.as_bytes())).copied()
+    pub(super) fn member(&self, name: &str) -> Result<(u64, u64), MemberError> {
+        self.members.member(name.as_bytes())
     }
 }
 
@@ -225,7 +229,7 @@ async fn scan_once(
         };
     }
     let members = scanner.finish(length.get());
-    let bytes = ENTRY_BYTES + scanner::memory(&members);
+    let bytes = ENTRY_BYTES + members.memory();
     Ok(Some(ShardIndex {
         version,
         members,
@@ -250,7 +254,7 @@ mod tests {
         for number in 0..10 {
             let index = ShardIndex {
                 version: VersionId::new([0; 16]),
-                members: Members::new(),
+                members: Tree::default(),
                 bytes: MAX_CACHED_BYTES / 4,
             };
             indexes.lock().insert(shard(number), Arc::new(index));

@@ -2,31 +2,31 @@
 //!
 //! ```text
 //! header --> data is passed over --> header …        files, and everything that is no file
-//!    `-----> records or a long name --> header       they are about the next header
+//!    |-----> records or a long name --> header       they are about the next header
+//!    `-----> zeros                                   the end
 //! ```
 //!
-//! Like `tar x`, it takes the last of several members with one name, and stops at a block of zeros. It also stops at
-//! anything that is no header: an object that is no tar has no members. What always holds: however the bytes are, it
-//! keeps at most [`MAX_INDEX_BYTES`] of names and [`MAX_EXTENSION_BYTES`] of records.
+//! It stops at anything that is no header, and records why. An object that does not begin as a tar has no members. What
+//! always holds: however the bytes are, it keeps at most [`MAX_EXTENSION_BYTES`] of each kind of extension.
 
-use std::collections::HashMap;
-use tar::{EntryType, Header, PaxExtensions};
+use super::pax::{Records, until_nul};
+use super::tree::{Node, TooManyMembers, Tree, Unreadable};
+use tar::Header;
 
-/// What the members of one shard may take in memory. That is about 250 000.
-pub(super) const MAX_INDEX_BYTES: usize = 32 << 20;
-/// Counted for each member beside its name.
-const MEMBER_BYTES: usize = 96;
 /// The longest name or records of a header.
 const MAX_EXTENSION_BYTES: u64 = 1 << 20;
 const BLOCK: usize = 512;
-
-/// The data of each member: its offset in the shard, and its length.
-pub(super) type Members = HashMap<Box<[u8]>, (u64, u64)>;
-
-/// The shard has more members than an index can hold.
-#[derive(Debug, thiserror::Error)]
-#[error("the shard has too many members")]
-pub(super) struct TooManyMembers;
+/// Where a part of the map of a sparse file says whether another part follows.
+const IS_EXTENDED: usize = 504;
+/// How files of gzip, compress, bzip2, xz, zstd and lz4 begin.
+const COMPRESSED: [&[u8]; 6] = [
+    b"\x1f\x8b",
+    b"\x1f\x9d",
+    b"BZh",
+    b"\xfd7zXZ",
+    b"\x28\xb5\x2f\xfd",
+    b"\x04\x22\x4d\x18",
+];
 
 /// Reads a shard from its first byte to its last.
 #[derive(Default)]
@@ -39,33 +39,44 @@ pub(super) struct Scanner {
     received: Vec<u8>,
     expected: Expected,
     next: NextHeader,
-    members: Members,
-    /// The memory that the members take.
-    bytes: usize,
+    tree: Tree,
 }
 
 /// What is received next.
 #[derive(Clone, Copy, Default)]
 enum Expected {
+    /// The first header, if this is a tar.
     #[default]
+    Start,
     Header,
-    /// The name of the next member, in GNU's format.
-    LongName(u64),
-    /// Records about the next member.
-    Records(u64),
+    /// The data of a header that is no member, with this length.
+    Extension(Extension, usize),
     /// Another part of the map of a sparse file, which has this much data.
     SparseMap(u64),
-    /// Nothing: this was the end.
-    End,
+    /// Only zeros: this was the end of the tar.
+    Zeros,
+    /// Nothing more is read. With a flaw, the rest may have members.
+    End(Option<Unreadable>),
 }
 
-/// What earlier headers said about the next one.
+#[derive(Clone, Copy)]
+enum Extension {
+    /// The name of the next member, in GNU's format.
+    LongName,
+    /// The target of the next link, in GNU's format.
+    LongLink,
+    /// Records about the next member.
+    Records,
+    /// Records about all later members.
+    GlobalRecords,
+}
+
+/// What earlier headers said about the next one. Records count before GNU's long names.
 #[derive(Default)]
 struct NextHeader {
     name: Option<Vec<u8>>,
-    size: Option<u64>,
-    /// Its data is not the file as it was, because holes are missing.
-    is_sparse: bool,
+    link: Option<Vec<u8>>,
+    records: Records,
 }
 
 impl Scanner {
@@ -110,15 +121,19 @@ impl Scanner {
 
     /// Whether no more bytes matter.
     pub(super) fn has_ended(&self) -> bool {
-        matches!(self.expected, Expected::End)
+        matches!(self.expected, Expected::End(_))
     }
 
-    /// The members whose data is complete in a shard of this length.
-    pub(super) fn finish(mut self, length: u64) -> Members {
-        self.members
-            .retain(|_, (offset, size)| offset.checked_add(*size).is_some_and(|end| end <= length));
-        self.members.shrink_to_fit();
-        self.members
+    /// The members of a shard of this length.
+    pub(super) fn finish(mut self, length: u64) -> Tree {
+        let flaw = match self.expected {
+            Expected::Start => compression(&self.received),
+            Expected::Zeros => data_after_end(&self.received),
+            Expected::End(flaw) => flaw,
+            _ => Some(Unreadable::Truncated),
+        };
+        self.tree.finish(length, flaw);
+        self.tree
     }
 
     fn advance(&mut self, bytes: &mut &[u8], count: usize) {
@@ -128,253 +143,141 @@ impl Scanner {
 
     fn expected_length(&self) -> usize {
         match self.expected {
-            Expected::LongName(size) | Expected::Records(size) => {
-                usize::try_from(size.next_multiple_of(BLOCK as u64)).expect("at most a mebibyte")
-            }
-            Expected::Header | Expected::SparseMap(_) | Expected::End => BLOCK,
+            Expected::Extension(_, size) => size.next_multiple_of(BLOCK),
+            _ => BLOCK,
         }
     }
 
     fn read(&mut self, received: &[u8]) -> Result<(), TooManyMembers> {
-        match std::mem::take(&mut self.expected) {
-            Expected::Header => return self.read_header(received),
-            Expected::LongName(size) => {
-                let name = &received[..usize::try_from(size).unwrap_or(0)];
-                let end = name.iter().position(|byte| *byte == 0);
-                self.next.name = Some(name[..end.unwrap_or(name.len())].to_vec());
-            }
-            Expected::Records(size) => {
-                self.next
-                    .read_records(&received[..usize::try_from(size).unwrap_or(0)]);
-            }
-            Expected::SparseMap(size) => match received[IS_EXTENDED] {
-                0 => self.pass_data(size),
-                _ => self.expected = Expected::SparseMap(size),
-            },
-            Expected::End => self.expected = Expected::End,
-        }
-        Ok(())
-    }
-
-    fn read_header(&mut self, block: &[u8]) -> Result<(), TooManyMembers> {
-        let header = Header::from_byte_slice(block);
-        let size = header.entry_size().ok().filter(|_| has_checksum(header));
-        let Some(size) = size else {
-            self.expected = Expected::End;
-            return Ok(());
+        self.expected = match self.expected {
+            Expected::Start | Expected::Header => self.read_header(received)?,
+            Expected::Extension(kind, size) => self.read_extension(kind, &received[..size]),
+            Expected::SparseMap(size) if received[IS_EXTENDED] == 0 => self.pass_data(size),
+            Expected::Zeros => data_after_end(received).map_or(Expected::Zeros, stop),
+            Expected::SparseMap(_) | Expected::End(_) => self.expected,
         };
-        let kind = header.entry_type();
-        match kind {
-            EntryType::XHeader | EntryType::GNULongName if size > MAX_EXTENSION_BYTES => {
-                self.expected = Expected::End;
-            }
-            EntryType::XHeader => self.expected = Expected::Records(size),
-            EntryType::GNULongName => self.expected = Expected::LongName(size),
-            EntryType::XGlobalHeader | EntryType::GNULongLink => self.pass_data(size),
-            _ => return self.read_member(header, kind, size),
-        }
         Ok(())
     }
 
-    fn read_member(
-        &mut self,
-        header: &Header,
-        kind: EntryType,
-        size: u64,
-    ) -> Result<(), TooManyMembers> {
-        let next = std::mem::take(&mut self.next);
-        let size = next.size.unwrap_or(size);
-        let name = next
-            .name
-            .unwrap_or_else(|| header.path_bytes().into_owned());
-        let is_folder = name.ends_with(b"/");
-        let name = plain_name(&name);
-        let is_file = matches!(kind, EntryType::Regular | EntryType::Continuous);
-        if is_file && !is_folder && !next.is_sparse {
-            if !self.members.contains_key(name) {
-                self.bytes += name.len() + MEMBER_BYTES;
-            }
-            if self.bytes > MAX_INDEX_BYTES {
-                return Err(TooManyMembers);
-            }
-            self.members.insert(name.into(), (self.position, size));
-        } else if self.members.remove(name).is_some() {
-            // `tar x` would replace the file.
-            self.bytes -= name.len() + MEMBER_BYTES;
-        }
+    fn read_header(&mut self, block: &[u8]) -> Result<Expected, TooManyMembers> {
+        let header = Header::from_byte_slice(block);
+        let Some(size) = checked_size(header) else {
+            return Ok(match self.expected {
+                Expected::Start => Expected::End(compression(block)),
+                _ if is_zeros(block) => Expected::Zeros,
+                _ => self.damaged(),
+            });
+        };
+        let extension = match header.entry_type().as_byte() {
+            // `X` is from Solaris.
+            b'x' | b'X' => Extension::Records,
+            b'g' => Extension::GlobalRecords,
+            b'L' => Extension::LongName,
+            b'K' => Extension::LongLink,
+            // The label of the volume.
+            b'V' => return Ok(self.pass_data(size)),
+            _ => return self.read_member(header, size),
+        };
+        Ok(match usize::try_from(size) {
+            Ok(length) if size <= MAX_EXTENSION_BYTES => Expected::Extension(extension, length),
+            _ => stop(Unreadable::LongHeader),
+        })
+    }
+
+    fn read_extension(&mut self, kind: Extension, data: &[u8]) -> Expected {
         match kind {
-            EntryType::Link
-            | EntryType::Symlink
-            | EntryType::Char
-            | EntryType::Block
-            | EntryType::Directory
-            | EntryType::Fifo => {}
-            EntryType::GNUSparse if header.as_gnu().is_some_and(|gnu| gnu.is_extended()) => {
-                self.expected = Expected::SparseMap(size);
+            Extension::LongName => self.next.name = Some(until_nul(data).to_vec()),
+            Extension::LongLink => self.next.link = Some(until_nul(data).to_vec()),
+            Extension::Records => match Records::parse(data) {
+                Some(records) => self.next.records = records,
+                None => return self.damaged(),
+            },
+            Extension::GlobalRecords => match Records::parse(data) {
+                Some(records) if records == Records::default() => {}
+                Some(_) => return stop(Unreadable::GlobalHeader),
+                None => return self.damaged(),
+            },
+        }
+        Expected::Header
+    }
+
+    fn read_member(&mut self, header: &Header, size: u64) -> Result<Expected, TooManyMembers> {
+        let next = std::mem::take(&mut self.next);
+        let records = next.records;
+        let size = records.size.unwrap_or(size);
+        let name = records.sparse_name.or(records.path).or(next.name);
+        let name = name.unwrap_or_else(|| header.path_bytes().into_owned());
+        let link = records.link.or(next.link);
+        let link = link.unwrap_or_else(|| until_nul(&header.as_old().linkname).to_vec());
+        let kind = header.entry_type().as_byte();
+        let node = match kind {
+            b'0' | b'7' if name.ends_with(b"/") => None,
+            b'0' | b'7' if !records.is_sparse => Some(Node::File(self.position, size)),
+            b'0' | b'7' | b'S' => Some(Node::Unreadable(Unreadable::Sparse)),
+            b'1' => Some(self.tree.hard_link(&link)),
+            b'2' => Some(Node::SymbolicLink(link.into())),
+            // `D` is a folder of an incremental dump.
+            b'5' | b'D' => None,
+            _ => Some(Node::Unreadable(Unreadable::NoFile)),
+        };
+        self.tree.insert(&name, node)?;
+        Ok(match kind {
+            // Links, devices, folders and pipes have no data, whatever their size is.
+            b'1'..=b'6' => Expected::Header,
+            b'S' if header.as_gnu().is_some_and(tar::GnuHeader::is_extended) => {
+                Expected::SparseMap(size)
             }
             _ => self.pass_data(size),
-        }
-        Ok(())
+        })
     }
 
-    fn pass_data(&mut self, size: u64) {
+    fn pass_data(&mut self, size: u64) -> Expected {
         match size.checked_next_multiple_of(BLOCK as u64) {
-            Some(padded) => self.unwanted = padded,
-            None => self.expected = Expected::End,
-        }
-    }
-}
-
-/// Where a part of the map of a sparse file says whether another part follows.
-const IS_EXTENDED: usize = 504;
-
-impl NextHeader {
-    fn read_records(&mut self, records: &[u8]) {
-        for record in PaxExtensions::new(records).map_while(Result::ok) {
-            let value = record.value_bytes();
-            match record.key_bytes() {
-                b"GNU.sparse.name" => {
-                    self.name = Some(value.to_vec());
-                    self.is_sparse = true;
-                }
-                b"path" if !self.is_sparse => self.name = Some(value.to_vec()),
-                b"size" => self.size = record.value().ok().and_then(|size| size.parse().ok()),
-                key => self.is_sparse |= key.starts_with(b"GNU.sparse."),
+            Some(padded) => {
+                self.unwanted = padded;
+                Expected::Header
             }
+            None => self.damaged(),
         }
     }
-}
 
-/// What members take in memory.
-pub(super) fn memory(members: &Members) -> usize {
-    members.keys().map(|name| name.len() + MEMBER_BYTES).sum()
-}
-
-/// A name as `tar x` has it: `./a`, `/a` and `a` are the same file.
-pub(super) fn plain_name(mut name: &[u8]) -> &[u8] {
-    while let Some(rest) = name.strip_prefix(b"./").or_else(|| name.strip_prefix(b"/")) {
-        name = rest;
+    fn damaged(&self) -> Expected {
+        stop(Unreadable::Damaged(self.position))
     }
-    name
 }
 
-/// Whether the checksum of a header is right. It counts its own field as spaces.
-fn has_checksum(header: &Header) -> bool {
+fn stop(flaw: Unreadable) -> Expected {
+    Expected::End(Some(flaw))
+}
+
+fn compression(start: &[u8]) -> Option<Unreadable> {
+    let is_compressed = COMPRESSED.iter().any(|magic| start.starts_with(magic));
+    is_compressed.then_some(Unreadable::Compressed)
+}
+
+fn data_after_end(bytes: &[u8]) -> Option<Unreadable> {
+    (!is_zeros(bytes)).then_some(Unreadable::Joined)
+}
+
+fn is_zeros(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
+}
+
+/// The size in a header whose checksum is right. The checksum counts its own field as spaces.
+fn checked_size(header: &Header) -> Option<u64> {
     let bytes = header.as_bytes();
-    let sum = |part: &[u8]| part.iter().map(|byte| u32::from(*byte)).sum::<u32>();
-    let expected = sum(&bytes[..148]) + sum(&bytes[156..]) + 8 * u32::from(b' ');
-    header.cksum().is_ok_and(|stored| stored == expected)
+    let counted = || bytes[..148].iter().chain(b"        ").chain(&bytes[156..]);
+    let stored = i64::from(header.cksum().ok()?);
+    let is_right = counted().map(|byte| i64::from(*byte)).sum::<i64>() == stored
+        // Some old programs add signed bytes.
+        || counted().map(|byte| i64::from(byte.cast_signed())).sum::<i64>() == stored;
+    match is_right {
+        // GNU tar leaves the size of a label empty.
+        true if is_zeros(&header.as_old().size) => Some(0),
+        true => header.entry_size().ok(),
+        false => None,
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use tar::Builder;
-
-    fn scan(bytes: &[u8], piece: usize) -> Members {
-        let mut scanner = Scanner::default();
-        for piece in bytes.chunks(piece) {
-            scanner.push(piece).expect("few members");
-        }
-        scanner.finish(bytes.len() as u64)
-    }
-
-    fn member<'b>(bytes: &'b [u8], members: &Members, name: &str) -> Option<&'b [u8]> {
-        let (offset, length) = *members.get(name.as_bytes())?;
-        let [offset, end] = [offset, offset + length].map(|at| usize::try_from(at).expect("short"));
-        Some(&bytes[offset..end])
-    }
-
-    fn header(kind: EntryType, size: usize) -> Header {
-        let mut header = Header::new_gnu();
-        header.set_entry_type(kind);
-        header.set_size(size as u64);
-        header.set_mode(0o644);
-        header
-    }
-
-    fn append(tar: &mut Builder<Vec<u8>>, name: &str, data: &[u8]) {
-        let mut header = header(EntryType::Regular, data.len());
-        tar.append_data(&mut header, name, data).expect("written");
-    }
-
-    /// Members are found by name, however the tar names them and in whatever pieces it arrives.
-    /// Method: GNU and pax headers with short and long names, in pieces of several lengths.
-    #[test]
-    fn members_are_found() {
-        let long = format!("{}/{}.jpg", "d".repeat(120), "n".repeat(150));
-        let mut tar = Builder::new(Vec::new());
-        append(&mut tar, "empty", b"");
-        append(&mut tar, "./dotted", b"dotted");
-        append(&mut tar, &long, &[7; 1000]);
-        tar.append_pax_extensions([("path", "ünï".as_bytes()), ("size", b"700")])
-            .expect("written");
-        let mut lying = header(EntryType::Regular, 700);
-        lying.as_mut_bytes()[..5].copy_from_slice(b"short");
-        lying.set_cksum();
-        tar.append(&lying, [8; 700].as_slice()).expect("written");
-        append(&mut tar, "last", b"last");
-        let bytes = tar.into_inner().expect("finished");
-        for piece in [1, 100, 512, 1000, bytes.len()] {
-            let members = scan(&bytes, piece);
-            assert_eq!(members.len(), 5);
-            for (name, data) in [
-                ("empty", b"".as_slice()),
-                ("dotted", b"dotted"),
-                (&long, &[7; 1000]),
-                ("ünï", &[8; 700]),
-                ("last", b"last"),
-            ] {
-                assert_eq!(member(&bytes, &members, name), Some(data), "{name}");
-            }
-        }
-    }
-
-    /// Of several members with one name the last one counts, also if it is no file.
-    #[test]
-    fn the_last_of_a_name_counts() {
-        let mut tar = Builder::new(Vec::new());
-        append(&mut tar, "twice", b"first");
-        append(&mut tar, "replaced", b"file");
-        append(&mut tar, "./twice", b"second");
-        let mut link = header(EntryType::Symlink, 0);
-        tar.append_link(&mut link, "replaced", "twice")
-            .expect("written");
-        let bytes = tar.into_inner().expect("finished");
-        let members = scan(&bytes, 512);
-        assert_eq!(member(&bytes, &members, "twice"), Some(&b"second"[..]));
-        assert_eq!(member(&bytes, &members, "replaced"), None);
-    }
-
-    /// What is no tar has no members, and one that was cut off has those that are whole.
-    #[test]
-    fn broken_shards_have_fewer_members() {
-        let mut tar = Builder::new(Vec::new());
-        append(&mut tar, "a", &[1; 600]);
-        append(&mut tar, "b", &[2; 600]);
-        let mut bytes = tar.into_inner().expect("finished");
-        for (length, members) in [(0, 0), (511, 0), (1111, 0), (1112, 1), (2000, 1), (2648, 2)] {
-            assert_eq!(scan(&bytes[..length], 512).len(), members, "{length}");
-        }
-        bytes[3] ^= 1;
-        assert!(scan(&bytes, 512).is_empty(), "a wrong checksum");
-        assert!(scan(&[0x1f; 5000], 512).is_empty());
-        assert!(scan(&[0; 5000], 512).is_empty());
-    }
-
-    /// The bytes between two headers can be left out.
-    #[test]
-    fn data_can_be_passed_over() {
-        let mut tar = Builder::new(Vec::new());
-        append(&mut tar, "a", &[1; 100_000]);
-        append(&mut tar, "b", b"b");
-        let bytes = tar.into_inner().expect("finished");
-        let mut scanner = Scanner::default();
-        scanner.push(&bytes[..600]).expect("few members");
-        assert_eq!(scanner.unwanted(), 100_352 - 88);
-        let next = usize::try_from(scanner.pass_over()).expect("short");
-        scanner.push(&bytes[next..]).expect("few members");
-        assert!(scanner.has_ended());
-        assert!(scanner.finish(bytes.len() as u64) == scan(&bytes, 512));
-    }
-}
+mod tests;
