@@ -183,7 +183,7 @@ class Shards:
     def _wrong_index(self, shard: Shard) -> StaleIndexError:
         return StaleIndexError(
             f"s3://{self.bucket}/{self.prefix}{shard.name} has links, sparse files or other "
-            f"members that an earlier release did not index rightly. {self._write_again}"
+            f"members that an earlier release indexed wrongly. {self._write_again}"
         )
 
     @property
