@@ -248,6 +248,8 @@ def run_rank(rank: int, size: int, port: int, save: bool, run: str) -> None:
         "ranks": {f"rank{rank}": rank} if save else {"rank0": None, "rank1": None},
     }
     if save:
+        with pytest.raises(ValueError, match="use_collectives=False"):
+            dcp.save(sharded, storage_writer=Writer(f"{run}/now"), use_collectives=False)
         dcp.save(sharded, storage_writer=Writer(f"{run}/now"))
         dcp.async_save(sharded, storage_writer=Writer(f"{run}/later")).result(60)
     else:

@@ -200,6 +200,12 @@ def test_a_save_that_could_not_be_loaded_is_refused(store: Store) -> None:
         Writer(f"{RUN}/step-1", serialization_format=SerializationFormat.SAFETENSORS)
 
 
+def test_a_single_process_needs_no_collectives(store: Store) -> None:
+    dcp.save({"step": 1}, storage_writer=Writer(f"{RUN}/step-1"), use_collectives=False)
+    assert latest(RUN) == f"{RUN}/step-1"
+    assert load("step-1", step=None) == {"step": 1}
+
+
 def test_empty_things_are_saved_and_deleted(store: Store) -> None:
     options: dict[str, Any] = {"keep": 1, "thread_count": 3, "sync_files": True}
     dcp.save({"none": torch.zeros(0, 2)}, storage_writer=Writer(f"{RUN}/step-1", **options))

@@ -16,6 +16,7 @@ import warnings
 from collections.abc import Iterator
 from typing import Any
 
+import torch.distributed as dist
 from torch.distributed.checkpoint.filesystem import FileSystemWriter
 from torch.distributed.checkpoint.metadata import Metadata, MetadataIndex, TensorStorageMetadata
 from torch.distributed.checkpoint.planner import SavePlan, SavePlanner
@@ -75,15 +76,20 @@ class Writer(FileSystemWriter):
         super().reset(checkpoint_id)
         self._running.next_place = locate(checkpoint_id) if checkpoint_id else None
 
-    def set_up_storage_writer(self, is_coordinator: bool, *args: Any, **options: Any) -> None:
+    def set_up_storage_writer(self, is_coordinator: bool, *args: Any, **kwargs: Any) -> None:
+        """PyTorch passes its options only to a parameter with the name `kwargs`."""
         running = self._running
         place = running.next_place or self.path
         running.next_place, running.place, running.save = None, place, None
-        if options.get("use_collectives") is False:
-            raise ValueError("without collectives, no rank knows when the checkpoint is complete")
+        alone = not (dist.is_available() and dist.is_initialized()) or dist.get_world_size() == 1
+        if kwargs.get("use_collectives") is False and not alone:
+            raise ValueError(
+                "with use_collectives=False, no rank knows when the checkpoint is complete. "
+                "Leave the option out"
+            )
         if place is None:
             raise ValueError("neither the Writer nor `checkpoint_id` names a place")
-        super().set_up_storage_writer(is_coordinator, *args, **options)
+        super().set_up_storage_writer(is_coordinator, *args, **kwargs)
         if is_coordinator:
             if self.keep and len(retention.series(place)) == 1:
                 warnings.warn(
