@@ -15,7 +15,7 @@ from strongroom import Client, client, outage
 
 # `datasets` would report every use to the servers of Hugging Face.
 os.environ["HF_UPDATE_DOWNLOAD_COUNTS"] = "0"
-os.environ["HF_HUB_OFFLINE"] = os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
+os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
 _numbers = itertools.count()
 
 

@@ -151,6 +151,15 @@ def test_a_stateful_loader_keeps_the_size_of_its_steps(tmp_path: Path) -> None:
         resume(8)
 
 
+@pytest.mark.parametrize("workers", [0, 2])
+def test_a_stateful_loader_resumes_after_the_last_batch(tmp_path: Path, workers: int) -> None:
+    module = Module()
+    first, second = (StatefulDataLoader(numbers(), None, num_workers=workers) for _ in range(2))
+    trainer(every(tmp_path, every_n_train_steps=6), max_epochs=1).fit(Module(), first)
+    trainer(max_epochs=2).fit(module, second, ckpt_path=tmp_path / "step=6.ckpt")
+    assert module.epochs == {1: order(1)}
+
+
 def test_fabric_resumes_in_the_loaded_epoch() -> None:
     loader = DataLoader(numbers())
     loader.load_state_dict(loader.state_dict() | {"epoch": 2, "position": 8})

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
 
-from strongroom.cursor import Place
+from strongroom.cursor import Cursor, Place
 from strongroom.torch.mailbox import Slot
 from strongroom.torch.reading import kept_random_numbers, read_batches
 
@@ -68,6 +68,11 @@ class _Batches(Iterator[list[T]], Generic[T]):
                 "Keep that product. With strongroom.torch.DataLoader, it may change"
             )
 
+    def _start_from(self, saved: Place) -> Place:
+        # After an epoch's last batch, a loop resumes in that epoch, and Lightning in the next one.
+        dataset = self._dataset
+        return Cursor(saved).next_place(dataset.share) if dataset._is_in_lightning else saved
+
     def _begin(self) -> Iterator[tuple[Place, list[T]]]:
         """The batches, each with the place after it.
 
@@ -85,8 +90,9 @@ class CountedBatches(_Batches[T]):
     def _begin(self) -> Iterator[tuple[Place, list[T]]]:
         dataset = self._dataset
         if self._place:
-            dataset._cursor.restore(self._place)
-            dataset._cursor.set_epoch(self._place.epoch, dataset.share)
+            start = self._start_from(self._place)
+            dataset._cursor.restore(start)
+            dataset._cursor.set_epoch(start.epoch, dataset.share)
         loop = dataset.begin()
         dataset._has_plan = False
 
@@ -135,7 +141,7 @@ class WorkerBatches(_Batches[T]):
         """Where the loop goes on, and this worker's turn."""
         mailbox = self._dataset._mailbox
         start, latest = max((mailbox.get(Slot.LOADED, each), each) for each in range(self._workers))
-        return start, (self._worker - latest - 1) % self._workers
+        return self._start_from(start), (self._worker - latest - 1) % self._workers
 
     def _from_cursor(self) -> Place:
         dataset = self._dataset
