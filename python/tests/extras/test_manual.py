@@ -17,7 +17,9 @@ INDEX = "python -m strongroom index s3://corpus/shards/"
 
 @pytest.mark.parametrize("bucket", ["https"], indirect=True)
 def test_the_examples_of_the_manual_run(tmp_path: Path, bucket: str) -> None:
-    """Method: all blocks of Python become one script. `test_models.py` covers boto3 and awscli."""
+    """Method: all blocks of Python become one script. `test_models.py` covers boto3 and awscli, and
+    `test_frameworks.py` the programs of docs/frameworks.md.
+    """
     s3 = Client().s3
     if "corpus" in {found["Name"] for found in s3.list_buckets()["Buckets"]}:
         for key in Client().keys("corpus"):
