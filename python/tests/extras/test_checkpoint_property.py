@@ -11,6 +11,7 @@ import itertools
 import uuid
 from collections.abc import Callable
 from pathlib import Path
+from random import Random
 from typing import Any, NamedTuple
 
 import pytest
@@ -27,6 +28,15 @@ from strongroom.checkpoint import Reader, Writer, latest
 RUN = "s3://bucket/run"
 SHAPES = {"matrix": (6, 4), "vector": (8,)}
 NOTES = "bucket/run/step-1/notes.txt"
+FAILURES = {
+    "one request": 24,
+    "all later requests": 24,
+    "answer": 8,
+    "create_local_plan": 3,
+    "create_global_plan": 1,
+    "resolve_data": 3,
+}
+"""What can fail: the store, or a step of the planner. Each at one of so many requests or ranks."""
 
 
 class Layout(NamedTuple):
@@ -46,53 +56,68 @@ class Failure(NamedTuple):
 
 class Save(NamedTuple):
     name: str
-    layout: int
+    saved_as: Layout
+    loaded_as: Layout
     writer: str
     asynchronous: bool
     failure: Failure | None
 
 
-@st.composite
-def layouts(draw: st.DrawFn) -> Layout:
-    """Cuts each tensor into a grid, and gives each cell to one rank or to several."""
-    ranks = draw(st.integers(1, 3))
-    owners = st.frozensets(st.integers(0, ranks - 1), min_size=1, max_size=2)
+class Scenario(NamedTuple):
+    saves: list[Save]
+    planner: dict[str, bool]
+    options: dict[str, Any]
+    """Of the writers on both sides."""
+    keep: int | None
+    request_bytes: int
+
+
+def random_layout(choose: Random) -> Layout:
+    """Cuts each tensor into a grid, and gives each cell to one rank or to two."""
+    ranks = choose.randint(1, 3)
     boxes = {}
     for name, shape in SHAPES.items():
         sides = []
         for length in shape:
-            cuts = draw(st.sets(st.integers(1, length - 1), max_size=3 // len(shape) + 1))
+            cuts = choose.sample(range(1, length), choose.randint(0, 3 // len(shape) + 1))
             edges = itertools.pairwise([0, *sorted(cuts), length])
             sides.append([(begin, end - begin) for begin, end in edges])
         cells: list[Any] = [tuple(zip(*cell, strict=True)) for cell in itertools.product(*sides)]
-        boxes[name] = [(cell, draw(owners)) for cell in cells]
+        boxes[name] = [
+            (cell, frozenset(choose.choices(range(ranks), k=choose.randint(1, 2))))
+            for cell in cells
+        ]
     return Layout(ranks, boxes)
 
 
-REQUEST_FAILURES = st.sampled_from(["one request", "all later requests"])
-STEPS = st.sampled_from(["create_local_plan", "create_global_plan", "resolve_data"])
-SAVES = st.builds(
-    Save,
-    name=st.sampled_from(["step-1", "step-2", "step-10", "best"]),
-    layout=st.integers(0, 1),
-    writer=st.sampled_from(["as it is", "with checkpoint_id", "new"]),
-    asynchronous=st.booleans(),
-    failure=st.one_of(
-        st.none(),
-        st.builds(Failure, REQUEST_FAILURES, st.sampled_from(range(16))),
-        st.builds(Failure, STEPS | st.just("answer"), st.integers(0, 3)),
-    ),
-)
-PLANNERS = st.fixed_dictionaries(
-    {
-        "enable_plan_caching": st.booleans(),
-        "dedup_save_to_lowest_rank": st.booleans(),
-        "flatten_state_dict": st.booleans(),
-    }
-)
-WRITERS = st.fixed_dictionaries(
-    {"thread_count": st.integers(1, 3), "single_file_per_rank": st.booleans()}
-)
+def random_scenario(choose: Random) -> Scenario:
+    def either() -> bool:
+        return choose.random() < 0.5
+
+    # Few layouts, so that cached plans are used again.
+    layouts = [random_layout(choose) for _ in range(2)]
+    saves: list[Save] = []
+    for _ in range(5):
+        kind, places = choose.choice(list(FAILURES.items()))
+        save = Save(
+            name=choose.choice(["step-1", "step-2", "step-10", "best"]),
+            saved_as=choose.choice(layouts),
+            loaded_as=random_layout(choose),
+            writer=choose.choice(["as it is", "with checkpoint_id", "new"]),
+            asynchronous=either(),
+            failure=Failure(kind, choose.randrange(places)) if either() else None,
+        )
+        if saves and save.writer == "as it is":
+            save = save._replace(name=saves[-1].name, saved_as=saves[-1].saved_as)
+        saves.append(save)
+    flags = ("enable_plan_caching", "dedup_save_to_lowest_rank", "flatten_state_dict")
+    return Scenario(
+        saves,
+        planner={flag: either() for flag in flags},
+        options={"thread_count": choose.randint(1, 3), "single_file_per_rank": either()},
+        keep=choose.choice([1, 2, None]),
+        request_bytes=choose.choice([700, 4000, 1 << 20]),
+    )
 
 
 def tensors(number: int) -> dict[str, torch.Tensor]:
@@ -106,22 +131,16 @@ def tensors(number: int) -> dict[str, torch.Tensor]:
 class Run:
     """Saves and loads on both sides, and knows what the store should have."""
 
-    def __init__(
-        self,
-        store: Store,
-        client: Client,
-        folder: Path,
-        planner: dict[str, bool],
-        options: dict[str, Any],
-        keep: int | None,
-    ) -> None:
+    def __init__(self, store: Store, client: Client, folder: Path, scenario: Scenario) -> None:
         self.store, self.client, self.folder = store, client, folder
-        self.planner, self.options, self.keep = planner, options, keep
+        self.planner, self.options, self.keep = scenario.planner, scenario.options, scenario.keep
         self.writers: dict[int, Writer] = {}
         self.published: dict[str, int] = {}
         """The number of the save in each place, oldest first."""
 
-    def save(self, number: int, save: Save, layout: Layout) -> None:
+    def save(self, number: int, save: Save) -> None:
+        layout = save.saved_as
+
         def locally(group: Group) -> None:
             writer = dcp.FileSystemWriter(
                 self.folder / str(number), sync_files=False, **self.options
@@ -231,38 +250,23 @@ class Run:
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
 @settings(
-    max_examples=80,
+    max_examples=40,
     derandomize=True,
     database=None,
     deadline=None,
-    # Shrinking a failure takes more than five minutes.
+    # A seed cannot be shrunk.
     phases=[Phase.generate],
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
-@given(
-    saves=st.lists(st.tuples(SAVES, layouts()), min_size=3, max_size=5),
-    saved_as=st.tuples(layouts(), layouts()),
-    planner=PLANNERS,
-    options=WRITERS,
-    keep=st.sampled_from([1, 2, None]),
-    request_bytes=st.sampled_from([1 << 20, 4000, 700]),
-)
+# Hypothesis's own draws favour simple values, and so few examples would be too much alike.
+@given(scenario=st.randoms(use_true_random=True).map(random_scenario))
 def test_checkpoints_equal_those_of_pytorch(
-    store: Store,
-    s3: Client,
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    saves: list[tuple[Save, Layout]],
-    saved_as: tuple[Layout, Layout],
-    planner: dict[str, bool],
-    options: dict[str, Any],
-    keep: int | None,
-    request_bytes: int,
+    store: Store, s3: Client, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, scenario: Scenario
 ) -> None:
     use_threads(monkeypatch)
-    monkeypatch.setattr(checkpoint, "REQUEST_BYTES", request_bytes)
+    monkeypatch.setattr(checkpoint, "REQUEST_BYTES", scenario.request_bytes)
     store.objects, store.page = {NOTES: b"notes"}, 20
-    run = Run(store, s3, tmp_path / str(uuid.uuid4()), planner, options, keep)
-    for number, (save, loaded_as) in enumerate(saves):
-        run.save(number, save, saved_as[save.layout])
-        run.check(loaded_as)
+    run = Run(store, s3, tmp_path / str(uuid.uuid4()), scenario)
+    for number, save in enumerate(scenario.saves):
+        run.save(number, save)
+        run.check(save.loaded_as)
