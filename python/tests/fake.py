@@ -33,6 +33,8 @@ class Store:
         """After so many bytes the next answers of batches break off."""
         self.damaged: set[str] = set()
         """Objects that exist and cannot be read."""
+        self.withheld: set[str] = set()
+        """Objects that the caller may list but not read. A batch calls them missing."""
         self.away_until = 0.0
         """Until this time, every request is answered with 503."""
         self.requests: Counter[str] = Counter()
@@ -132,7 +134,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_HEAD(self) -> None:
         path, _ = self._request()
         with self.store.changing:
-            if path in self.store.objects:
+            if path in self.store.withheld:
+                self._refuse(403, "AccessDenied")
+            elif path in self.store.objects:
                 date = self.store.dates.get(path, BEGIN)
                 self._answer(200, self.store.objects[path], date, self.store.tag(path))
             else:
@@ -210,7 +214,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def _find(self, path: str, span: str | None) -> bytes | tuple[int, str]:
         body = self.store.objects.get(path)
-        if body is None:
+        if body is None or path in self.store.withheld:
             bucket = path.partition("/")[0] + "/"
             known = any(each.startswith(bucket) for each in self.store.objects)
             return 404, "NoSuchKey" if known else "NoSuchBucket"

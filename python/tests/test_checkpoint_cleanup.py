@@ -199,3 +199,20 @@ def test_metadata_of_other_series_is_read_whole_only_once(store: Store, s3: Clie
         save(store, s3, "step-1", keep=1)
         batches.append(store.requests["batch"])
     assert batches[0] - 1 == batches[1] == batches[2]
+
+
+def test_a_checkpoint_that_a_batch_calls_missing_keeps_its_data(store: Store, s3: Client) -> None:
+    save(store, s3, "step-1")
+    before = below(store, "step-1")
+    store.withheld.add("bucket/run/step-1/.metadata")
+    store.now += TWO_DAYS
+    save(store, s3, "step-2", keep=2)
+    assert below(store, "step-1") == before
+
+
+def test_old_checkpoints_go_without_the_right_to_list_uploads(store: Store, s3: Client) -> None:
+    save(store, s3, "step-1")
+    store.intercept = lambda _, target: (403, "AccessDenied") if "uploads" in target else None
+    with pytest.warns(UserWarning, match="takes s3:ListBucketMultipartUploads"):
+        save(store, s3, "step-2", keep=1)
+    assert folders(store) == {"step-2"}

@@ -213,3 +213,29 @@ def test_looking_at_a_checkpoint_runs_none_of_its_code(
 def test_latest_needs_no_pytorch() -> None:
     check = "import sys, strongroom.checkpoint; sys.exit('torch' in sys.modules)"
     subprocess.run([sys.executable, "-c", check], check=True)
+
+
+@pytest.mark.parametrize("names", [["step-2"], ["step-1", "step-2"]])
+def test_a_checkpoint_that_a_batch_calls_missing_is_not_overlooked(
+    store: Store, s3: Client, names: list[str]
+) -> None:
+    for name in names:
+        save(store, s3, name)
+    store.withheld.add("bucket/run/step-2/.metadata")
+    with pytest.raises(MissingItemError, match="Allow s3:GetObject for s3://bucket/run/step-2"):
+        latest(RUN, client=s3)
+
+
+def test_a_doubled_slash_hides_no_checkpoint(store: Store, s3: Client) -> None:
+    for name in ("step-1", "/step-2", "/step-3", "step-4", "/step-5"):
+        save(store, s3, name, keep=1)
+        assert latest(f"{RUN}/", client=s3) == f"{RUN}/{name}"
+
+
+@pytest.mark.parametrize("folder", [RUN, f"{RUN}/step-1/model"])
+def test_latest_warns_of_a_checkpoint_at_another_depth(
+    store: Store, s3: Client, folder: str
+) -> None:
+    save(store, s3, "step-1/model")
+    with pytest.warns(UserWarning, match=f"step-1/model is a checkpoint.*Pass {RUN}/step-1,"):
+        assert latest(folder, client=s3) is None

@@ -42,8 +42,9 @@ UNKNOWN_CALL = {400, 404, 405, 411, 412, 415, 501}
 ASKED_AGAIN = 600.0
 """Seconds after which a store without batches is asked again: it may have been upgraded."""
 ADVICE = {
+    "NoSuchKey": ". It does not exist, or this access key may not read it",
     "UnreadableMember": ". It is a sparse file or a link out of the shard, or the shard is "
-    "compressed or damaged. strongroom.Shards reads sparse files, and names the other faults"
+    "compressed or damaged. strongroom.Shards reads sparse files, and names the other faults",
 }
 """What an error adds to the code of a missing item."""
 

@@ -43,12 +43,14 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
     A checkpoint that lacks data, as an interrupted copy does, is passed over with a warning.
     """
     client, folder = client or Client(), locate(run)
-    found = survey(client, folders(client, folder))
+    places = folders(client, folder)
+    found = survey(client, places)
     for _ in range(LOOKS):
         newest, faults = _newest_whole(client, found.checkpoints)
         if newest and not faults:
             break
-        before, found = found, survey(client, folders(client, folder))
+        places = folders(client, folder)
+        before, found = found, survey(client, places)
         if found.checkpoints == before.checkpoints:
             break
     else:
@@ -59,6 +61,14 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
             faults.append(f"{place} is passed over: {error}")
         elif file.key in client.keys(file.bucket, file.key):
             raise error
+    known = {*found.unreadable, *(each.place for each in found.checkpoints)}
+    others = [place for place in places if place not in known]
+    list(client.threads.map(lambda place: _check_not_withheld(client, place), others))
+    if not known and (misplaced := _misplaced(client, folder)):
+        faults.append(
+            f"{misplaced} is a checkpoint, but `latest` looks only at the folders directly in "
+            f"{folder}. Pass {misplaced.parent}, or give the checkpoint's address to `Reader`"
+        )
     older = found.checkpoints[found.checkpoints.index(newest) + 1 :] if newest else []
     if newest and (rival := retention.rival(newest, older)):
         faults.append(
@@ -71,7 +81,11 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
 
 
 def folders(client: Client, folder: Location) -> list[Location]:
-    """The folders in a folder."""
+    """The folders in a folder. As in a file system, `run//step-1` is in `run`."""
+    return _folders(client, Location(folder.bucket, folder.key.rstrip("/")))
+
+
+def _folders(client: Client, folder: Location) -> list[Location]:
     request = {"Bucket": folder.bucket, "Prefix": folder.prefix, "Delimiter": "/"}
     found = []
     while True:
@@ -80,7 +94,9 @@ def folders(client: Client, folder: Location) -> list[Location]:
         if not page.get("IsTruncated"):
             break
         request["ContinuationToken"] = page["NextContinuationToken"]
-    places = (Location(folder.bucket, key) for key in found)
+    places = [Location(folder.bucket, key) for key in found]
+    if folder.key and folder.prefix in found:
+        places += _folders(client, folder / "")
     return [each for each in places if each.name and _fits(each / METADATA)]
 
 
@@ -201,6 +217,29 @@ def _newest_whole(
             return each, faults
         faults.append(f"{each.place} is passed over: {fault}")
     return None, faults
+
+
+def _check_not_withheld(client: Client, place: Location) -> None:
+    """A batch calls an object missing if the caller may not read it. A listing shows the object."""
+    file = place / METADATA
+    if file.key not in client.keys(file.bucket, file.key):
+        return
+    try:
+        # A save may have published it just now.
+        stored(client, file)
+    except ClientError as error:
+        if status(error) != 403:
+            raise
+        message = f"{file} cannot be read: AccessDenied. Allow s3:GetObject for {place}"
+        raise MissingItemError(message, *file, "AccessDenied") from error
+
+
+def _misplaced(client: Client, folder: Location) -> Location | None:
+    """A checkpoint among the first objects that is the folder itself, or lies too deep in it."""
+    page = client.call("list_objects_v2", Bucket=folder.bucket, Prefix=folder.prefix)
+    files = (Location(folder.bucket, each["Key"]) for each in page.get("Contents", ()))
+    places = (file.parent for file in files if file.name == METADATA)
+    return next((place for place in places if place.key and place.parent != folder), None)
 
 
 def _fits(file: Location) -> bool:

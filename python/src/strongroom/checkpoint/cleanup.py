@@ -26,6 +26,10 @@ from strongroom.outage import status
 
 KEYS_OF_A_REQUEST = 1000
 REFUSALS = (BotoCoreError, ClientError, ConnectionError)
+UPLOADS_STAY = (
+    "uploads of killed processes, if there are any, stay. Removing them takes "
+    "s3:ListBucketMultipartUploads and s3:AbortMultipartUpload"
+)
 
 _borrowed: dict[Checkpoint, list[Location]] = {}
 """The files outside their own place that checkpoints without a head name. Finding them means
@@ -51,7 +55,8 @@ def clean_up(
         if keep is not None:
             unnecessary |= sweep.expire(keep, long_ago)
         _delete(client, sweep.unnamed(unnecessary))
-        if keep is not None:
+    if keep is not None:
+        with _warning(saved, UPLOADS_STAY):
             _abort_uploads(client, saved.place, long_ago)
 
 
@@ -89,6 +94,9 @@ class _Sweep:
     def expire(self, keep: int, long_ago: datetime) -> set[Location]:
         """Removes the `.metadata` of expired checkpoints. Returns their data and abandoned data."""
         listed = catalog.objects(self._client, self._places)
+        # A batch calls a `.metadata` missing if the caller may not read it. The listing shows it.
+        unread = self._places - {each.place for each in self._named}
+        self._unreadable |= {place for place in unread if place / METADATA in listed}
 
         def is_whole(each: Checkpoint) -> bool:
             return not catalog.lacking(self._client, each.place, self._named[each], listed)
@@ -118,13 +126,11 @@ class _Sweep:
 
 
 @contextmanager
-def _warning(saved: Checkpoint) -> Iterator[None]:
+def _warning(saved: Checkpoint, effect: str = "older data could not be deleted") -> Iterator[None]:
     try:
         yield
     except REFUSALS as error:
-        warnings.warn(
-            f"{saved.place} is saved, but older data could not be deleted: {error}", stacklevel=1
-        )
+        warnings.warn(f"{saved.place} is saved, but {effect}: {error}", stacklevel=1)
 
 
 def _borrowed_by(client: Client, checkpoint: Checkpoint) -> list[Location]:
