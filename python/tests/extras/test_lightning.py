@@ -165,3 +165,22 @@ def test_fabric_resumes_in_the_loaded_epoch() -> None:
     loader.load_state_dict(loader.state_dict() | {"epoch": 2, "position": 8})
     wrapped = lightning.Fabric(accelerator="cpu").setup_dataloaders(loader)
     assert flat(wrapped) + flat(wrapped) == order(2, 3)[8:]
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+def test_a_loader_without_a_state_resumes_only_between_epochs(tmp_path: Path, workers: int) -> None:
+    def plain() -> Any:
+        return torch.utils.data.DataLoader(numbers(), batch_size=None, num_workers=workers)
+
+    trainer(every(tmp_path, every_n_train_steps=2), max_epochs=1).fit(Module(), plain())
+    with pytest.raises(ValueError, match="resumes within an epoch"):
+        trainer().fit(Module(), plain(), ckpt_path=tmp_path / "step=2.ckpt")
+    module = Module()
+    trainer().fit(module, plain(), ckpt_path=tmp_path / "step=6.ckpt")
+    assert [sorted(epoch) for epoch in module.epochs.values()] == [list(range(LENGTH))] * 2
+
+
+def test_a_restarting_loader_overfits_the_same_batches() -> None:
+    module = Module()
+    trainer(overfit_batches=2).fit(module, DataLoader(numbers(shuffle=False, restart=True)))
+    assert list(module.epochs.values()) == [list(range(8))] * 3

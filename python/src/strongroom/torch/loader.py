@@ -35,6 +35,11 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
         collate_fn: Callable[[list[Any]], Any] = default_collate,
         **options: Any,
     ) -> None:
+        if not hasattr(dataset, "count_batch"):
+            raise TypeError(
+                f"this loader takes a StreamingDataset, not a {type(dataset).__name__}: "
+                "use torch.utils.data.DataLoader"
+            )
         for option in ("batch_size", "shuffle", "sampler", "batch_sampler", "drop_last"):
             # Lightning's `predict` makes a loader again, and passes `None` for some of these.
             if options.pop(option, None) is not None:

@@ -6,10 +6,14 @@ batch. So an iterator decides nothing until it is asked for that batch.
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
 
+from torch.utils.data import default_collate
+
 from strongroom.cursor import Cursor, Place
+from strongroom.torch.callers import call_of
 from strongroom.torch.mailbox import Slot
 from strongroom.torch.reading import kept_random_numbers, read_batches
 
@@ -17,6 +21,21 @@ if TYPE_CHECKING:
     from strongroom.torch.streaming import StreamingDataset
 
 T = TypeVar("T")
+
+
+def check_batching() -> None:
+    """Objects if the calling loader takes the batches of the data set for single samples."""
+    call = call_of("torch", "create_fetcher")
+    if call is None or not call.f_locals.get("auto_collation"):
+        return
+    remedy = (
+        "A StreamingDataset makes the batches itself. Write strongroom.torch.DataLoader(dataset), "
+        "or pass batch_size=None to this loader"
+    )
+    if call.f_locals.get("drop_last"):
+        raise TypeError(f"the drop_last of this loader would drop whole batches. {remedy}")
+    if call.f_locals.get("collate_fn") is default_collate:
+        warnings.warn(f"this loader takes each batch for one sample. {remedy}", stacklevel=2)
 
 
 class _Progress(NamedTuple):
@@ -146,9 +165,16 @@ class WorkerBatches(_Batches[T]):
     def _from_cursor(self) -> Place:
         dataset = self._dataset
         start = dataset._cursor.start(dataset.share)
-        if start.position and dataset._mailbox.get(Slot.BEGUN, self._worker):
+        is_repeated = dataset._mailbox.get(Slot.BEGUN, self._worker)
+        if is_repeated and start.position:
             raise RuntimeError(
                 f"this loop would read only the rest of epoch {start.epoch} again: call "
                 "dataset.set_epoch(epoch) before each loop, or use strongroom.torch.DataLoader"
+            )
+        if is_repeated and self._worker == 0 and dataset.shuffle and not dataset.restart:
+            warnings.warn(
+                f"this loop repeats the order of epoch {start.epoch}: call "
+                "dataset.set_epoch(epoch) before each loop, or use strongroom.torch.DataLoader",
+                stacklevel=1,
             )
         return start

@@ -88,6 +88,11 @@ def transformed(samples: Iterable[Any], transform: Callable[[Any], T]) -> list[T
     for sample in samples:
         try:
             found.append(transform(sample))
+        except StopIteration as error:
+            # A loader would take it for the end of the epoch.
+            raise RuntimeError(
+                f"the transform raised StopIteration with the sample {_name(sample)}"
+            ) from error
         except Exception as error:
             if sys.version_info >= (3, 11):
                 error.add_note(f"The transform failed with the sample {_name(sample)}")

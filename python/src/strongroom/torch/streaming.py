@@ -26,9 +26,10 @@ from strongroom.ranks import RankFinder, Ranks
 from strongroom.samples import Samples, Shards
 from strongroom.share import Share
 from strongroom.torch import with_accelerate, with_lightning
-from strongroom.torch.callers import calls_from
+from strongroom.torch.agreement import Agreement, digest
+from strongroom.torch.callers import call_of, calls_from
 from strongroom.torch.mailbox import Mailbox, Slot
-from strongroom.torch.other_loaders import CountedBatches, WorkerBatches
+from strongroom.torch.other_loaders import CountedBatches, WorkerBatches, check_batching
 from strongroom.torch.reading import Plan, as_it_is, read_batches
 
 T = TypeVar("T")
@@ -71,6 +72,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self.uneven = uneven
         self._whole = Share(len(samples), batch_size, drop_last=drop_last)
         self._finder = RankFinder(rank, world_size)
+        self._agreement = Agreement()
         self._cursor = Cursor()
         self._loop: Loop | None = None
         """The loop that began last."""
@@ -96,6 +98,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     @seed.setter
     def seed(self, seed: int) -> None:
         self._mailbox.put(Slot.ORDER, (seed, self.shuffle))
+        self._agreement.revise()
 
     @property
     def shuffle(self) -> bool:
@@ -104,6 +107,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     @shuffle.setter
     def shuffle(self, shuffle: bool) -> None:
         self._mailbox.put(Slot.ORDER, (self.seed, shuffle))
+        self._agreement.revise()
 
     @property
     def share(self) -> Share:
@@ -124,6 +128,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         if self._mailbox.has_any(Slot.BEGUN):
             self._cursor.is_restored = False
         self._is_read_ahead = with_accelerate.wraps(self.share)
+        self._compare_ranks()
         # Accelerate counts epochs from 0 again after a resume.
         if not (self._is_read_ahead and self._cursor.is_restored):
             self._cursor.set_epoch(epoch, self.share)
@@ -163,6 +168,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
                 self._mailbox.put(Slot.ORDER, order)
             return
         self._mailbox.put(Slot.ORDER, order)
+        self._agreement.revise()
         if self.restart:
             self._cursor.go_to(Place(state["epoch"], 0))
         else:
@@ -171,24 +177,36 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
 
     def __len__(self) -> int:
         """The number of batches of a whole epoch."""
-        self._is_in_lightning |= with_lightning.calling_trainer() is not None
+        if with_lightning.calling_trainer() is not None:
+            self._is_in_lightning = True
+            with_lightning.check_resume(self)
         return len(self.share)
 
     def __iter__(self) -> Iterator[list[T]]:
         if self._has_plan:
             return self._planned_batches()
+        check_batching()
         if worker := get_worker_info():
             self._cursor = self._mailbox.get(Slot.CURSOR)
             return WorkerBatches(self, worker.id, worker.num_workers)
         return CountedBatches(self)
 
     def __getstate__(self) -> dict[str, Any]:
+        if call_of("torch", "transform_object"):
+            raise TypeError(
+                "torch.distributed.checkpoint would save a copy of this loader, and a load would "
+                "leave the loader itself at its beginning. Put a strongroom.torch.DataLoader at "
+                "the top level of the state, or save loader.state_dict() and pass that to "
+                "loader.load_state_dict after the load"
+            )
         # A spawned worker has no process group to ask.
         self._look_for_group()
         return dict(vars(self))
 
     def begin(self) -> Loop:
         """A loader begins a loop, and will count the batches that it returns."""
+        self._compare_ranks()
+        with_lightning.check_resume(self)
         share, cursor = self.share, self._cursor
         if self.restart:
             cursor = replace(cursor)
@@ -232,6 +250,21 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         needs_even_steps = self._finder.group is not None and not self.uneven
         check_share(self.share, start.position, needs_even_steps=needs_even_steps)
         return Plan(self.share, start, *self._order())
+
+    def _compare_ranks(self) -> None:
+        share = self.share
+        if self._agreement.is_due(share.world_size):
+            seed, shuffle = self._order()
+            self._agreement.check(
+                {
+                    "len(samples)": share.length,
+                    "a hash of samples.fingerprint": digest(str(self.samples.fingerprint)),
+                    "batch_size": share.batch_size,
+                    "drop_last": share.drop_last,
+                    "shuffle": shuffle,
+                    "seed": seed if shuffle else None,
+                }
+            )
 
     def _publish(self) -> None:
         self._mailbox.put(Slot.CURSOR, self._cursor)

@@ -62,6 +62,28 @@ def set_epoch(dataset: StreamingDataset[Any], epoch: int) -> None:
     dataset._publish()
 
 
+def check_resume(dataset: StreamingDataset[Any]) -> None:
+    """Refuses to resume within an epoch if the checkpoint has no state of the loader."""
+    trainer = calling_trainer()
+    if trainer is None or not trainer.training or trainer.fit_loop._combined_loader is None:
+        return
+    fit = trainer.fit_loop
+    progress = fit.epoch_loop.batch_progress
+    if not fit.epoch_loop.restarting or not 0 < progress.current.processed < len(dataset.share):
+        return
+    for loader in fit._combined_loader.flattened:
+        is_stateless = getattr(loader, "dataset", None) is dataset and not hasattr(
+            loader, "state_dict"
+        )
+        # The program may have loaded the state of the data set by itself.
+        if is_stateless and not dataset._cursor.is_restored and not progress.is_last_batch:
+            raise ValueError(
+                "Lightning resumes within an epoch, but PyTorch's DataLoader has no state. Samples "
+                "would be repeated and lost. Train with strongroom.torch.DataLoader(dataset), and "
+                "resume from a checkpoint of that loader or from the end of an epoch"
+            )
+
+
 def _load_unused_state(fit: Any, dataset: StreamingDataset[Any]) -> None:
     """Lightning saves the states of loaders at the end of an epoch, but does not load them."""
     loaders = [each for each in fit._combined_loader.flattened if hasattr(each, "state_dict")]

@@ -1,0 +1,71 @@
+"""Notices ranks that would divide different orders among them.
+
+Each rank computes the order of an epoch by itself. With `seed=42 + rank`, or with samples that were
+listed at different times, some samples would come twice and others never.
+
+No rank waits for another, because a loop may run on some ranks only. The first rank leaves its
+settings in the key-value store of the process group, and each later rank compares its own. Data
+sets of different ranks belong together if the same lines of the program have made them.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import traceback
+from collections import Counter
+
+import torch.distributed as dist
+from torch.utils.data import get_worker_info
+
+_made: Counter[str] = Counter()
+"""How many data sets each place in the program has made."""
+
+
+class Agreement:
+    def __init__(self) -> None:
+        calls = [(call.f_code.co_name, line) for call, line in traceback.walk_stack(None)]
+        origin = digest(repr(calls))
+        _made[origin] += 1
+        self._name = f"{origin}/{_made[origin]}"
+        self._revision = 0
+        self._is_checked = False
+
+    def revise(self) -> None:
+        """The program has changed the settings."""
+        self._revision += 1
+        self._is_checked = False
+
+    def is_due(self, world_size: int) -> bool:
+        """Whether all ranks of the process group divide the data set, and have yet to compare."""
+        # A forked worker shares the connection to the store with its rank, and must not use it.
+        if self._is_checked or world_size == 1 or get_worker_info():
+            return False
+        has_group = dist.is_available() and dist.is_initialized()
+        return bool(has_group and dist.get_world_size() == world_size)
+
+    def check(self, settings: dict[str, object]) -> None:
+        # The store of torchrun outlives the ranks that it restarts.
+        attempt = f"{os.environ.get('TORCHELASTIC_RESTART_COUNT')}/{dist.get_world_size()}"
+        key = f"strongroom/{attempt}/{self._name}/{self._revision}"
+        own = {name: str(value) for name, value in settings.items()}
+        try:
+            store = dist.distributed_c10d._get_default_store()
+            rank, first = json.loads(store.compare_set(key, "", json.dumps([dist.get_rank(), own])))
+        except RuntimeError:
+            # The store ends with rank 0, which may have finished its part already.
+            rank, first = None, own
+        for name, value in own.items():
+            if first[name] != value:
+                raise ValueError(
+                    f"the ranks would repeat some samples and miss others: rank {dist.get_rank()} "
+                    f"has {name}={value}, and rank {rank} has {name}={first[name]}. Give the "
+                    "StreamingDataset the same samples and options on every rank. If each rank "
+                    "has data of its own, pass rank=0, world_size=1"
+                )
+        self._is_checked = True
+
+
+def digest(text: str) -> str:
+    return hashlib.blake2b(text.encode(errors="backslashreplace"), digest_size=8).hexdigest()
