@@ -30,6 +30,7 @@ mod admin;
 mod auth;
 mod checksum;
 mod config;
+mod direct_client;
 mod events;
 mod http;
 mod iam;
@@ -48,6 +49,7 @@ pub use admin::{
 pub use auth::authenticator::Authenticator;
 pub use auth::identity_keys::{IdentityProvider, IdentityProviderError};
 pub use config::{AdminConfig, GatewayConfig, SharingConfig};
+pub use direct_client::direct_client;
 pub use events::{
     DEFAULT_MAX_WAITING, EventConfig, EventTarget, Nats, NatsError, Webhook, WebhookError,
 };

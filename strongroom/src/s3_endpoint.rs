@@ -4,11 +4,13 @@
 //! `AWS_ENDPOINT_URL`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION` or
 //! `AWS_DEFAULT_REGION`, `AWS_CA_BUNDLE`; or the file `AWS_SHARED_CREDENTIALS_FILE` (`~/.aws/credentials`) with the
 //! profile `AWS_PROFILE`.
+//!
+//! No redirect is followed. A proxy only ever gets a tunnel to an https endpoint, so it reads no request.
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Certificate, Client, Method, StatusCode, Url};
+use reqwest::{Certificate, Client, Method, NoProxy, Proxy, StatusCode, Url};
 use s3s_sigv4::{AmzDate, Payload};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,6 +26,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(600);
 /// For a request without a signed body.
 const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
+/// Names the proxy for copies of backups.
+const BACKUP_PROXY: &str = "STRONGROOM_BACKUP_PROXY";
+/// The first of these that is set names the proxy of a user.
+const USER_PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"];
 
 /// Who signs.
 #[derive(Debug, PartialEq, Eq)]
@@ -61,19 +67,25 @@ fn variable(name: &str) -> Option<String> {
 }
 
 impl S3Endpoint {
-    /// The endpoint that the environment describes.
+    /// The endpoint that the environment describes, for a server's copies of backups.
     pub(crate) fn from_environment() -> Result<Self> {
-        let endpoint = variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL"));
-        let endpoint = endpoint.context(
-            "AWS_ENDPOINT_URL is not set: it is the address of a gateway, such as https://127.0.0.1:9443",
-        )?;
-        let endpoint = Url::parse(&endpoint)
-            .with_context(|| format!("AWS_ENDPOINT_URL is no URL: {endpoint}"))?;
+        let endpoint = find_endpoint()?;
+        let proxy = variable(BACKUP_PROXY).map(Proxy::https).transpose();
+        let proxy =
+            proxy.with_context(|| format!("{BACKUP_PROXY} is not like http://HOST:PORT"))?;
         ensure!(
-            ["http", "https"].contains(&endpoint.scheme()) && endpoint.host_str().is_some(),
-            "AWS_ENDPOINT_URL does not begin with https:// or http://: {endpoint}"
+            proxy.is_none() || endpoint.scheme() == "https",
+            "{BACKUP_PROXY} is set, and the proxy could read all requests to {endpoint}; use an https endpoint"
         );
-        Self::new(endpoint, find_credentials()?, None)
+        Self::new(endpoint, find_credentials()?, None, proxy)
+    }
+
+    /// The same for a user's command, which reaches an https endpoint as the user's other S3 clients do.
+    pub(crate) fn of_user() -> Result<Self> {
+        let proxy = USER_PROXIES.into_iter().find_map(variable);
+        let proxy = proxy.and_then(|address| Proxy::https(address).ok());
+        let proxy = proxy.map(|proxy| proxy.no_proxy(NoProxy::from_env()));
+        Self::new(find_endpoint()?, find_credentials()?, None, proxy)
     }
 
     /// A gateway of this cluster, asked with one of its access keys. `ca` is the file with the cluster's authority.
@@ -83,15 +95,23 @@ impl S3Endpoint {
             secret: Zeroizing::new(key.secret.expose().to_owned()),
             token: None,
         };
-        Self::new(gateway, credentials, Some(ca))
+        Self::new(gateway, credentials, Some(ca), None)
     }
 
     /// Trusts `ca` and `AWS_CA_BUNDLE`. Without either, it trusts what the system does.
-    fn new(endpoint: Url, credentials: AwsCredentials, ca: Option<&Path>) -> Result<Self> {
+    fn new(
+        endpoint: Url,
+        credentials: AwsCredentials,
+        ca: Option<&Path>,
+        proxy: Option<Proxy>,
+    ) -> Result<Self> {
         let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
-        let mut http = Client::builder()
+        let mut http = gateway::direct_client()
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(TIMEOUT);
+        if let Some(proxy) = proxy {
+            http = http.proxy(proxy);
+        }
         let bundle = variable("AWS_CA_BUNDLE").map(PathBuf::from);
         let mut roots = Vec::new();
         for (name, path) in [
@@ -153,6 +173,11 @@ impl S3Endpoint {
         if status.is_success() {
             return Ok(S3Answer { headers, body });
         }
+        ensure!(
+            !status.is_redirection(),
+            "{} answered {status}, and redirects are not followed; name the endpoint that has the bucket",
+            self.endpoint
+        );
         let body = String::from_utf8_lossy(&body);
         let message = element(&body, "Message").or_else(|| element(&body, "Code"));
         let message = message.unwrap_or_else(|| format!("the gateway answered {status}"));
@@ -213,6 +238,20 @@ impl S3Endpoint {
         headers.insert(AUTHORIZATION, HeaderValue::try_from(authorization)?);
         Ok(headers)
     }
+}
+
+fn find_endpoint() -> Result<Url> {
+    let endpoint = variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL"));
+    let endpoint = endpoint.context(
+        "AWS_ENDPOINT_URL is not set: it is the address of a gateway, such as https://127.0.0.1:9443",
+    )?;
+    let endpoint =
+        Url::parse(&endpoint).with_context(|| format!("AWS_ENDPOINT_URL is no URL: {endpoint}"))?;
+    ensure!(
+        ["http", "https"].contains(&endpoint.scheme()) && endpoint.host_str().is_some(),
+        "AWS_ENDPOINT_URL does not begin with https:// or http://: {endpoint}"
+    );
+    Ok(endpoint)
 }
 
 fn find_credentials() -> Result<AwsCredentials> {

@@ -4,12 +4,18 @@
 use anyhow::{Context, Result};
 use opentelemetry::propagation::TextMapPropagator;
 use opentelemetry::trace::{TraceContextExt, TracerProvider};
+use opentelemetry_otlp::{
+    OTEL_EXPORTER_OTLP_TIMEOUT, OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT,
+    OTEL_EXPORTER_OTLP_TRACES_TIMEOUT, WithHttpConfig,
+};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{SdkTracer, SdkTracerProvider};
+use reqwest::blocking::{Client, ClientBuilder};
 use rpc::trace::{Propagation, propagate};
 use std::collections::HashMap;
-use std::env;
+use std::time::Duration;
+use std::{env, thread};
 use tracing::{Metadata, Span, Subscriber};
 use tracing_opentelemetry::{OpenTelemetryLayer, OpenTelemetrySpanExt};
 use tracing_subscriber::filter::filter_fn;
@@ -33,6 +39,7 @@ impl TraceExporter {
             return Ok(None);
         }
         let exporter = opentelemetry_otlp::SpanExporter::builder().with_http();
+        let exporter = exporter.with_http_client(http_client()?);
         let exporter = exporter.build().context("starting to send traces")?;
         let mut resource = Resource::builder();
         if env::var_os("OTEL_SERVICE_NAME").is_none() {
@@ -69,6 +76,27 @@ impl Drop for TraceExporter {
             tracing::debug!(%error, "the last traces were not sent");
         }
     }
+}
+
+/// The exporter's own client would follow proxy variables and redirects, with the secrets in its headers.
+fn http_client() -> Result<Client> {
+    let timeout = [
+        OTEL_EXPORTER_OTLP_TRACES_TIMEOUT,
+        OTEL_EXPORTER_OTLP_TIMEOUT,
+    ]
+    .into_iter()
+    .find_map(|name| env::var(name).ok()?.parse().ok())
+    .map_or(OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, Duration::from_millis);
+    // A blocking client cannot be built on a thread of a runtime.
+    let build = move || {
+        ClientBuilder::from(gateway::direct_client())
+            .timeout(timeout)
+            .build()
+    };
+    let built = thread::spawn(build)
+        .join()
+        .expect("building does not panic");
+    built.context("starting to send traces")
 }
 
 /// Spans of other crates have names of objects.

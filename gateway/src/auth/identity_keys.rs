@@ -4,9 +4,9 @@
 //! leads to a request of this gateway. Keys are read when a token needs them, and again after a while or when a token
 //! names another key.
 
+use crate::direct_client;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
-use reqwest::redirect::Policy;
-use reqwest::{Client, Url};
+use reqwest::Url;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -179,8 +179,7 @@ impl Source {
 
 /// Reads the keys at the configured address. Neither a redirect nor the environment names another one.
 async fn fetch(address: Url) -> Option<Vec<u8>> {
-    let client = Client::builder().redirect(Policy::none()).no_proxy();
-    let client = client.timeout(TIMEOUT).build().ok()?;
+    let client = direct_client().timeout(TIMEOUT).build().ok()?;
     let mut answer = client.get(address).send().await.ok()?;
     if !answer.status().is_success() {
         return None;

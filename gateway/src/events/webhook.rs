@@ -1,7 +1,7 @@
 //! A target that takes events by POST, over http or https.
 
+use crate::direct_client;
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
-use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -53,10 +53,7 @@ impl Webhook {
                 value
             })
         });
-        // Only the configured address is called: neither a redirect nor the environment names another one.
-        let client = Client::builder()
-            .redirect(Policy::none())
-            .no_proxy()
+        let client = direct_client()
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(TIMEOUT)
             .build();

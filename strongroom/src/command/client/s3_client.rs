@@ -15,7 +15,7 @@ impl S3Client {
     /// The client that the environment describes.
     pub(crate) fn from_environment() -> Result<Self> {
         Ok(Self {
-            endpoint: S3Endpoint::from_environment()?,
+            endpoint: S3Endpoint::of_user()?,
             runtime: tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()?,
