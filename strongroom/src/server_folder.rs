@@ -8,6 +8,7 @@
 //! server.events/     of a gateway: events that wait for notification targets, encrypted
 //! groups-N.table     of a storage server: which disk has what, for a restore of the metadata from an older backup
 //! root.key, slot     of a metadata server: its keys. If the root key is kept outside, root.toml says where
+//! refused-pins-*     the PINs that its HSM has refused
 //! log/, sled/        its log and snapshots; its cache
 //! audit/             its audit trail, if it was ever on
 //! backups/           its backups of the metadata, unless its configuration names another folder

@@ -12,6 +12,7 @@ import socket
 import subprocess
 import sys
 import time
+import urllib.error
 import urllib.request
 from pathlib import Path
 
@@ -74,44 +75,128 @@ def moved(home, *arguments):
     assert not (home / "root.key").exists()
 
 
-def test_vault(home, tmp_path):
-    """The key is wrapped by Vault. Without it nothing opens, and the message says why."""
+@contextlib.contextmanager
+def metadata_server(home):
+    """Runs the server of a folder. Yields a function that waits until its output has a text."""
+    log = home.parent / "server.log"
+
+    def wait_for(text):
+        wait_until(lambda: text in log.read_text())
+
+    command = [os.environ["STRONGROOM"], "metadata", "--config", home / "metadata.toml"]
+    with log.open("w") as out, subprocess.Popen(command, stdout=out, stderr=out) as process:
+        try:
+            yield wait_for
+        finally:
+            process.kill()
+
+
+def wait_until(holds):
+    deadline = time.monotonic() + 90
+    while not holds():
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+
+
+def ask_vault(address, path, body):
+    headers = {"X-Vault-Token": "root-token"}
+    request = urllib.request.Request(f"{address}/v1/{path}", json.dumps(body).encode(), headers)
+    with urllib.request.urlopen(request) as answer:
+        return json.loads(answer.read() or "{}")
+
+
+@contextlib.contextmanager
+def vault_keeping(home, token):
+    """Runs a Vault that keeps the root key, with its root token in a file. Yields its address."""
     port = free_port()
     address = f"http://127.0.0.1:{port}"
-    (tmp_path / "token").write_text("root-token\n")
+    token.write_text("root-token\n")
     dev = ["-dev", f"-dev-listen-address=127.0.0.1:{port}", "-dev-root-token-id=root-token"]
+
+    def is_mounted():
+        with contextlib.suppress(urllib.error.HTTPError):
+            ask_vault(address, "sys/mounts/transit", {"type": "transit"})
+            return True
+
     with running(port, os.environ["VAULT"], "server", *dev, "-dev-no-store-token"):
-        for path, body in [("sys/mounts/transit", {"type": "transit"}), ("transit/keys/root", {})]:
-            request = urllib.request.Request(
-                f"{address}/v1/{path}",
-                json.dumps(body).encode(),
-                {"X-Vault-Token": "root-token"},
-            )
-            urllib.request.urlopen(request).close()
-        moved(home, "vault", "--address", address, "--key=root", "--token", tmp_path / "token")
+        # It takes connections before it is unsealed.
+        wait_until(is_mounted)
+        ask_vault(address, "transit/keys/root", {})
+        moved(home, "vault", "--address", address, "--key=root", "--token", token)
+        yield address
+
+
+def test_vault(home, tmp_path):
+    """The key is wrapped by Vault. Without it nothing opens, and the message says why."""
+    with vault_keeping(home, tmp_path / "token") as address:
         assert opens(home)[0]
     is_open, why = opens(home)
     assert not is_open and address in why
 
 
-def test_hsm(home, tmp_path):
-    """The key is wrapped by an HSM, here SoftHSM, and needs the right PIN."""
+def test_vault_token_is_renewed(home, tmp_path):
+    """A server keeps a periodic token alive, and warns of each kind of token that will expire."""
+    token = tmp_path / "token"
+    with vault_keeping(home, token) as address, metadata_server(home) as wait_for:
+        policy = 'path "transit/decrypt/root" { capabilities = ["update"] }'
+        ask_vault(address, "sys/policy/unwrap", {"policy": policy})
+
+        def new_token(**options):
+            made = ask_vault(address, "auth/token/create", {"policies": ["unwrap"], **options})
+            return made["auth"]["client_token"]
+
+        def has_expired(other):
+            try:
+                ask_vault(address, "auth/token/lookup", {"token": other})
+            except urllib.error.HTTPError as error:
+                return error.code == 403
+            return False
+
+        wait_for("ready")
+        token.write_text(new_token(period="9s"))
+        younger = new_token(ttl="12s")
+        wait_until(lambda: has_expired(younger))
+        assert not has_expired(token.read_text())
+        assert "token" not in (tmp_path / "server.log").read_text()
+        for options, warning in [
+            ({"type": "batch"}, "is not renewable"),
+            ({"num_uses": 9}, "has a limit of uses"),
+            ({"explicit_max_ttl": "1h"}, "warns about its token"),
+        ]:
+            token.write_text(new_token(ttl="1h", **options))
+            wait_for(warning)
+
+
+def test_hsm(home, tmp_path, monkeypatch):
+    """The key is wrapped by an HSM, here SoftHSM, and needs the right PIN.
+
+    A wrong PIN reaches it once, and each use ends with C_Finalize. OpenSC's spy shows the calls.
+    """
     (tmp_path / "tokens").mkdir()
     config = tmp_path / "softhsm.conf"
     config.write_text(f"directories.tokendir = {tmp_path}/tokens\n")
-    os.environ["SOFTHSM2_CONF"] = str(config)
+    monkeypatch.setenv("SOFTHSM2_CONF", str(config))
     token = ["--label", "hall", "--pin", "1234", "--so-pin", "5678"]
     subprocess.run(["softhsm2-util", "--init-token", "--free", *token], check=True)
     module = os.environ["SOFTHSM"]
     tool = ["pkcs11-tool", "--module", module, "--token-label", "hall", "--login", "--pin", "1234"]
     subprocess.run([*tool, "--keygen", "--key-type", "AES:32", "--label", "root"], check=True)
+    spy, calls = next(Path("/usr/lib").glob("*/pkcs11-spy.so")), tmp_path / "calls"
+    monkeypatch.setenv("PKCS11SPY", module)
+    monkeypatch.setenv("PKCS11SPY_OUTPUT", str(calls))
     pin = tmp_path / "pin"
     pin.write_text("1234\n")
-    moved(home, "pkcs11", "--module", module, "--token=hall", "--key=root", "--pin", pin)
+    moved(home, "pkcs11", "--module", spy, "--token=hall", "--key=root", "--pin", pin)
     assert opens(home)[0]
     pin.write_text("4321\n")
     is_open, why = opens(home)
     assert not is_open and "logging in" in why
+    with metadata_server(home) as wait_for:
+        wait_for("waits for its root key")
+        assert calls.read_text().count("CKR_PIN_INCORRECT") == 1
+        pin.write_text("1234\n")
+        wait_for("ready")
+    assert calls.read_text().count(": C_Finalize") == calls.read_text().count(": C_Initialize") > 0
 
 
 def certificates(folder):

@@ -337,6 +337,7 @@ async fn serve(options: Options) -> Result<()> {
         () = stop.received() => return Ok(()),
     };
     let _renewal = running.start_renewal(config.renew_before_days);
+    let _token = root_key::start_token_renewal(&running.home)?;
     let _backups = running.start_backups(config.scheduled_backups)?;
     running.start_syslog(config.syslog)?;
     running.start_archive(config.archive)?;

@@ -3,8 +3,8 @@
 //! ```text
 //! root.key    the key itself, unless it is kept outside
 //! root.toml   otherwise: the key as something outside has wrapped it, and how to reach that
-//!             vault.rs      HashiCorp Vault or OpenBao, by their transit engine
-//!             pkcs11.rs     an HSM, by its PKCS#11 module
+//!             vault.rs      HashiCorp Vault or OpenBao, by their transit engine; vault_token.rs renews the token
+//!             pkcs11.rs     an HSM, by its PKCS#11 module; refused_pins.rs keeps it from being locked
 //!             program.rs    a program of the operator's
 //!             shares.rs     people, of whom some have to come together (`strongroom unseal`)
 //! ```
@@ -16,14 +16,17 @@
 
 mod pkcs11;
 mod program;
+mod refused_pins;
 mod shares;
 mod vault;
+mod vault_token;
 
 pub(crate) use pkcs11::Pkcs11Key;
 pub(crate) use program::ProgramKey;
 pub(crate) use shares::{KeyShares, Share, read_share, unseal};
 pub(crate) use vault::VaultKey;
 
+use crate::background_task::BackgroundTask;
 use crate::files::{self, FileAccess};
 use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, ensure};
@@ -70,19 +73,24 @@ pub(crate) enum Keeper {
 }
 
 impl Keeper {
-    async fn wrap(&self, key: &RootKey) -> Result<String> {
+    async fn wrap(&self, home: &ServerFolder, key: &RootKey) -> Result<String> {
         match self {
             Self::Vault(vault) => vault.wrap(key.expose()).await,
-            Self::Pkcs11(module) => module.wrap(key.expose()).await,
+            Self::Pkcs11(module) => module.wrap(home, key.expose()).await,
             Self::Program(program) => program.wrap(key.expose()).await,
             Self::Shares(_) => Ok(String::new()),
         }
     }
 
-    async fn unwrap(&self, wrapped: &str) -> Result<RootKey> {
+    async fn unwrap(
+        &self,
+        home: &ServerFolder,
+        patience: Patience,
+        wrapped: &str,
+    ) -> Result<RootKey> {
         let key = match self {
             Self::Vault(vault) => vault.unwrap(wrapped).await?,
-            Self::Pkcs11(module) => module.unwrap(wrapped).await?,
+            Self::Pkcs11(module) => module.unwrap(home, patience, wrapped).await?,
             Self::Program(program) => program.unwrap(wrapped).await?,
             Self::Shares(_) => unreachable!("nothing is wrapped for people"),
         };
@@ -111,7 +119,15 @@ pub(crate) fn keeper(home: &ServerFolder) -> Result<Option<Keeper>> {
     Ok(read(&home.outside_root())?.map(|outside| outside.keeper))
 }
 
-/// The key files of a metadata server, with its root key if that is kept outside. Changes no file: the server may be
+/// Starts to renew the token of a running server, if Vault keeps its root key.
+pub(crate) fn start_token_renewal(home: &ServerFolder) -> Result<Option<BackgroundTask>> {
+    Ok(match keeper(home)? {
+        Some(Keeper::Vault(vault)) => Some(BackgroundTask::spawn(vault_token::keep_alive(vault))),
+        _ => None,
+    })
+}
+
+/// The key files of a metadata server, with its root key if that is kept outside. Changes none of them: the server may be
 /// running, and changing them itself.
 pub(crate) async fn open(home: &ServerFolder, patience: Patience) -> Result<KeyFiles> {
     let files = home.keys();
@@ -143,7 +159,7 @@ async fn fetch(home: &ServerFolder, outside: &Outside, patience: Patience) -> Re
         };
     }
     loop {
-        match keeper.unwrap(&outside.wrapped).await {
+        match keeper.unwrap(home, patience, &outside.wrapped).await {
             Err(error) if patience == Patience::Server => {
                 tracing::warn!(
                     "this server waits for its root key, from {}: {error:#}",
@@ -179,11 +195,11 @@ pub(crate) async fn change(
         secrets.reseal(&new, &*provider, owner)?;
         return put_in_place(home);
     };
-    let wrapped = keeper.wrap(&root).await?;
+    let wrapped = keeper.wrap(home, &root).await?;
     if let Keeper::Shares(shares) = &keeper {
         hand_out(&shares.split(&root))?;
     } else {
-        let back = keeper.unwrap(&wrapped).await?;
+        let back = keeper.unwrap(home, Patience::Command, &wrapped).await?;
         ensure!(back == root, "{} gave back another key", keeper.describe());
     }
     let outside = toml::to_string(&Outside { wrapped, keeper })?;
