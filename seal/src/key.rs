@@ -6,6 +6,7 @@ use crate::{SUITE, SUITE_ITEM_KEYS};
 use std::fmt;
 use types::ClusterId;
 use types::secret::DataKey;
+use types::wire::recovery::KeyFilesProof;
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 /// 256 random bits.
@@ -95,6 +96,14 @@ impl RingKey {
     /// these bytes.
     pub fn prove(&self, binding: &[u8; 32]) -> [u8; 32] {
         *key_derivation::derive_key(self.expose(), Some(binding), KeyPurpose::Peer)
+    }
+
+    /// Proves to a metadata server that a copy of key files has this key.
+    pub fn prove_kept(&self) -> KeyFilesProof {
+        KeyFilesProof {
+            ring: self.version,
+            proof: *key_derivation::derive_key(self.expose(), None, KeyPurpose::Kept),
+        }
     }
 }
 

@@ -31,6 +31,8 @@ pub(crate) enum KeyPurpose {
     Access,
     /// Proof between two holders of a ring key on a connection.
     Peer,
+    /// Proof that an operator keeps a ring key.
+    Kept,
     /// A customer's part in the keys of an object.
     CustomerKey,
     /// What recognises a customer's key.
@@ -54,6 +56,7 @@ impl KeyPurpose {
             Self::Backup => b"strongroom metadata backup v1",
             Self::Access => b"strongroom access list v1",
             Self::Peer => b"strongroom metadata peer v1",
+            Self::Kept => b"strongroom kept key files v1",
             Self::CustomerKey => b"strongroom customer key v1",
             Self::CustomerKeyDigest => b"strongroom customer key digest v1",
             Self::NamedKey => b"strongroom named key v1",

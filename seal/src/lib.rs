@@ -13,9 +13,10 @@
 //! KEK      ──HKDF───> manifest key             MACs of manifest rows                     [`manifest`]
 //! storage key ─HKDF─> frame keys               log and snapshot files                    [`frame`]
 //! DEK + other ─HKDF─> bound data key           segments under SSE-C and SSE-KMS          [`binding`]
+//! recovery key ─HPKE─> ring keys               the file `keys` of each backup            [`recovery`]
 //! ```
 //!
-//! - All sealed data is `nonce (12) ‖ ciphertext ‖ tag (16)` by AES-256-GCM. The provider draws a random nonce for each
+//! - All other sealed data is `nonce (12) ‖ ciphertext ‖ tag (16)` by AES-256-GCM. The provider draws a random nonce for each
 //!   call, so a retry never uses one twice.
 //! - A key of AES-GCM may seal a limited number of items. Ring keys and KEKs have no limit, so each item gets an AES
 //!   key of its own, derived from them (`item_key`). The other keys seal few enough: the segments of one blob, the
@@ -41,6 +42,7 @@ mod key_derivation;
 pub mod manifest;
 pub mod md5;
 pub mod provider;
+pub mod recovery;
 pub mod row;
 pub mod segment;
 pub mod wrap;

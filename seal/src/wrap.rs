@@ -12,9 +12,10 @@
 //! issued to a gateway     bucket (8) ‖ blob (8) ‖ session (8) ‖ expiry (8)
 //! a KEK                   bucket (8) ‖ KEK version (4)
 //! secrets of a server     cluster id (16) ‖ node id (8)
+//! settings in a backup    cluster id (16)
 //! ```
 //!
-//! So a wrap in a row that was changed, or that was copied from another object, does not open. The four have different
+//! So a wrap in a row that was changed, or that was copied from another object, does not open. The five have different
 //! lengths and cannot be confused. The commitment is HKDF-SHA-256 of the wrapped secret (`key_derivation`), so that
 //! nobody can make a wrap that opens to two keys.
 
@@ -243,6 +244,32 @@ pub fn unwrap_server_secrets(
 ) -> Result<Zeroizing<Vec<u8>>, UnwrapError> {
     let context = server_secrets_data(cluster, node);
     unwrap(provider, (root.header(), root.expose()), context, wrapped)
+}
+
+/// Wraps a server's settings for a backup. They may hold the key of a certificate.
+pub fn wrap_settings(
+    provider: &dyn Provider,
+    ring: &RingKey,
+    cluster: ClusterId,
+    settings: &[u8],
+) -> Bytes {
+    let ring = ring.clone().with_item_keys();
+    let context = cluster.as_bytes().to_vec();
+    wrap(provider, (ring.header(), ring.expose()), context, settings)
+}
+
+/// Unwraps the settings in a backup.
+///
+/// # Errors
+/// When they are of another cluster, or were wrapped under another ring key.
+pub fn unwrap_settings(
+    provider: &dyn Provider,
+    ring: &RingKey,
+    wrapped: &[u8],
+    cluster: ClusterId,
+) -> Result<Zeroizing<Vec<u8>>, UnwrapError> {
+    let context = cluster.as_bytes().to_vec();
+    unwrap(provider, (ring.header(), ring.expose()), context, wrapped)
 }
 
 /// The version of the key under which something was wrapped.

@@ -6,6 +6,7 @@
 //! command/       the operator's commands; client/ calls servers, output/ prints
 //! dev/           all servers in one process
 //! role/          one server as a process: metadata, storage, gateway; and the parts that `dev` shares with them
+//! backup/        backups of the metadata: their schedule, copies in S3, and the keys that open them
 //! admin/         what a server reports, and what an operator may do to its disks
 //! disks/         which disk is in which folder
 //! certificates/  certificates on disk: read, renewed, reported to the cluster
@@ -24,10 +25,12 @@
 mod admin;
 mod audit_row;
 mod background_task;
+mod backup;
 mod certificates;
 mod cluster_profile;
 mod command;
 mod console;
+mod date;
 mod dev;
 mod disks;
 mod files;
@@ -43,6 +46,7 @@ mod server_folder;
 mod shutdown_signal;
 mod stdout;
 mod traces;
+mod typed_secret;
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
@@ -120,6 +124,8 @@ enum Command {
     Crypto(command::crypto::Options),
     /// Destroy what was deleted, for good, as one of two operators
     Destroy(command::destroy::Options),
+    /// Show whether the metadata could be restored; make and confirm the keys that are kept for it
+    Recovery(command::recovery::Options),
     /// Show or change who keeps the root key of a metadata server: a file, a vault, an HSM, a program or people
     RootKey(command::root_key::Options),
     /// Give a metadata server that starts your share of its root key
@@ -182,6 +188,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Bucket(options) => command::bucket::run(options),
         Command::Crypto(options) => command::crypto::run(&options),
         Command::Destroy(options) => command::destroy::run(options),
+        Command::Recovery(options) => command::recovery::run(options),
         Command::RootKey(options) => command::root_key::run(options),
         Command::Unseal(options) => command::root_key::unseal(&options),
         Command::Support(options) => command::support::run(options),

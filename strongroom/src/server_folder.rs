@@ -12,6 +12,7 @@
 //! log/, sled/        its log and snapshots; its cache
 //! audit/             its audit trail, if it was ever on
 //! backups/           its backups of the metadata, unless its configuration names another folder
+//! before-restore-*/  a metadata server that was here before a restore
 //! begun              the server has had a log: if the log is missing, it was lost
 //! operator.pem, profile.toml   of the first server: certificate and profile of the first operator
 //! certificates/      certificates of operators and monitors that were made here, until the cluster knows them
@@ -19,7 +20,8 @@
 
 use crate::files::{self, FileAccess};
 use anyhow::{Context, Result, bail};
-use metadata::server_secrets::KeyFiles;
+use metadata::server_secrets::{AuthorityKey, KeyFiles, ServerSecrets};
+use std::fs;
 use std::path::{Path, PathBuf};
 use types::wire::admin::ServerRole;
 
@@ -88,6 +90,16 @@ impl ServerFolder {
         KeyFiles::new(self.0.join("root.key"), self.0.join("slot"))
     }
 
+    /// The key of the cluster's authority, among the keys of this folder.
+    pub(crate) fn authority_key<'a>(&self, secrets: &'a ServerSecrets) -> Result<&'a AuthorityKey> {
+        secrets.authority.as_ref().with_context(|| {
+            format!(
+                "{} does not hold the authority's key; it was not made by `strongroom init` or `strongroom join`",
+                self.keys().slot.display()
+            )
+        })
+    }
+
     /// Who keeps the root key, if it is not in `root.key`.
     pub(crate) fn outside_root(&self) -> PathBuf {
         self.0.join("root.toml")
@@ -130,6 +142,59 @@ impl ServerFolder {
 
     pub(crate) fn begun_marker(&self) -> PathBuf {
         self.0.join("begun")
+    }
+
+    /// Moves a stopped metadata server into a new subfolder, and returns that. Its backups and the operator's own files
+    /// stay. `None`: there is no server.
+    pub(crate) fn set_aside(&self, subfolder: &str) -> Result<Option<PathBuf>> {
+        // The configuration goes first: without it, nothing starts the rest.
+        let parts = [
+            self.config(ServerRole::Metadata),
+            self.keys().slot,
+            self.keys().root,
+            self.outside_root(),
+            self.next_root_key(),
+            self.next_outside_root(),
+            self.log(),
+            self.row_store(),
+            self.audit(),
+            self.certificates(),
+            self.begun_marker(),
+            self.joining_key(),
+            self.certificate(),
+            self.ca(),
+            self.operator(),
+            self.profile(),
+        ];
+        let parts: Vec<_> = parts.iter().filter(|part| part.exists()).collect();
+        if parts.is_empty() {
+            return Ok(None);
+        }
+        if [ServerRole::Storage, ServerRole::Gateway].map(|role| self.config(role).exists())
+            != [false; 2]
+        {
+            bail!(
+                "{} holds another server than a metadata server",
+                self.0.display()
+            );
+        }
+        let _lock = files::lock(&self.0)?;
+        let aside = self.0.join(subfolder);
+        fs::create_dir(&aside).with_context(|| format!("making {}", aside.display()))?;
+        files::make_folder(&aside)?;
+        for part in parts {
+            let moved = fs::rename(part, aside.join(part.strip_prefix(&self.0)?));
+            moved.with_context(|| format!("moving {}", part.display()))?;
+        }
+        for folder in [&aside, &self.0] {
+            fs::File::open(folder)?.sync_all()?;
+        }
+        Ok(Some(aside))
+    }
+
+    /// The key of a server while it joins.
+    pub(crate) fn joining_key(&self) -> PathBuf {
+        self.0.join("joining.key")
     }
 
     /// Writes the certificate of the authority, and key and certificate of the server.

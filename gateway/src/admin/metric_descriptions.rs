@@ -197,6 +197,22 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "When this server wrote its last backup of the metadata; 0: it has none",
     ),
     (
+        "strongroom_metadata_backup_copy_timestamp_seconds",
+        "When this server wrote the newest of its backups that has a whole copy at backup_s3; 0: none has",
+    ),
+    (
+        "strongroom_metadata_backup_copies_waiting",
+        "Backups of this server that are not yet copied to backup_s3",
+    ),
+    (
+        "strongroom_metadata_backup_copy_failing",
+        "1 while this server cannot copy its backups to backup_s3, or remove old copies there",
+    ),
+    (
+        "strongroom_metadata_kept_keys_outdated",
+        "1 while the key files that operators keep open no new backup",
+    ),
+    (
         "strongroom_audit_export_failing",
         "1 while audit records cannot be sent to the syslog server or the archive",
     ),

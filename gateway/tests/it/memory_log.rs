@@ -33,11 +33,11 @@ impl MemoryLog {
         }
     }
 
-    /// The log of a cluster whose time has moved before. So it keeps its feature level, the last one before this
-    /// build's.
+    /// The log of a cluster whose time has moved before. So it keeps its feature level, the last one without
+    /// versions of objects.
     pub(crate) async fn older() -> Self {
         let log = Self::new();
-        let level = feature_level::KNOWN - 1;
+        let level = feature_level::VERSIONS - 1;
         let (from_ms, elapsed_ms) = (0, 1);
         for command in [
             Command::Raise(RaiseLevel { level }),

@@ -1,53 +1,47 @@
-//! Backups: writes a snapshot file that the cluster's ring key opens, and makes a new metadata server from one.
+//! Backups: writes a snapshot file that the cluster's ring key opens. `restore.rs` makes a new metadata server from one.
 //!
 //! ```text
 //! NAME/snapshot   like a server's own snapshot file, but sealed under the cluster's backup key (`seal::key`)
-//! NAME/about      text: the cluster, the version of the ring key, and the last log entry in the backup
+//! NAME/settings   from feature level 8 on: the settings of the server that wrote it
+//! NAME/keys       if there is a recovery key: the cluster's keys, sealed for it
+//! NAME/about      text: the cluster, the keys that open it, and the last log entry in the backup
 //! ```
 //!
 //! A folder under its final name is complete: it is written under another name, synced, read back, and then renamed.
 //! Whoever has the ring key can open it. Every metadata server's key file contains it.
-//!
-//! A restore begins a new log where the backup ends, with one new server. That server can vote freely, because its id
-//! is new.
+
+mod folder;
+mod restore;
+
+pub use folder::{
+    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, StoredBackup,
+    stored_backups,
+};
+pub use restore::Restore;
 
 use super::node::RaftNode;
-use super::rebuild::{self, RebuildError};
-use super::state_machine::ApplyLock;
-use super::type_config::{AppliedMark, Membership, StoredMembership, Vote};
+use super::rebuild::RebuildError;
 use crate::replicated_log::LogError;
 use crate::state_machine::snapshot_schedule::take_snapshot;
 use crate::storage::blocking::BlockingMode;
 use crate::storage::frame_file::FrameSealer;
-use crate::storage::log;
-use crate::storage::log::{LogConfig, LogOpenError, VerifiedSnapshot};
-use crate::storage::snapshot::{SnapshotError, SnapshotFile, SnapshotStore, encode_rows};
+use crate::storage::log::LogOpenError;
+use crate::storage::snapshot::{SnapshotError, SnapshotFile, SnapshotStore};
 use disk::{Disk, EngineChoice};
-use futures::future::{BoxFuture, LocalBoxFuture};
-use metadata_state::feature_level;
-use metadata_state::restore::access_list::AccessList;
-use metadata_state::restore::archived_group_table::ArchivedGroupTable;
-use metadata_state::restore::restored_rows::{
-    RecoveryNotes, RestoreRowsError, RestoredServer, restore_rows,
-};
-use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{RING_KEY, RingRow};
-use openraft::BasicNode;
-use openraft::storage::RaftLogStorage;
+use folder::{is_name, sweep, unfinished};
+use futures::future::BoxFuture;
+use metadata_state::restore::restored_rows::RestoreRowsError;
+use metadata_state::store::StoreError;
 use seal::{Provider, RingKey, StorageKey};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use types::wire::metadata::WallTime;
-use types::{ByteCount, ClusterId, NodeId};
+use types::wire::recovery::RecoveryKeyId;
+use types::{ByteCount, ClusterId};
 
-const DESCRIPTION_FILE: &str = "about";
-const FIRST_LINE: &str = "strongroom metadata backup, format 1";
-/// Bytes of rows in one frame.
-const PIECE: usize = 512 << 10;
 /// How long writing a snapshot may take. Ten million names take minutes.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
@@ -77,8 +71,13 @@ pub enum BackupError {
     #[error("{} is not the description of a backup", .0.display())]
     About(PathBuf),
     /// The backup's ring key is missing.
-    #[error("it was sealed under ring key {0}, which the slot does not hold")]
+    #[error("it was sealed under ring key {0}, which these keys do not hold")]
     NoRingKey(u32),
+    /// Some of the backup's rows need ring keys that a destruction has erased.
+    #[error(
+        "some of it is sealed under ring keys before {0}, which a destruction has erased: restore a later backup"
+    )]
+    ErasedRingKeys(u32),
     /// The backup's snapshot file cannot be read or written.
     #[error("the backup's snapshot")]
     File(#[from] SnapshotError),
@@ -96,54 +95,20 @@ pub enum BackupError {
     Log(#[from] LogOpenError),
 }
 
+/// What a backup has besides the rows, from feature level 8 on. The caller has sealed it.
+#[derive(Clone, Debug)]
+pub struct BackupAttachments {
+    /// Now.
+    pub written: WallTime,
+    /// The content of [`SETTINGS_FILE`].
+    pub settings: Vec<u8>,
+    /// The recovery key, and the content of [`KEYS_FILE`].
+    pub keys: Option<(RecoveryKeyId, Vec<u8>)>,
+}
+
 fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
     let path = path.to_owned();
     |source| BackupError::Io { path, source }
-}
-
-/// What is known about a backup without its key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BackupDescription {
-    /// The cluster whose metadata it contains.
-    pub cluster: ClusterId,
-    /// The version of the ring key that opens it.
-    pub ring: u32,
-    /// The last log entry in it.
-    pub entry: u64,
-}
-
-impl BackupDescription {
-    /// Reads the description in a backup's folder.
-    ///
-    /// # Errors
-    /// When there is none that this build understands.
-    pub fn read(folder: &Path) -> Result<Self, BackupError> {
-        let path = folder.join(DESCRIPTION_FILE);
-        let text = fs::read_to_string(&path).map_err(io_error_at(&path))?;
-        Self::parse(&text).ok_or(BackupError::About(path))
-    }
-
-    fn parse(text: &str) -> Option<Self> {
-        let mut lines = text.lines();
-        let mut value = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
-        value("strongroom")
-            .filter(|rest| FIRST_LINE.ends_with(rest))
-            .map(drop)?;
-        Some(Self {
-            cluster: ClusterId::parse(value("cluster")?)?,
-            ring: value("ring")?.parse().ok()?,
-            entry: value("entry")?.parse().ok()?,
-        })
-    }
-
-    fn text(&self) -> String {
-        let Self {
-            cluster,
-            ring,
-            entry,
-        } = self;
-        format!("{FIRST_LINE}\ncluster {cluster}\nring {ring}\nentry {entry}\n")
-    }
 }
 
 fn folder_disk(folder: &Path) -> Result<Arc<dyn Disk>, BackupError> {
@@ -174,6 +139,7 @@ impl RaftNode {
         provider: Arc<dyn Provider>,
         ring: &'a RingKey,
         cluster: ClusterId,
+        attachments: Option<BackupAttachments>,
     ) -> BoxFuture<'a, Result<BackupDescription, BackupError>> {
         Box::pin(async move {
             if !is_name(name) {
@@ -189,13 +155,16 @@ impl RaftNode {
             let current = self.take_current_snapshot(SNAPSHOT_TIMEOUT).await?;
             fs::create_dir_all(&folder).map_err(io_error_at(&folder))?;
             let backup = open(folder_disk(&folder)?, provider, ring, cluster).await?;
-            let about = write_onto(&backup, &current, ring, cluster).await?;
-            let path = folder.join(DESCRIPTION_FILE);
-            let noted = fs::File::create(&path).and_then(|mut file| {
-                file.write_all(about.text().as_bytes())?;
-                file.sync_all()
-            });
-            noted.map_err(io_error_at(&path))?;
+            let mut about = write_onto(&backup, &current, ring, cluster).await?;
+            if let Some(attachments) = attachments {
+                about.written = Some(attachments.written);
+                write_file(&folder.join(SETTINGS_FILE), &attachments.settings)?;
+                if let Some((id, keys)) = attachments.keys {
+                    about.recovery_key = Some(id);
+                    write_file(&folder.join(KEYS_FILE), &keys)?;
+                }
+            }
+            write_file(&folder.join(DESCRIPTION_FILE), about.text().as_bytes())?;
             let named = sync_folder(&folder)
                 .and_then(|()| fs::rename(&folder, &whole))
                 .and_then(|()| sync_folder(under));
@@ -254,54 +223,6 @@ impl RaftNode {
     }
 }
 
-fn is_name(name: &str) -> bool {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    !name.is_empty() && !name.starts_with('.') && name.chars().all(allowed)
-}
-
-/// The folder of a backup that is not complete yet.
-fn unfinished(under: &Path, name: &str) -> PathBuf {
-    under.join(format!(".{name}.new"))
-}
-
-/// The newest of the backups under `under`, and when it was written. `None`: there is none.
-///
-/// # Errors
-/// When the folder exists and cannot be read.
-pub fn newest_backup(under: &Path) -> io::Result<Option<(SystemTime, PathBuf)>> {
-    let entries = match fs::read_dir(under) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        entries => entries?,
-    };
-    let mut newest = None;
-    for entry in entries {
-        let entry = entry?;
-        if entry.file_name().to_str().is_some_and(is_name) {
-            let about = fs::metadata(entry.path().join(DESCRIPTION_FILE));
-            let written = about.and_then(|about| about.modified()).ok();
-            newest = newest.max(written.map(|written| (written, entry.path())));
-        }
-    }
-    Ok(newest)
-}
-
-/// Removes unfinished backups.
-fn sweep(under: &Path) -> Result<(), BackupError> {
-    let entries = match fs::read_dir(under) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        entries => entries.map_err(io_error_at(under))?,
-    };
-    for entry in entries {
-        let path = entry.map_err(io_error_at(under))?.path();
-        let name = path.file_name().and_then(|name| name.to_str());
-        let name = name.and_then(|name| name.strip_prefix('.')?.strip_suffix(".new"));
-        if name.is_some_and(is_name) && path.is_dir() {
-            fs::remove_dir_all(&path).map_err(io_error_at(&path))?;
-        }
-    }
-    Ok(())
-}
-
 async fn write_onto(
     backup: &SnapshotStore,
     current: &Arc<SnapshotFile>,
@@ -313,229 +234,19 @@ async fn write_onto(
         cluster,
         ring: ring.version(),
         entry: written.label.applied.map_or(0, |at| at.index),
+        written: None,
+        recovery_key: None,
     })
+}
+
+fn write_file(path: &Path, bytes: &[u8]) -> Result<(), BackupError> {
+    let written = fs::File::create(path).and_then(|mut file| {
+        file.write_all(bytes)?;
+        file.sync_all()
+    });
+    written.map_err(io_error_at(path))
 }
 
 fn sync_folder(folder: &Path) -> io::Result<()> {
     fs::File::open(folder)?.sync_all()
-}
-
-/// A metadata server to make from a backup.
-pub struct Restore<'a> {
-    /// The backup's folder.
-    pub backup: &'a Path,
-    /// The cluster's ring keys.
-    pub rings: &'a [RingKey],
-    /// Provides the cryptography.
-    pub provider: Arc<dyn Provider>,
-    /// The new server's own key.
-    pub storage: StorageKey,
-    /// Folder for its cached rows. It must be empty.
-    pub store: &'a Path,
-    /// Disk for its log. It must be empty.
-    pub log: Arc<dyn Disk>,
-    /// The address where others will reach it.
-    pub address: String,
-    /// Now, for display.
-    pub wall: WallTime,
-    /// Group tables that storage servers have kept. They say where slots have moved since the backup, and who had
-    /// access.
-    pub noted: Vec<ArchivedGroupTable>,
-    /// Whether the backup decides who has access if those tables do not. Otherwise nobody has.
-    pub access_as_backed_up: bool,
-}
-
-impl<'a> Restore<'a> {
-    /// Makes the server's snapshot, log and cache. It is alone in its cluster, and leads as soon as it is started.
-    ///
-    /// # Errors
-    /// When the backup is damaged or of a later build, or a disk fails.
-    pub fn run(self) -> LocalBoxFuture<'a, Result<RestoredServer, BackupError>> {
-        Box::pin(async move {
-            let (about, disk) = (
-                BackupDescription::read(self.backup)?,
-                folder_disk(self.backup)?,
-            );
-            self.make(about, disk, BlockingMode::Offload).await
-        })
-    }
-
-    /// The same on the calling thread, from a backup on a disk (see [`RaftNode::backup_onto`]), so that a simulation
-    /// can repeat it. The `backup` folder is not used.
-    ///
-    /// # Errors
-    /// As [`Restore::run`].
-    pub fn run_from(
-        self,
-        about: BackupDescription,
-        disk: Arc<dyn Disk>,
-    ) -> LocalBoxFuture<'a, Result<RestoredServer, BackupError>> {
-        Box::pin(async move { self.make(about, disk, BlockingMode::Inline).await })
-    }
-
-    async fn make(
-        self,
-        about: BackupDescription,
-        disk: Arc<dyn Disk>,
-        apart: BlockingMode,
-    ) -> Result<RestoredServer, BackupError> {
-        let ring = self.rings.iter().find(|ring| ring.version() == about.ring);
-        let ring = ring.ok_or(BackupError::NoRingKey(about.ring))?;
-        let backup = open(disk, Arc::clone(&self.provider), ring, about.cluster);
-        let backup = backup.await?;
-        let missing = SnapshotError::from(io::Error::from(io::ErrorKind::NotFound));
-        let file = backup.verify_current().await?.ok_or(missing)?;
-        let (store, _) = Store::open(self.store)?;
-        let store = Arc::new(store);
-        rebuild::load(&store, &Arc::new(ApplyLock::of(apart)), &file).await?;
-        feature_level::check_known(&*store)?;
-
-        let (made, label) = self.change(&store, &file)?;
-        let verified = Arc::new(VerifiedSnapshot::default());
-        let sealing = FrameSealer::new(self.provider, self.storage);
-        let log = Arc::clone(&self.log);
-        let snapshots = SnapshotStore::open(log, sealing.clone(), Arc::clone(&verified)).await?;
-        write(&store, &label, &snapshots).await?;
-        begin_log(self.log, sealing, verified, &label, made.node).await?;
-        store.close_clean()?;
-        Ok(made)
-    }
-
-    /// Changes the rows into those of a cluster that goes on. Returns the new server, and the label of its state.
-    fn change(
-        &self,
-        store: &Store,
-        backup: &SnapshotFile,
-    ) -> Result<(RestoredServer, AppliedMark), BackupError> {
-        let applied = backup.label.applied_id();
-        let entry = applied.map_or(0, |at| at.index);
-        let mut txn = store.begin();
-        let address = self.address.clone();
-        let since = RecoveryNotes {
-            noted: &self.noted,
-            access: &self.access_lists(),
-            access_as_backed_up: self.access_as_backed_up,
-        };
-        let made = restore_rows(&mut txn, self.wall, address, entry, &since)?;
-        let node = made.node.get();
-        // There may have been newer ring keys since the backup, and no later key may get the version of one of them.
-        // The copy of the keys that was enough for this restore must also be enough for the next one.
-        let ring = RING_KEY.get(&txn, &())?.unwrap_or_default();
-        let held = self.rings.iter().map(RingKey::version).max();
-        let last = ring.last.max(held.unwrap_or(0));
-        RING_KEY.put(&mut txn, &(), &RingRow { last, ..ring });
-        let voters = vec![BTreeSet::from([node])];
-        let nodes = BTreeMap::from([(node, BasicNode::new(&self.address))]);
-        let alone = Membership::new(voters, nodes).expect("one server is a membership");
-        let label = AppliedMark::new(applied, &StoredMembership::new(applied, alone));
-        store.commit(txn.into_changes(), &types::codec::encode(&label))?;
-        Ok((made, label))
-    }
-
-    /// The access lists of the tables. One that does not open is damaged or forged, and the others say the same.
-    fn access_lists(&self) -> Vec<AccessList> {
-        let sealed = self.noted.iter().filter_map(|noted| noted.access.as_ref());
-        let opened = sealed.filter_map(|sealed| {
-            let list = AccessList::open(&*self.provider, self.rings, sealed);
-            list.inspect_err(|error| tracing::warn!(%error, "an access list cannot be used"))
-                .ok()
-        });
-        opened.collect()
-    }
-}
-
-/// Writes the rows as the new server's snapshot.
-async fn write(
-    store: &Store,
-    label: &AppliedMark,
-    snapshots: &SnapshotStore,
-) -> Result<(), BackupError> {
-    let mut writer = snapshots.begin(label).await?;
-    let (mut piece, mut bytes) = (Vec::new(), 0);
-    for row in store.rows() {
-        let row = row?;
-        bytes += row.0.len() + row.1.len();
-        piece.push(row);
-        if bytes >= PIECE {
-            writer.add(&encode_rows(&piece)).await?;
-            piece.clear();
-            bytes = 0;
-        }
-    }
-    writer.add(&encode_rows(&piece)).await?;
-    let file = snapshots.finish(writer).await?;
-    snapshots.publish(&file).await?;
-    Ok(())
-}
-
-/// Creates a log that goes on after the snapshot.
-async fn begin_log(
-    disk: Arc<dyn Disk>,
-    sealing: FrameSealer,
-    verified: Arc<VerifiedSnapshot>,
-    label: &AppliedMark,
-    node: NodeId,
-) -> Result<(), BackupError> {
-    let sizes = LogConfig {
-        segment: ByteCount::new(64 << 20),
-        cache: ByteCount::ZERO,
-    };
-    let (mut log, _, task) = log::open(disk, sizes, sealing, verified).await?;
-    if let Some(applied) = label.applied_id() {
-        // This term is as high as that of the last entry, so later terms are higher.
-        let vote = Vote::new(applied.leader_id.term, node.get());
-        let begun = async {
-            RaftLogStorage::save_vote(&mut log, &vote).await?;
-            RaftLogStorage::purge(&mut log, applied).await
-        };
-        begun.await.map_err(SnapshotError::from)?;
-    }
-    drop(log);
-    task.ended().await;
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A description's text stays the same, and is understood again. A changed one is refused.
-    #[test]
-    fn descriptions_read_back() {
-        let about = BackupDescription {
-            cluster: ClusterId::new([7; 16]),
-            ring: 3,
-            entry: 12,
-        };
-        let text = about.text();
-        let stored = golden::check(env!("CARGO_MANIFEST_DIR"), "backup-about", text.as_bytes());
-        let stored = String::from_utf8(stored).unwrap();
-        assert_eq!(BackupDescription::parse(&stored), Some(about));
-        assert_eq!(
-            BackupDescription::parse(&text.replace("format 1", "format 2")),
-            None
-        );
-        assert_eq!(
-            BackupDescription::parse(&text.replace("ring 3\n", "")),
-            None
-        );
-        assert_eq!(BackupDescription::parse(""), None);
-    }
-
-    /// The newest complete backup counts. Unfinished ones and other folders do not.
-    #[test]
-    fn the_newest_backup_is_found() {
-        let folder = tempfile::tempdir().unwrap();
-        let under = folder.path().join("backups");
-        assert_eq!(newest_backup(&under).unwrap(), None);
-        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
-        for (name, seconds) in [("monday", 200), ("sunday", 100), (".tuesday.new", 300)] {
-            fs::create_dir_all(under.join(name)).unwrap();
-            let about = fs::File::create(under.join(name).join(DESCRIPTION_FILE)).unwrap();
-            about.set_modified(at(seconds)).unwrap();
-        }
-        fs::create_dir_all(under.join("other")).unwrap();
-        let newest = (at(200), under.join("monday"));
-        assert_eq!(newest_backup(&under).unwrap(), Some(newest));
-    }
 }

@@ -34,7 +34,10 @@ pub mod time;
 pub mod trail;
 mod type_config;
 
-pub use backup::{BackupDescription, BackupError, Restore, newest_backup};
+pub use backup::{
+    BackupAttachments, BackupDescription, BackupError, DESCRIPTION_FILE, KEYS_FILE, Restore,
+    SETTINGS_FILE, SNAPSHOT_FILE, StoredBackup, stored_backups,
+};
 pub use config::NodeConfig;
 pub use network::{MessageFaults, Network, PeerChannel, RaftCallHandler};
 pub use node::{InitializeError, NodeStatus, RaftNode, StartError};

@@ -27,6 +27,7 @@
 
 mod accounts;
 mod audit;
+mod cluster_keys;
 mod endpoint;
 pub mod keyring;
 mod leader;
@@ -47,6 +48,7 @@ pub use endpoint::{replica, replica_supervisor, request_router};
 pub use keyring::sealed_values;
 pub use objects::write_condition;
 
+pub use cluster_keys::{ClusterKeys, OpenKeysError};
 pub use endpoint::replica::{Replica, ReplicaConfig, ReplicaError};
 pub use endpoint::replica_supervisor::ReplicaSupervisor;
 pub use endpoint::request_router::RequestRouter;
@@ -67,7 +69,7 @@ pub use metadata_state::placement::{
 };
 pub use metadata_state::queries::{
     blob_pieces, copy_source, datasets, deletion_plan, expiry, listing, manifest, object_list,
-    object_lookup, sharing_rules, stale_rows, upload_queries, version_list, versions,
+    object_lookup, ring_seals, sharing_rules, stale_rows, upload_queries, version_list, versions,
 };
 pub use metadata_state::reply::{Refusal, Reply};
 pub use metadata_state::restore::access_list::{AccessList, AccessSource, OpenAccessListError};

@@ -19,6 +19,7 @@ mod downtime;
 mod enrolment;
 mod label_names;
 mod readmission;
+mod recovery;
 mod ring_key_rotation;
 mod server_removal;
 mod tokens;
@@ -43,7 +44,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use types::wire::admin::{ServerInfo, ServerRole, ServerSettings};
 use types::wire::metadata::MetadataError;
+use types::wire::recovery::ServerBackups;
 use types::{ClusterId, NodeId};
+use zeroize::Zeroizing;
 
 /// How often removed servers and withdrawn certificates are looked up.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -58,6 +61,9 @@ pub struct RegistrarConfig {
     pub secrets: SecretsFile,
     /// Settings that joining metadata servers get.
     pub settings: ServerSettings,
+    /// Its other settings, such as those of backups and the audit. Backups carry them, and joining metadata servers get
+    /// them.
+    pub shared_settings: Zeroizing<String>,
     /// The folder for backups.
     pub backups: PathBuf,
 }
@@ -86,7 +92,13 @@ impl Registrar {
     ) -> Arc<Self> {
         let gate = Arc::new(ReadmissionGate::default());
         if let Some(config) = &config {
-            backups::record_last_backup(&config.backups);
+            *server.own_backups() = Some(ServerBackups {
+                server: node.id(),
+                newest: None,
+                failure: None,
+                copies: None,
+            });
+            server.record_newest_backup(&config.backups);
         }
         // The gate has to know who may be admitted before anybody calls.
         if let Err(error) = gate.learn(&node.applied_rows()) {

@@ -42,6 +42,7 @@ use types::wire::metadata::{
     SetObjectLock, SetTags, SetVersioning, Tags, UploadPage, VersionPage, VersionTags, WallTime,
     WriteLease,
 };
+use types::wire::recovery::ServerBackups;
 use types::wire::usage::QuotaCheck;
 use types::{BucketName, Label, ObjectKey};
 
@@ -98,6 +99,8 @@ pub struct MetadataServer {
     pub(crate) disk_reports: Mutex<DiskReports>,
     /// Held while the list is read again.
     pub(crate) access: tokio::sync::Mutex<Option<crate::upkeep::sealed_access::CachedAccessList>>,
+    /// The state of this server's backups. None if it has no folder for them.
+    pub(crate) backups: Mutex<Option<ServerBackups>>,
     /// The last reading of the leader's clock.
     pub(crate) clock: Mutex<Option<ClockReading>>,
     /// When the wall clock was last compared with those of the other servers.
@@ -138,6 +141,7 @@ impl MetadataServer {
             tally: Arc::default(),
             disk_reports: Mutex::default(),
             access: tokio::sync::Mutex::default(),
+            backups: Mutex::default(),
             clock: Mutex::default(),
             confirmed_clock: Mutex::default(),
             dataset_searches: Mutex::default(),

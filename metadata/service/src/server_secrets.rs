@@ -1,4 +1,4 @@
-//! A metadata server's key file: the keys that are never in the log, the store, a snapshot or a backup.
+//! A metadata server's key file: the keys that are never in the log, the store or a snapshot.
 //!
 //! ```text
 //! key file `slot`   magic (8) ‖ format version (4) ‖ cluster (16) ‖ node (8) ‖ wrap length (4)

@@ -21,7 +21,7 @@ const IMPURE: [&str; 14] = [
     "f32",
 ];
 /// Tables of the cluster half. They may live on other servers than a namespace one day.
-const CLUSTER_TABLES: [&str; 32] = [
+const CLUSTER_TABLES: [&str; 33] = [
     "ACCESS_KEYS",
     "APPROVALS",
     "ATTACHED_POLICIES",
@@ -44,6 +44,7 @@ const CLUSTER_TABLES: [&str; 32] = [
     "NODES",
     "POLICIES",
     "READMISSION",
+    "RECOVERY",
     "REPLACEMENTS",
     "RING_KEY",
     "ROLES",

@@ -23,7 +23,8 @@ use types::wire::metadata::WallTime;
 pub use crate::tables::{LabelWord, SealedTags};
 pub use cluster::{
     ApprovalCommand, BeginMove, CertificateCommand, CertificateEvidence, ClusterCommand,
-    DeleteTarget, DestructionCommand, EndMove, MemberSwap, NamedKeyCommand, RingCommand,
+    DeleteTarget, DestructionCommand, EndMove, MemberSwap, NamedKeyCommand, RecoveryCommand,
+    RingCommand,
 };
 pub use lifecycle::{Expire, ExpiredKind, ExpiredVersion};
 pub use namespace::{

@@ -30,6 +30,7 @@
 //!         buckets may get another label
 //!         what was deleted may be destroyed
 //!         gateways write continuation tokens of version 2
+//! 8       operators confirm a recovery key, or the key files that they keep; backups carry keys and settings
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -42,7 +43,7 @@ use crate::store::txn::Rows;
 use crate::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
 
 /// The highest level that this build knows.
-pub const KNOWN: u32 = 7;
+pub const KNOWN: u32 = 8;
 /// The level of a state that has no level row.
 pub const FIRST: u32 = 1;
 
@@ -109,6 +110,8 @@ pub const DELETION_TARGETS: u32 = 7;
 pub const RACKS: u32 = 7;
 /// Buckets may get another label.
 pub const RELABELLING: u32 = 7;
+/// There may be a recovery key, and backups carry keys and settings.
+pub const RECOVERY_KEYS: u32 = 8;
 
 /// The level of the cluster half.
 ///

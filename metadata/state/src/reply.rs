@@ -379,6 +379,9 @@ pub enum Refusal {
     /// Rows are left under an earlier ring key.
     #[error("something is still sealed under earlier ring keys")]
     StillSealed,
+    /// A recovery key is used for one period only.
+    #[error("this recovery key was replaced before, and opens earlier backups: make a new one")]
+    RecoveryKeyRetired,
     /// Records are kept for a while, whoever wants them gone.
     #[error("records of the audit trail are kept for at least {MIN_TRAIL_DAYS} days")]
     TrailTooYoung,
@@ -445,6 +448,7 @@ impl From<Refusal> for MetadataError {
             refusal @ (Refusal::TooManyLeases | Refusal::HeadMoved | Refusal::UsageNotKept) => {
                 Self::Unavailable(refusal.to_string())
             }
+            refusal @ Refusal::RecoveryKeyRetired => Self::MembersUnchanged(refusal.to_string()),
             other => Self::Malformed(other.to_string()),
         }
     }

@@ -10,6 +10,7 @@ mod golden;
 mod manifest;
 mod md5;
 mod provider;
+mod recovery;
 mod row;
 mod segment;
 mod wrap;

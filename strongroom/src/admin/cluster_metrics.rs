@@ -157,6 +157,7 @@ mod tests {
             }],
             deletes: 0,
             waiting: 0,
+            recovery: None,
         });
         gathered.uploads(true);
         let text = gathered.into_text();

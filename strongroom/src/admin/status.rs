@@ -1,9 +1,11 @@
 //! The status of a cluster, for people and for programs.
 
+use super::recovery;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
 use storage_node::upkeep::UpkeepTotals;
+use types::wire::recovery::RecoveryStatus;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::upkeep::{ClusterHealth, RepairBacklog};
 use types::{ClusterId, DiskId, NodeId, Profile};
@@ -144,7 +146,12 @@ impl ClusterStatus {
         let mut value = json!(self);
         value["disks"] = self.disks.iter().map(disk_json).collect();
         value["whole"] = self.is_whole().into();
+        value["warnings"] = json!(self.recovery().map(recovery::warnings).unwrap_or_default());
         value
+    }
+
+    fn recovery(&self) -> Option<&RecoveryStatus> {
+        self.health.as_ref()?.recovery.as_ref()
     }
 
     /// Whether nothing is missing: every listed disk and metadata server serves, and all data can be read.
@@ -234,6 +241,9 @@ impl fmt::Display for ClusterStatus {
                 writeln!(f, "uploads  REFUSED: {why}")?;
             }
         }
+        for line in self.recovery().map(recovery::lines).unwrap_or_default() {
+            writeln!(f, "{line}")?;
+        }
         for server in &self.metadata {
             writeln!(
                 f,
@@ -300,6 +310,7 @@ mod tests {
                 repairs: Vec::new(),
                 deletes: 0,
                 waiting: 0,
+                recovery: None,
             }),
             upkeep: UpkeepStatus::default(),
             encryption: None,

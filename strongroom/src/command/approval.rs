@@ -115,6 +115,12 @@ fn command_for(subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
             let (label, id) = (names.text(label), bucket.get());
             format!("strongroom bucket relabel BUCKET \"{label}\" --id {id}")
         }
+        ApprovalSubject::RecoveryKey { key } => {
+            format!(
+                "strongroom recovery confirm --recovery-key FILE  # key {}",
+                key.id()
+            )
+        }
     }
 }
 

@@ -203,6 +203,10 @@ fn state(one: &Destruction) -> String {
         DestructionStage::Replacing { buckets, rows } => {
             format!("{buckets} buckets and {rows} other rows are still under old keys")
         }
+        DestructionStage::WaitingForRecoveryKey => {
+            "waits for a new recovery key: strongroom recovery new-key, then recovery confirm"
+                .to_owned()
+        }
         DestructionStage::Erasing => {
             let servers = one.erased.iter().map(|by| by.node);
             match servers.len() {
@@ -253,6 +257,9 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
         "copies of key files from before {}, together with disks or backups from before",
         at(receipt.done)
     );
+    for key in &receipt.old_recovery_keys {
+        survives += &format!("; recovery key {key}, together with disks and backups from before");
+    }
     if !receipt.removed_servers.is_empty() {
         let removed = servers_text(receipt.removed_servers.iter().copied());
         survives += &format!("; the folders of {removed}, which left the cluster");
@@ -318,6 +325,7 @@ mod tests {
             }],
             removed_servers: vec![NodeId::new(4)],
             targets: Vec::new(),
+            old_recovery_keys: vec!["00000000000000ab".parse().unwrap()],
             signed: now.as_secs(),
         };
         let signed = |by: &Authority, role| {
@@ -335,6 +343,7 @@ mod tests {
         let (found, signer) = read(&text, own.certificate()).unwrap();
         assert_eq!(found, receipt);
         assert!(told(&found, &signer).contains("metadata server 4"));
+        assert!(told(&found, &signer).contains("recovery key 00000000000000ab"));
         let saved = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
         assert_eq!(read(&saved, own.certificate()).unwrap().0, receipt);
         for bad in [

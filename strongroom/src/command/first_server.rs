@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use ca::{Authority, CertificateRequest, Identity, Role};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use types::wire::admin::{ServerRole, ServerSettings};
+use types::wire::admin::ServerRole;
 use types::{ClusterId, HostAddress, NodeId};
 
 /// Days for which the first operator's certificate is valid. Commands renew it in time.
@@ -55,6 +55,21 @@ impl Options {
         server_names(&self.name, &self.admin, self.advertise.as_ref())
     }
 
+    /// The address for load balancers: the given one, or else that of an earlier server, moved to this machine.
+    fn health_address(&self, earlier: Option<&HostAddress>) -> Option<HostAddress> {
+        let moved = |earlier: &HostAddress| match (earlier, self.listen.clone()) {
+            (HostAddress::Ip(any), _) if any.ip().is_unspecified() || any.ip().is_loopback() => {
+                earlier.clone()
+            }
+            (_, HostAddress::Ip(own)) => std::net::SocketAddr::new(own.ip(), earlier.port()).into(),
+            (_, HostAddress::Name { name, .. }) => HostAddress::Name {
+                name,
+                port: earlier.port(),
+            },
+        };
+        self.health.clone().or_else(|| earlier.map(moved))
+    }
+
     /// The folder, which must be new.
     pub(super) fn home(&self) -> Result<ServerFolder> {
         ensure_reachable(self.address())?;
@@ -97,7 +112,7 @@ impl FirstServer<'_> {
     }
 
     /// Writes the operator's files and, last, the server's configuration. Prints what to do next.
-    pub(super) fn write_operator_files(&self, settings: ServerSettings) -> Result<()> {
+    pub(super) fn write_operator_files(&self, settings: MetadataArgs) -> Result<()> {
         let (home, options) = (self.home, self.options);
         let operator = Identity::operator(self.cluster);
         let operator = self.authority.client_files(&operator, OPERATOR_DAYS)?;
@@ -118,8 +133,8 @@ impl FirstServer<'_> {
             data: Some(home.folder().to_owned()),
             listen: Some(options.listen.clone()),
             admin: Some(options.admin.clone()),
-            health: options.health.clone(),
-            ..MetadataArgs::from_settings(settings)
+            health: options.health_address(settings.health.as_ref()),
+            ..settings
         };
         let config = home.config(ServerRole::Metadata);
         files::write(

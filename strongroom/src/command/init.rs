@@ -5,8 +5,9 @@
 
 use super::first_server::{self, FirstServer};
 use crate::role::metadata::{RunningMetadataServer, write_server_secrets};
-use crate::role::metadata_settings::LogSizes;
+use crate::role::metadata_settings::{LogSizes, MetadataArgs};
 use crate::role::random_cluster_id;
+use crate::role::shared_settings::SharedSettings;
 use crate::server_folder::ServerFolder;
 use anyhow::{Result, ensure};
 use ca::Authority;
@@ -68,7 +69,7 @@ async fn init(options: Options) -> Result<()> {
         reclaim_after_seconds: options.reclaim_after_seconds,
     };
     initialize_raft(home.folder(), &options.first, settings, &key).await?;
-    first.write_operator_files(settings)
+    first.write_operator_files(MetadataArgs::from_settings(settings))
 }
 
 /// Initialises Raft with this one server, and stops it again.
@@ -82,6 +83,7 @@ async fn initialize_raft(
         ServerFolder::at(folder)?,
         &first.listen,
         settings,
+        &SharedSettings::default(),
         LogSizes::default(),
         None,
         AuditConfig {

@@ -14,6 +14,7 @@ use crate::files::{self, FileAccess};
 use crate::metadata_connection::connect_metadata;
 use crate::role::metadata::write_server_secrets;
 use crate::role::metadata_settings::MetadataArgs;
+use crate::role::shared_settings::SharedSettings;
 use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, bail, ensure};
 use ca::{CertificateRequest, Identity, JoinToken};
@@ -88,6 +89,9 @@ pub(crate) struct Options {
         requires = "s3_cert"
     )]
     s3_key: Option<PathBuf>,
+    /// For a metadata server: take over the settings of the one that leads, such as those of backups and the audit
+    #[arg(long)]
+    copy_settings: bool,
 }
 
 /// The configuration file of a storage server or a gateway.
@@ -132,7 +136,7 @@ async fn join(options: Options) -> Result<()> {
     let config = home.config(enrolled.role);
     let text = configuration(&options, &home, &enrolled)?;
     files::write(&config, text.as_bytes(), FileAccess::Public)?;
-    fs::remove_file(pending_key(&home)).context("removing joining.key")?;
+    fs::remove_file(home.joining_key()).context("removing joining.key")?;
 
     let (role, node) = (identity.role, enrolled.node);
     write_line(&format!("joined   {role} {}", node.get()))?;
@@ -166,6 +170,10 @@ fn token_text(argument: &str) -> Result<Zeroizing<String>> {
 
 /// Checks that the options suit the role, before the token is used.
 fn check_options(options: &Options, role: ServerRole) -> Result<()> {
+    ensure!(
+        role == ServerRole::Metadata || !options.copy_settings,
+        "the token is not for a metadata server, so it takes no --copy-settings"
+    );
     if role == ServerRole::Gateway {
         ensure!(
             options.s3.is_some() || options.s3_tls.is_some(),
@@ -184,13 +192,9 @@ fn check_options(options: &Options, role: ServerRole) -> Result<()> {
     Ok(())
 }
 
-fn pending_key(home: &ServerFolder) -> PathBuf {
-    home.folder().join("joining.key")
-}
-
 /// The request for a certificate. It uses the key that an interrupted attempt has kept, if there is one.
 fn pending_request(home: &ServerFolder) -> Result<CertificateRequest> {
-    let kept = pending_key(home);
+    let kept = home.joining_key();
     if kept.exists() {
         let pem = fs::read_to_string(&kept).map(Zeroizing::new);
         let pem = pem.with_context(|| format!("reading {}", kept.display()))?;
@@ -241,6 +245,36 @@ fn server_secrets(keys: &ServerKeys) -> ServerSecrets {
     }
 }
 
+/// The settings of a metadata server besides its folder and addresses. Says what it lacks of those of the others.
+fn metadata_settings(
+    options: &Options,
+    home: &ServerFolder,
+    keys: &ServerKeys,
+) -> Result<MetadataArgs> {
+    let own = MetadataArgs::from_settings(keys.settings);
+    let shared = match keys.shared_settings.is_empty() {
+        true => Err(anyhow::anyhow!(
+            "the leader runs an earlier build, which does not tell them"
+        )),
+        false => SharedSettings::parse(&keys.shared_settings),
+    };
+    match (shared, options.copy_settings) {
+        (Ok(shared), true) => return Ok(shared.install(home)?.or(own)),
+        (Ok(SharedSettings { keys, .. }), false)
+            if keys.audit == Some(true) || keys.backup_s3.is_some() =>
+        {
+            eprintln!(
+                "note: the leader has `audit` or `backup_s3` set, and this server has not: set the same in its configuration"
+            )
+        }
+        (Err(error), true) => {
+            eprintln!("note: copy the settings of backups and the audit by hand: {error:#}")
+        }
+        (_, false) => {}
+    }
+    Ok(own)
+}
+
 fn configuration(
     options: &Options,
     home: &ServerFolder,
@@ -252,7 +286,7 @@ fn configuration(
             listen: options.listen.clone(),
             admin: Some(options.admin.clone()),
             health: options.health.clone(),
-            ..MetadataArgs::from_settings(keys.settings)
+            ..metadata_settings(options, home, keys)?
         })?);
     }
     let gateway = enrolled.role == ServerRole::Gateway;

@@ -1,6 +1,6 @@
 //! `strongroom metadata`: runs a metadata server, or asks those of the cluster.
 
-use super::{downtime, rehearse, restore, write_json, write_line};
+use super::{downtime, rehearse, restore, restore_steps, write_json, write_line};
 use crate::command::client::admin_client::Target;
 use crate::command::client::metadata_client::ask_metadata;
 use crate::command::output::display::table;
@@ -72,6 +72,10 @@ enum Action {
     Rehearse(rehearse::Options),
     /// Make a new metadata server from a backup; nothing is deleted until `release`
     Restore(Box<restore::Options>),
+    /// Move a stopped metadata server into a subfolder, to make room for a restored or a new one; deletes nothing
+    SetAside(restore_steps::SetAsideOptions),
+    /// Write the restored metadata server into the configuration of a storage server or a gateway
+    Point(restore_steps::PointOptions),
     /// Allow deletions again, which are held since a restore
     Release {
         #[command(flatten)]
@@ -124,6 +128,8 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Some(Action::Backup { name, target }) => backup(&name, &target),
         Some(Action::Rehearse(options)) => rehearse::run(&options),
         Some(Action::Restore(options)) => restore::run(&options),
+        Some(Action::SetAside(options)) => restore_steps::set_aside(&options),
+        Some(Action::Point(options)) => restore_steps::point(&options),
         Some(Action::Release { target }) => {
             ask_metadata(&target, async |servers: &RemoteMetadata| {
                 let released = AdminService::release(servers).await;
@@ -176,13 +182,19 @@ fn backup(name: &str, target: &Target) -> Result<()> {
     write_line(&format!("server   {node}"))?;
     write_line(&format!("folder   {}", written.folder))?;
     write_line(&format!("entry    {entry}"))?;
-    let Some(ring) = written.ring else {
-        return Ok(());
-    };
-    write_line(&format!(
-        "keys     ring key {ring}, which was made when a metadata server was removed: for a restore, copy root.key and slot \
-         of a metadata server again"
-    ))
+    let status = ask_metadata(target, super::recovery::ask_status)?;
+    let warning = status
+        .as_ref()
+        .and_then(crate::admin::recovery::outdated_key_files);
+    match (warning, written.ring.filter(|_| status.is_none())) {
+        (Some(warning), _) => write_line(&format!("keys     {warning}")),
+        // An earlier build does not know what is kept.
+        (None, Some(ring)) => write_line(&format!(
+            "keys     ring key {ring}, which was made when a metadata server was removed: for a restore, copy root.key and \
+             slot of a metadata server again"
+        )),
+        (None, None) => Ok(()),
+    }
 }
 
 /// Waits until a server has written a backup.

@@ -1,38 +1,44 @@
 //! `strongroom metadata rehearse`: restores a backup into a scratch folder, to see that it works and how long it takes.
 //!
-//! It needs a metadata server's folder, whose server may be running, and changes nothing outside the scratch folder.
-//! Nobody can connect to what is restored.
+//! With what an operator has kept, it runs on any machine. Otherwise it uses the keys of a metadata server, which may be
+//! running. It changes nothing outside the scratch folder, and nobody can connect to what is restored.
 
 use super::{write_json, write_line};
+use crate::admin::recovery::OUTDATED_KEY_FILES;
+use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
+use crate::backup::source::BackupSource;
 use crate::command::output::display;
 use crate::files;
-use crate::role::metadata_settings::{MetadataArgs, MetadataSettings};
-use crate::root_key::{self, Patience};
+use crate::role::metadata_settings::MetadataArgs;
+use crate::role::read_config;
 use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, ensure};
 use disk::EngineChoice;
 use metadata::keyring::{Rehearsal, rehearse};
-use metadata::raft::{Restore, newest_backup};
-use metadata::server_secrets::ServerSecrets;
-use metadata::{Keyring, Store};
+use metadata::raft::{DESCRIPTION_FILE, Restore, stored_backups};
+use metadata::{Keyring, Store, ring_seals};
 use seal::StorageKey;
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use types::wire::admin::ServerRole;
 use types::wire::metadata::WallTime;
+use types::wire::recovery::KeyFilesState;
 
 #[derive(clap::Args)]
 pub(super) struct Options {
-    /// The folder of a metadata server
-    #[arg(long, value_name = "DIR", env = "STRONGROOM_DATA")]
-    data: PathBuf,
-    /// The backup's folder [default: the newest backup of this server]
-    #[arg(long, value_name = "DIR")]
+    /// The folder of a metadata server; not needed with --backup and what you have kept
+    #[arg(long, value_name = "DIR", env = "STRONGROOM_DATA", required_unless_present_all = ["backup", "kept"])]
+    data: Option<PathBuf>,
+    /// A backup's folder or s3://BUCKET/PREFIX/NAME; or the place of several backups, of which the newest is taken
+    /// [default: the backups of this server]
+    #[arg(long, value_name = "PLACE")]
     backup: Option<PathBuf>,
-    /// A new folder for the restored rows, which is removed afterwards; it takes as much space as two backups [default:
-    /// `rehearsal` in the server's folder]
+    #[command(flatten)]
+    kept: KeptKeysArgs,
+    /// A new folder for the restored rows, which is removed afterwards; it takes as much space as two backups, or three
+    /// for one from S3 [default: `rehearsal` in the server's folder, or in the current one]
     #[arg(long, value_name = "DIR")]
     scratch: Option<PathBuf>,
     /// Print JSON
@@ -42,67 +48,103 @@ pub(super) struct Options {
 
 /// How a rehearsal went.
 struct Outcome {
+    backup: String,
+    written: WallTime,
+    /// What has opened the backup, for people.
+    keys: String,
     rehearsal: Rehearsal,
     restored_in: Duration,
     opened_in: Duration,
 }
 
 pub(super) fn run(options: &Options) -> Result<()> {
-    let home = ServerFolder::at(&options.data)?;
-    let backup = match &options.backup {
-        Some(backup) => backup.clone(),
-        None => newest(&home)?,
-    };
-    let written = written_at(&backup)?;
     let scratch = options.scratch.clone();
-    let scratch = scratch.unwrap_or_else(|| home.folder().join("rehearsal"));
+    let scratch =
+        scratch.unwrap_or_else(|| options.data.clone().unwrap_or_default().join("rehearsal"));
     ensure!(
         !scratch.exists(),
         "{} exists: name another folder with --scratch, or remove it if no rehearsal is running",
         scratch.display()
     );
+    // People may have to type shares, and may give up. So the scratch folder comes later.
+    let (source, kept) = crate::role::block_on(async {
+        let backup = options
+            .backup
+            .clone()
+            .map_or_else(|| own_backups(options), Ok)?;
+        Ok((
+            BackupSource::find(&backup).await?,
+            options.kept.read().await?,
+        ))
+    })?;
     files::make_folder(&scratch)?;
-    let outcome = crate::role::block_on(restore_and_open(&home, &backup, &scratch));
+    let outcome = crate::role::block_on(restore_and_open(options, &source, kept, &scratch));
     let removed = fs::remove_dir_all(&scratch);
-    let outcome = outcome.with_context(|| format!("restoring {}", backup.display()))?;
+    let outcome = outcome.with_context(|| format!("restoring {}", source.address()))?;
     removed.with_context(|| format!("removing {}", scratch.display()))?;
-    report(options.json, &backup, written, &outcome)?;
+    report(options.json, &outcome)?;
     let damaged = outcome.rehearsal.damaged;
     ensure!(damaged == 0, "{damaged} rows of the backup do not open");
     Ok(())
 }
 
+impl Options {
+    fn data(&self) -> Result<&Path> {
+        self.data
+            .as_deref()
+            .context("name the folder of a metadata server with --data")
+    }
+}
+
 /// The newest backup in the folder that the server's configuration names.
-fn newest(home: &ServerFolder) -> Result<PathBuf> {
-    let config = home.config(ServerRole::Metadata);
-    let settings = MetadataSettings::read(Some(&config), MetadataArgs::default())?;
-    let folder = settings.backups.unwrap_or_else(|| home.backups());
-    let newest = newest_backup(&folder).with_context(|| format!("reading {}", folder.display()))?;
-    let (_, newest) = newest.with_context(|| {
+fn own_backups(options: &Options) -> Result<PathBuf> {
+    let home = ServerFolder::at(options.data()?)?;
+    let keys: MetadataArgs = read_config(Some(&home.config(ServerRole::Metadata)))?;
+    let folder = keys.backups.unwrap_or_else(|| home.backups());
+    let mut stored =
+        stored_backups(&folder).with_context(|| format!("reading {}", folder.display()))?;
+    let newest = stored.pop().with_context(|| {
         format!(
             "there is no backup in {}: the leader writes them, so look at the server that leads",
             folder.display()
         )
     })?;
-    Ok(newest)
+    Ok(folder.join(newest.name))
 }
 
-fn written_at(backup: &Path) -> Result<SystemTime> {
-    let about = fs::metadata(backup.join("about")).and_then(|about| about.modified());
-    about.with_context(|| format!("{} is no backup", backup.display()))
+/// The time of a backup whose description has none.
+fn modified(backup: &Path) -> Result<WallTime> {
+    let modified = fs::metadata(backup.join(DESCRIPTION_FILE))?.modified()?;
+    let since = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+    Ok(WallTime(since.as_millis().try_into()?))
 }
 
-async fn restore_and_open(home: &ServerFolder, backup: &Path, scratch: &Path) -> Result<Outcome> {
+async fn restore_and_open(
+    options: &Options,
+    source: &BackupSource,
+    kept: Option<KeptKeys>,
+    scratch: &Path,
+) -> Result<Outcome> {
     let provider = seal::provider::default();
-    let keys = root_key::open(home, Patience::Command).await?;
-    let owner = ServerSecrets::owner(&keys.slot)?;
-    let secrets = ServerSecrets::open(&keys, &*provider, owner.cluster, owner.node)?;
+    let keys = match &kept {
+        Some(KeptKeys::RecoveryKey(key)) => format!("recovery key {}", key.id()),
+        Some(KeptKeys::KeyFiles { folder, .. }) => {
+            format!("the key files in {}", folder.folder().display())
+        }
+        None => "those of this server; to try what you have kept, add --recovery-key or --keys"
+            .to_owned(),
+    };
+    let (is_own, kept) = match kept {
+        Some(kept) => (false, kept),
+        None => (true, KeptKeys::in_folder(options.data()?).await?),
+    };
+    let backup = source.open(&kept, scratch).await?;
     let (log, rows) = (scratch.join("log"), scratch.join("rows"));
     files::make_folder(&log)?;
     let began = Instant::now();
     let restore = Restore {
-        backup,
-        rings: &secrets.rings,
+        backup: &backup.folder,
+        rings: &backup.keys.rings,
         provider: provider.clone(),
         storage: StorageKey::random(),
         store: &rows,
@@ -111,30 +153,45 @@ async fn restore_and_open(home: &ServerFolder, backup: &Path, scratch: &Path) ->
         wall: WallTime(0),
         noted: Vec::new(),
         access_as_backed_up: true,
+        recovery_key: None,
     };
     restore.run().await?;
     let restored_in = began.elapsed();
     let began = Instant::now();
     let (store, _) = Store::open(&rows)?;
-    let rehearsal = rehearse(&store, &Keyring::new(provider, secrets.rings))?;
+    let rehearsal = rehearse(&store, &Keyring::new(provider, backup.keys.rings.clone()))?;
+    if is_own && ring_seals::kept_keys(&store)?.key_files == KeyFilesState::Outdated {
+        eprintln!(
+            "note: when this backup was written, {OUTDATED_KEY_FILES}; see `strongroom recovery status`"
+        );
+    }
     Ok(Outcome {
+        backup: source.address(),
+        written: backup
+            .about
+            .written
+            .map_or_else(|| modified(&backup.folder), Ok)?,
+        keys,
         rehearsal,
         restored_in,
         opened_in: began.elapsed(),
     })
 }
 
-fn report(as_json: bool, backup: &Path, written: SystemTime, outcome: &Outcome) -> Result<()> {
+fn report(as_json: bool, outcome: &Outcome) -> Result<()> {
     let Outcome {
+        backup,
+        written,
+        keys,
         rehearsal,
         restored_in,
         opened_in,
     } = outcome;
-    let written = written.duration_since(UNIX_EPOCH).unwrap_or_default();
     if as_json {
         return write_json(&json!({
             "backup": backup,
-            "written_ms": u64::try_from(written.as_millis())?,
+            "written_ms": written,
+            "keys": keys,
             "buckets": rehearsal.buckets,
             "objects": rehearsal.objects,
             "bytes": rehearsal.bytes,
@@ -143,7 +200,7 @@ fn report(as_json: bool, backup: &Path, written: SystemTime, outcome: &Outcome) 
             "opened_seconds": opened_in.as_secs_f64(),
         }));
     }
-    let written = display::date(WallTime(written.as_millis().try_into()?));
+    let written = display::date(*written);
     let Rehearsal {
         buckets,
         objects,
@@ -151,10 +208,8 @@ fn report(as_json: bool, backup: &Path, written: SystemTime, outcome: &Outcome) 
         ..
     } = rehearsal;
     let size = display::size(*bytes);
-    write_line(&format!(
-        "backup    {}, written {written}",
-        backup.display()
-    ))?;
+    write_line(&format!("backup    {backup}, written {written}"))?;
+    write_line(&format!("keys      {keys}"))?;
     write_line(&format!("restored  in {:.1} s", restored_in.as_secs_f64()))?;
     write_line(&format!(
         "opened    {buckets} buckets, {objects} objects of {size}, in {:.1} s",

@@ -6,33 +6,36 @@
 
 use super::first_server::{self, FirstServer};
 use super::write_line;
-use crate::command::output::display::date;
+use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
+use crate::backup::source::{BackupSource, OpenedBackup};
+use crate::date::{date, now};
 use crate::files::{self, FileAccess};
-use crate::role::metadata::{load_authority, write_server_secrets};
-use crate::role::metadata_settings::{MetadataArgs, MetadataSettings};
-use crate::root_key::{self, Patience};
-use crate::server_folder::ServerFolder;
+use crate::role::metadata::write_server_secrets;
+use crate::role::read_config;
+use crate::role::shared_settings::SharedSettings;
 use anyhow::{Context, Result, ensure};
+use ca::Authority;
 use disk::EngineChoice;
-use metadata::raft::{BackupDescription, Restore};
+use metadata::raft::Restore;
 use metadata::server_secrets::ServerSecrets;
 use metadata::{AccessSource, ArchivedGroupTable, RestoredServer};
 use seal::StorageKey;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 use types::ClusterId;
 use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
+
+/// The line that is printed if nobody has access.
+pub(super) const NOBODY: &str = "access   nobody";
 
 #[derive(clap::Args)]
+#[command(mut_group("kept", |group| group.required(true)))]
 pub(super) struct Options {
-    /// The folder that `strongroom metadata backup` wrote
-    #[arg(long, value_name = "DIR")]
+    /// A backup's folder or s3://BUCKET/PREFIX/NAME; or the place of several backups, of which the newest is taken
+    #[arg(long, value_name = "PLACE")]
     backup: PathBuf,
-    /// The folder of an old metadata server, or a copy of its ca.pem, root.key, slot and metadata.toml
-    #[arg(long, value_name = "DIR")]
-    keys: PathBuf,
+    #[command(flatten)]
+    kept: KeptKeysArgs,
     /// The `groups-*.table` files from the folders of all storage servers that can be reached: which disk has what
     #[arg(long, value_name = "FILE", num_args = 1.., required_unless_present = "no_group_table")]
     group_table: Vec<PathBuf>,
@@ -54,30 +57,20 @@ pub(super) fn run(options: &Options) -> Result<()> {
 async fn restore(options: &Options) -> Result<()> {
     let home = options.first.home()?;
     let provider = seal::provider::default();
-    let about = BackupDescription::read(&options.backup)?;
-    let old = ServerFolder::at(&options.keys)?;
-    let keys = root_key::open(&old, Patience::Command).await?;
-    let owner = ServerSecrets::owner(&keys.slot)?;
-    let secrets = ServerSecrets::open(&keys, &*provider, owner.cluster, owner.node)?;
-    ensure!(
-        owner.cluster == about.cluster,
-        "the backup is of cluster {}, and the keys are of {}",
-        about.cluster,
-        owner.cluster
-    );
-    let authority = load_authority(&old, &secrets)?;
-    let ca = fs::read_to_string(old.ca()).context("reading the authority's certificate")?;
-    let settings = old.config(ServerRole::Metadata);
-    let settings = MetadataSettings::read(Some(&settings), MetadataArgs::default())?.settings;
-
+    let kept = options.kept.read_required().await?;
+    let source = BackupSource::find(&options.backup).await?;
+    let about = *source.about();
     let tables = options.group_table.iter();
     let tables = tables.map(|file| read_group_table(file, about.cluster));
     let tables = tables.collect::<Result<_>>()?;
+    let backup = source.open(&kept, home.folder()).await?;
+    let (settings, keys) = (settings(&kept, &backup)?, &backup.keys);
+    let authority = Authority::with_key(&keys.ca, keys.authority.expose())?;
     files::make_folder(&home.log())?;
     let storage = StorageKey::random();
     let restore = Restore {
-        backup: &options.backup,
-        rings: &secrets.rings,
+        backup: &backup.folder,
+        rings: &keys.rings,
         provider,
         storage: storage.clone(),
         store: &home.row_store(),
@@ -86,13 +79,14 @@ async fn restore(options: &Options) -> Result<()> {
         wall: now()?,
         noted: tables,
         access_as_backed_up: options.let_all_in,
+        recovery_key: keys.recovery_key.clone(),
     };
     let RestoredServer { node, access } = restore.run().await.context("restoring the metadata")?;
     let first = FirstServer {
         options: &options.first,
         home: &home,
         authority: &authority,
-        ca: &ca,
+        ca: &keys.ca,
         cluster: about.cluster,
         node,
     };
@@ -100,17 +94,52 @@ async fn restore(options: &Options) -> Result<()> {
     write_server_secrets(
         &home,
         &first.identity(),
-        ServerSecrets { storage, ..secrets },
+        ServerSecrets {
+            storage,
+            rings: keys.rings.clone(),
+            authority: Some(keys.authority.clone()),
+        },
     )?;
     files::write(&home.begun_marker(), b"", FileAccess::Public)?;
-    first.write_operator_files(settings)?;
+    first.write_operator_files(settings.install(&home)?)?;
+    write_line(&format!("backup   {}", source.address()))?;
     write_line(&format!("server   {}", node.get()))?;
     write_line(&format!("name     {node}"))?;
     write_line(&format!("access   {}", access_text(access)))?;
     write_line(
-        "then     configure gateways and storage servers with this server's address, and check that all is well; only then: \
-         strongroom metadata release",
-    )
+        "keys     under a new root key in root.key; to keep that outside: strongroom root-key",
+    )?;
+    write_line(&format!(
+        "then     on each storage server and gateway: strongroom metadata point --config FILE {}={}, and restart it. \
+         Check that all is well; only then: strongroom metadata release",
+        node.number(),
+        options.first.address()
+    ))
+}
+
+/// The settings of the restored server: those in the kept `metadata.toml`, and for the rest those in the backup.
+pub(super) fn settings(kept: &KeptKeys, backup: &OpenedBackup) -> Result<SharedSettings> {
+    let in_backup = backup
+        .settings
+        .as_ref()
+        .map(|text| SharedSettings::parse(text));
+    let mut settings = in_backup.transpose()?.unwrap_or_default();
+    if let KeptKeys::KeyFiles { folder, .. } = kept {
+        let file = folder.config(ServerRole::Metadata);
+        if file.exists() || backup.settings.is_none() {
+            settings = SharedSettings::of_server(&read_config(Some(&file))?).or(settings);
+        }
+    }
+    let keys = &settings.keys;
+    ensure!(
+        keys.profile.is_some()
+            && keys
+                .abandoned_after_seconds
+                .and(keys.reclaim_after_seconds)
+                .is_some(),
+        "profile, abandoned_after_seconds or reclaim_after_seconds is set neither in the backup nor in a kept metadata.toml"
+    );
+    Ok(settings)
 }
 
 /// Who has access now, and what the operator has to do about it.
@@ -141,10 +170,4 @@ fn read_group_table(file: &Path, cluster: ClusterId) -> Result<ArchivedGroupTabl
         Ok(archived)
     };
     read().with_context(|| format!("reading the group table in {}", file.display()))
-}
-
-fn now() -> Result<WallTime> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = now.context("the clock is before 1970")?.as_millis();
-    Ok(WallTime(now.try_into()?))
 }

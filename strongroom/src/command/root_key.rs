@@ -54,7 +54,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
     crate::role::block_on(change(&home, keeper, hand_out))?;
     write_line(&text)?;
     write_line(
-        "next     copy the keys for a restore again: the earlier copies open earlier backups only",
+        "next     if you keep key files for a restore, copy them again: earlier copies have the earlier root key",
     )
 }
 

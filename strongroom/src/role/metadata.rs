@@ -8,15 +8,16 @@
 //! hands over leadership first. If its part in Raft stops for good, the process ends, so that systemd starts it again.
 
 use super::audit_sinks::{ArchiveConfig, ArchiveSink, SyslogConfig, SyslogSink};
-use super::backup_copies::BackupCopies;
-use super::backup_schedule::BackupSchedule;
 use super::metadata_settings::{
     LogSizes, MetadataArgs, MetadataSettings, ScheduledBackups, server_config,
 };
 use super::process_config::credentials;
+use super::shared_settings::SharedSettings;
 use crate::admin::OPERATORS;
 use crate::admin::report::{HealthEndpoint, ReadyWhen, Report};
 use crate::background_task::BackgroundTask;
+use crate::backup::copier::BackupCopier;
+use crate::backup::schedule::BackupSchedule;
 use crate::certificates::operator_certificates;
 use crate::certificates::renewal;
 use crate::files::{self, FileAccess, FolderLock};
@@ -72,6 +73,7 @@ impl RunningMetadataServer {
         home: ServerFolder,
         listen: &HostAddress,
         settings: ServerSettings,
+        shared: &SharedSettings,
         sizes: LogSizes,
         backups: Option<PathBuf>,
         audit: AuditConfig,
@@ -101,7 +103,7 @@ impl RunningMetadataServer {
             home.log().display()
         );
         let registrar = Arc::new(registrar_config(
-            &home, &identity, &secrets, keys, settings, backups,
+            &home, &identity, &secrets, keys, settings, shared, backups,
         )?);
         let book = AddressBook::written_in(MEMBERS);
         let replica = Replica::start_audited(
@@ -133,20 +135,36 @@ impl RunningMetadataServer {
         })
     }
 
-    /// Starts to write backups, if the configuration asks for them.
-    fn start_backups(&self, scheduled: ScheduledBackups) -> Result<Option<BackgroundTask>> {
+    /// Starts to write backups and to copy them, as far as the configuration asks for it.
+    fn start_backups(&self, scheduled: ScheduledBackups) -> Result<Vec<BackgroundTask>> {
         let ScheduledBackups { hours, keep, s3 } = scheduled;
-        if hours == 0 {
-            return Ok(None);
-        }
-        ensure!(keep > 0, "backup_keep is 0; it must be at least 1");
+        let is_used = hours > 0 || s3.is_some();
+        ensure!(
+            keep > 0 || !is_used,
+            "backup_keep is 0; it must be at least 1"
+        );
+        let (folder, keep) = (
+            self.registrar_config.backups.clone(),
+            usize::try_from(keep)?,
+        );
+        let registrar = self.replica.registrar();
+        let copier = s3.map(|place| {
+            let folder = folder.clone();
+            BackupCopier {
+                folder,
+                place,
+                keep,
+            }
+            .start(registrar)
+        });
+        let every = (hours > 0).then(|| Duration::from_secs(u64::from(hours) * 3600));
         let schedule = BackupSchedule {
-            folder: self.registrar_config.backups.clone(),
-            every: Duration::from_secs(u64::from(hours) * 3600),
-            keep: usize::try_from(keep)?,
-            copies: s3.as_deref().map(BackupCopies::at).transpose()?,
-        };
-        Ok(Some(schedule.start(self.replica.registrar())))
+            folder,
+            every,
+            keep,
+        }
+        .start(registrar);
+        Ok(copier.into_iter().chain([schedule]).collect())
     }
 
     /// Starts to send audit records to a syslog server, if the configuration names one.
@@ -274,6 +292,7 @@ fn registrar_config(
     secrets: &ServerSecrets,
     keys: KeyFiles,
     settings: ServerSettings,
+    shared: &SharedSettings,
     backups: Option<PathBuf>,
 ) -> Result<RegistrarConfig> {
     let owner = SecretsOwner {
@@ -285,6 +304,7 @@ fn registrar_config(
         cluster: identity.cluster,
         secrets: SecretsFile::new(secrets, keys, seal::provider::default(), owner),
         settings,
+        shared_settings: shared.text()?,
         backups: backups.unwrap_or_else(|| home.backups()),
     })
 }
@@ -293,13 +313,7 @@ fn registrar_config(
 pub(crate) fn load_authority(home: &ServerFolder, secrets: &ServerSecrets) -> Result<Authority> {
     let ca = std::fs::read_to_string(home.ca());
     let ca = ca.with_context(|| format!("reading {}", home.ca().display()))?;
-    let key = secrets.authority.as_ref().with_context(|| {
-        let slot = home.keys().slot;
-        format!(
-            "{} does not hold the authority's key; it was not made by `strongroom init` or `strongroom join`",
-            slot.display()
-        )
-    })?;
+    let key = home.authority_key(secrets)?;
     Ok(Authority::with_key(&ca, key.expose())?)
 }
 
@@ -331,7 +345,7 @@ async fn serve(options: Options) -> Result<()> {
     // Before anything is counted: counters that exist earlier are never shown.
     let metrics = MetricsRecorder::install();
     let running = tokio::select! {
-        started = RunningMetadataServer::start(config.home, &config.listen, config.settings, config.sizes, config.backups, config.audit) => {
+        started = RunningMetadataServer::start(config.home, &config.listen, config.settings, &config.shared, config.sizes, config.backups, config.audit) => {
             started.context("starting the metadata server")?
         }
         () = stop.received() => return Ok(()),

@@ -3,9 +3,11 @@
 use super::audit_sinks::{ArchiveConfig, SyslogConfig};
 use super::process_config::required;
 use super::read_config;
+use super::shared_settings::SharedSettings;
+use crate::backup::s3_backups::S3Place;
 use crate::certificates::renewal;
 use crate::server_folder::ServerFolder;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use metadata::apply::MIN_TRAIL_DAYS;
 use metadata::raft::NodeConfig;
 use metadata::store::SledConfig;
@@ -18,7 +20,7 @@ use types::wire::admin::ServerSettings;
 use types::{ByteCount, HostAddress, NodeId, Profile};
 
 /// The keys of a metadata server, from its configuration file, the command line or the environment.
-#[derive(Debug, Default, clap::Args, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, clap::Args, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MetadataArgs {
     /// The folder that `strongroom init` or `strongroom join` made
@@ -110,6 +112,40 @@ impl MetadataArgs {
             ..Self::default()
         }
     }
+
+    /// These keys, and those of `other` that are not set here.
+    pub(crate) fn or(self, other: Self) -> Self {
+        macro_rules! each {
+            ($($key:ident),*) => {
+                Self { $($key: self.$key.or(other.$key)),* }
+            };
+        }
+        each!(
+            data,
+            listen,
+            admin,
+            health,
+            profile,
+            abandoned_after_seconds,
+            reclaim_after_seconds,
+            renew_before_days,
+            backups,
+            backup_hours,
+            backup_keep,
+            backup_s3,
+            row_cache_mib,
+            log_file_mib,
+            snapshot_after_mib,
+            keep_entries,
+            audit,
+            audit_days,
+            audit_syslog,
+            audit_syslog_ca,
+            audit_syslog_certificate,
+            audit_archive,
+            audit_archive_user
+        )
+    }
 }
 
 /// A profile as people write it: `4+2`.
@@ -143,6 +179,7 @@ pub(crate) struct MetadataSettings {
     pub(crate) admin: HostAddress,
     pub(crate) health: Option<HostAddress>,
     pub(crate) settings: ServerSettings,
+    pub(crate) shared: SharedSettings,
     pub(crate) backups: Option<PathBuf>,
     pub(crate) scheduled_backups: ScheduledBackups,
     pub(crate) sizes: LogSizes,
@@ -155,20 +192,16 @@ pub(crate) struct MetadataSettings {
 impl MetadataSettings {
     /// Reads the configuration file. `keys` take precedence over it.
     pub(crate) fn read(file: Option<&Path>, keys: MetadataArgs) -> Result<Self> {
-        Self::merge(keys, read_config(file)?)
+        Self::check(keys.or(read_config(file)?))
     }
 
-    fn merge(keys: MetadataArgs, file: MetadataArgs) -> Result<Self> {
-        let abandoned = keys
-            .abandoned_after_seconds
-            .or(file.abandoned_after_seconds);
-        let reclaim = keys.reclaim_after_seconds.or(file.reclaim_after_seconds);
-        let audit = audit_config(
-            keys.audit.or(file.audit),
-            keys.audit_days.or(file.audit_days),
-        )?;
-        let syslog = keys.audit_syslog.or(file.audit_syslog).map(|address| {
-            let ca = keys.audit_syslog_ca.or(file.audit_syslog_ca);
+    fn check(keys: MetadataArgs) -> Result<Self> {
+        let shared = SharedSettings::of_server(&keys);
+        let (abandoned, reclaim) = (keys.abandoned_after_seconds, keys.reclaim_after_seconds);
+        let audit = audit_config(keys.audit, keys.audit_days)?;
+        let s3 = keys.backup_s3.as_deref().map(str::parse).transpose();
+        let syslog = keys.audit_syslog.map(|address| {
+            let ca = keys.audit_syslog_ca;
             let certificate = keys.audit_syslog_certificate;
             ensure!(
                 audit.mode == AuditMode::On,
@@ -177,11 +210,11 @@ impl MetadataSettings {
             Ok(SyslogConfig {
                 address,
                 ca: required("audit_syslog_ca", ca)?,
-                certificate: certificate.or(file.audit_syslog_certificate),
+                certificate,
             })
         });
-        let archive = keys.audit_archive.or(file.audit_archive).map(|url| {
-            let user = keys.audit_archive_user.or(file.audit_archive_user);
+        let archive = keys.audit_archive.map(|url| {
+            let user = keys.audit_archive_user;
             ensure!(
                 audit.mode == AuditMode::On,
                 "audit_archive needs `audit = true`"
@@ -189,31 +222,31 @@ impl MetadataSettings {
             ArchiveConfig::new(&url, required("audit_archive_user", user)?, audit.keep_days)
         });
         Ok(Self {
-            health: keys.health.or(file.health),
-            backups: keys.backups.or(file.backups),
+            shared,
+            health: keys.health,
+            backups: keys.backups,
             scheduled_backups: ScheduledBackups {
-                hours: keys.backup_hours.or(file.backup_hours).unwrap_or(0),
-                keep: keys.backup_keep.or(file.backup_keep).unwrap_or(7),
-                s3: keys.backup_s3.or(file.backup_s3),
+                hours: keys.backup_hours.unwrap_or(0),
+                keep: keys.backup_keep.unwrap_or(7),
+                s3: s3.context("in backup_s3")?,
             },
             sizes: LogSizes::new(
-                keys.log_file_mib.or(file.log_file_mib),
-                keys.snapshot_after_mib.or(file.snapshot_after_mib),
-                keys.keep_entries.or(file.keep_entries),
-                keys.row_cache_mib.or(file.row_cache_mib),
+                keys.log_file_mib,
+                keys.snapshot_after_mib,
+                keys.keep_entries,
+                keys.row_cache_mib,
             )?,
             renew_before_days: keys
                 .renew_before_days
-                .or(file.renew_before_days)
                 .unwrap_or(renewal::DEFAULT_RENEW_BEFORE_DAYS),
             audit,
             syslog: syslog.transpose()?,
             archive: archive.transpose()?,
-            home: ServerFolder::at(&required("data", keys.data.or(file.data))?)?,
-            listen: required("listen", keys.listen.or(file.listen))?,
-            admin: required("admin", keys.admin.or(file.admin))?,
+            home: ServerFolder::at(&required("data", keys.data)?)?,
+            listen: required("listen", keys.listen)?,
+            admin: required("admin", keys.admin)?,
             settings: ServerSettings {
-                profile: required("profile", keys.profile.or(file.profile))?,
+                profile: required("profile", keys.profile)?,
                 abandoned_after_seconds: required("abandoned_after_seconds", abandoned)?,
                 reclaim_after_seconds: required("reclaim_after_seconds", reclaim)?,
             },
@@ -228,7 +261,7 @@ pub(crate) struct ScheduledBackups {
     /// How many stay.
     pub(crate) keep: u32,
     /// Where they are copied to.
-    pub(crate) s3: Option<String>,
+    pub(crate) s3: Option<S3Place>,
 }
 
 fn audit_config(on: Option<bool>, keep_days: Option<u64>) -> Result<AuditConfig> {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! metadata.rs           one metadata server      metadata_settings.rs   its configuration
-//! backup_schedule.rs    its backups by schedule    backup_copies.rs       copies of them in S3
+//! shared_settings.rs    the part of it that a restored or joining server takes over
 //! audit_sinks/          its audit records, for an archive and a SIEM
 //! storage.rs            one storage server       storage_part.rs        disks and their upkeep, shared with `dev`
 //! gateway.rs            one gateway              gateway_part.rs        S3 and the admin API, shared with `dev`
@@ -17,8 +17,6 @@
 //! operator of a `strongroom dev --metadata 3`.
 
 mod audit_sinks;
-mod backup_copies;
-mod backup_schedule;
 pub(crate) mod event_targets;
 pub(crate) mod gateway;
 pub(crate) mod gateway_part;
@@ -28,10 +26,11 @@ pub(crate) mod metadata;
 pub(crate) mod metadata_settings;
 mod process_config;
 mod remembered_servers;
+pub(crate) mod shared_settings;
 pub(crate) mod storage;
 pub(crate) mod storage_part;
 
-pub(crate) use process_config::credentials;
+pub(crate) use process_config::{ServerAddresses, credentials};
 
 use crate::traces::TraceExporter;
 use anyhow::{Context, Result};

@@ -35,7 +35,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
     try_from = "BTreeMap<String, HostAddress>",
     into = "BTreeMap<String, HostAddress>"
 )]
-pub(super) struct ServerAddresses(pub(super) BTreeMap<NodeId, HostAddress>);
+pub(crate) struct ServerAddresses(pub(crate) BTreeMap<NodeId, HostAddress>);
 
 impl From<ServerAddresses> for BTreeMap<String, HostAddress> {
     fn from(servers: ServerAddresses) -> Self {

@@ -9,25 +9,24 @@
 
 use super::{opens, root_key};
 use crate::server_folder::ServerFolder;
+use crate::typed_secret;
 use anyhow::{Context, Result, bail, ensure};
 use blahaj::Sharks;
 use seal::RootKey;
 use serde::{Deserialize, Serialize};
 use std::fs::Permissions;
-use std::io::{BufRead, BufReader, IsTerminal, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream as BlockingStream;
 use std::str::FromStr;
 use std::time::Duration;
-use std::{fmt, fs, io};
+use std::{fmt, fs};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{interval, timeout};
 use zeroize::Zeroizing;
 
-const PREFIX: &str = "share:";
 const SHARE: usize = 33;
-const CHECK: usize = 4;
 /// Between two log lines of a server that waits.
 const REMINDER: Duration = Duration::from_secs(60);
 /// How long somebody may take to send a share.
@@ -51,12 +50,7 @@ pub(crate) struct Share(Zeroizing<Vec<u8>>);
 
 impl fmt::Display for Share {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{PREFIX}{}{}",
-            hex::encode(&*self.0),
-            hex::encode(check(&self.0))
-        )
+        f.write_str(&typed_secret::text("share", &self.0))
     }
 }
 
@@ -65,24 +59,8 @@ impl FromStr for Share {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let text: String = text
-            .chars()
-            .filter(|c| !c.is_whitespace() && *c != '-')
-            .collect();
-        let text = Zeroizing::new(text.to_lowercase());
-        let digits = text.strip_prefix(PREFIX).unwrap_or(&text);
-        let bytes = hex::decode(digits).ok().map(Zeroizing::new);
-        let bytes = bytes.filter(|bytes| bytes.len() == SHARE + CHECK);
-        let bytes = bytes.context("that is no share")?;
-        let (share, sum) = bytes.split_at(SHARE);
-        ensure!(sum == check(share), "there is a mistake in that share");
-        Ok(Self(Zeroizing::new(share.to_vec())))
+        typed_secret::parse("share", &[SHARE], text).map(Self)
     }
-}
-
-fn check(share: &[u8]) -> [u8; CHECK] {
-    let hash = blake3::hash(share);
-    *hash.as_bytes().first_chunk().expect("a hash is longer")
 }
 
 impl KeyShares {
@@ -212,15 +190,9 @@ impl KeyShares {
 
 /// Reads a share from the terminal, where it is not shown, or the next line of standard input.
 pub(crate) fn read_share(prompt: &str) -> Result<Share> {
-    let line = if io::stdin().is_terminal() {
-        Zeroizing::new(rpassword::prompt_password(prompt)?)
-    } else {
-        let mut line = Zeroizing::new(String::new());
-        let read = io::stdin().lock().read_line(&mut line)?;
-        ensure!(read > 0, "shares of the root key are needed, a line each");
-        line
-    };
-    line.parse()
+    let line = typed_secret::read_line(prompt)?;
+    line.context("shares of the root key are needed, a line each")?
+        .parse()
 }
 
 /// Gives a share to a server that waits for it. Returns what the server says.

@@ -50,6 +50,7 @@ impl Fleet {
             wall: self.clocks.now(),
             noted: Vec::new(),
             access_as_backed_up: true,
+            recovery_key: None,
         };
         let id = restore.run_from(about, disk).await;
         let id = id.expect("a whole backup").node;

@@ -164,6 +164,9 @@ pub struct ServerKeys {
     /// Settings that are the same on every metadata server.
     #[zeroize(skip)]
     pub settings: ServerSettings,
+    /// The other settings of the server that answers, such as those of backups and the audit. Empty from older builds.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub shared_settings: String,
 }
 
 impl fmt::Debug for ServerKeys {

@@ -9,6 +9,7 @@
 
 use super::destruction::DestructionTarget;
 use super::metadata::MetadataFuture;
+use super::recovery::RecoveryPublicKey;
 use crate::id::BucketId;
 use crate::label::Label;
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,11 @@ pub enum ApprovalSubject {
         bucket: BucketId,
         /// The new label.
         label: Label,
+    },
+    /// Sealing backups for another recovery key.
+    RecoveryKey {
+        /// Its public half.
+        key: RecoveryPublicKey,
     },
 }
 

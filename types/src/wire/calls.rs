@@ -36,6 +36,7 @@ use super::metadata::{
 use super::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyUses, NewNamedKey};
 use super::origin::{Origins, RequestOrigin};
 use super::policies::{HeldPolicy, PolicyChange, PolicyHolder, UserGroup};
+use super::recovery::{KeyFilesProof, Recovery, RecoveryPublicKey, RecoveryStatus};
 use super::roles::{FoundSession, IssuedSession, NewSession, Role};
 use super::trail::{AuditTrails, RefusedRequest, TrailAnchor, TrailPage, TrailPosition};
 use super::upkeep::{
@@ -80,6 +81,8 @@ pub const APPROVALS: &str = "/members/approvals/";
 pub const LABELS_PREFIX: &str = "/members/labels/";
 /// The prefix of all paths of [`Destructions`]. It is below [`MEMBERS_PREFIX`] for the same reason.
 pub const DESTRUCTIONS_PREFIX: &str = "/members/destructions/";
+/// The prefix of all paths of [`Recovery`]. It is below [`MEMBERS_PREFIX`] for the same reason.
+pub const RECOVERY_PREFIX: &str = "/members/recovery/";
 /// The prefix of all paths of [`AuditTrails`], which each server answers for itself. It is below [`MEMBERS_PREFIX`] for
 /// the same reason.
 pub const TRAILS_PREFIX: &str = "/members/trails/";
@@ -465,6 +468,13 @@ calls! {
 }
 
 calls! {
+    Recovery, answer_recovery, RECOVERY_CALLS, "/members/recovery/";
+    Idempotent recovery_status() -> RecoveryStatus;
+    Idempotent confirm_recovery_key(key: RecoveryPublicKey) -> bool;
+    Idempotent confirm_key_files(proof: KeyFilesProof) -> ();
+}
+
+calls! {
     AuditTrails, answer_trails, TRAILS_CALLS, "/members/trails/";
     Idempotent trail(from: Option<TrailPosition>) -> TrailPage;
     Idempotent trail_anchors() -> Vec<TrailAnchor>;
@@ -489,6 +499,7 @@ pub fn calls() -> impl Iterator<Item = (&'static str, RetrySafety)> {
         APPROVALS_CALLS,
         LABELS_CALLS,
         DESTRUCTIONS_CALLS,
+        RECOVERY_CALLS,
         TRAILS_CALLS,
         ENROLMENT_CALLS,
     ];

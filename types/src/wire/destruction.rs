@@ -5,6 +5,7 @@
 //! waiting time. Operators can name what is deleted first.
 
 use super::metadata::{MetadataFuture, WallTime};
+use super::recovery::RecoveryKeyId;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId};
 use crate::name::{BucketName, ObjectKey};
@@ -147,6 +148,8 @@ pub enum DestructionStage {
         /// Other rows under the old ring key.
         rows: u64,
     },
+    /// Nothing is erased until operators confirm a new recovery key: the present one opens the old ring key.
+    WaitingForRecoveryKey,
     /// The metadata servers erase the old ring key.
     Erasing,
     /// It is done.
@@ -216,6 +219,9 @@ pub struct DestructionReceipt {
     /// What the operators have named, and was deleted for this.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub targets: Vec<DestructionTarget>,
+    /// The recovery keys that open backups from before, and with them what was destroyed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub old_recovery_keys: Vec<RecoveryKeyId>,
     /// When this receipt was signed.
     pub signed: u64,
 }

@@ -6,6 +6,7 @@
 //! Nothing here contains names of objects or keys.
 
 use super::metadata::MetadataFuture;
+use super::recovery::RecoveryStatus;
 use crate::id::{ChunkId, DiskId, GroupId};
 use crate::placement::{Disk, Epoch, GroupTable, Slot};
 use crate::profile::Profile;
@@ -157,6 +158,9 @@ pub struct ClusterHealth {
     pub deletes: u64,
     /// Deleted blobs whose reclaim delay is not over.
     pub waiting: u64,
+    /// Whether the metadata could be restored. `None` from older builds, and from servers that write no backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<RecoveryStatus>,
 }
 
 /// The remaining repairs of one disk.

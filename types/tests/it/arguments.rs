@@ -292,6 +292,9 @@ fn member_calls(line: &Line) {
     send(line.destructions());
     send(line.cancel_destruction(7));
     send(line.destruction_receipt(7));
+    send(line.recovery_status());
+    send(line.confirm_recovery_key(super::recovery::key()));
+    send(line.confirm_key_files(super::recovery::proof()));
     send(line.trail(Some(super::trail::position())));
     send(line.trail_anchors());
     send(line.enrol(stored("enrol")));
@@ -335,6 +338,7 @@ fn read(line: &Line, path: &str, body: &[u8]) {
         APPROVALS => answer_approvals(line, call, body),
         LABELS_PREFIX => answer_labels(line, call, body),
         DESTRUCTIONS_PREFIX => answer_destructions(line, call, body),
+        RECOVERY_PREFIX => answer_recovery(line, call, body),
         TRAILS_PREFIX => answer_trails(line, call, body),
         ENROLMENT_PREFIX => answer_enrolment(line, call, body),
         _ => None,

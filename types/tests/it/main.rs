@@ -8,6 +8,7 @@ mod encryption;
 mod label_catalogue;
 mod members;
 mod object_lock;
+mod recovery;
 mod scrub;
 mod trail;
 mod upkeep;

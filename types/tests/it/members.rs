@@ -109,6 +109,7 @@ fn messages_stay_the_same() {
     let keys = ServerKeys {
         rings: vec![(1, [0x11; 32])],
         authority: vec![0x30, 0x81],
+        shared_settings: String::new(),
         settings: ServerSettings {
             profile: "4+2".parse().unwrap(),
             abandoned_after_seconds: 604_800,

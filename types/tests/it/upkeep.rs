@@ -83,6 +83,7 @@ fn coverage_and_health() {
         repairs: vec![backlog],
         deletes: 5,
         waiting: 6,
+        recovery: None,
     };
     golden("health", &health);
 }

@@ -44,7 +44,7 @@ use temporary_files::{AbandonedFiles, TemporaryFile};
 use tokio::sync::Mutex;
 use types::{ByteCount, ByteOffset};
 
-const CURRENT: &str = "snapshot";
+pub(crate) const CURRENT: &str = "snapshot";
 const UNFINISHED: &str = "snapshot-new-";
 
 /// Why a snapshot cannot be read or written.

@@ -3,21 +3,21 @@
 use serde::Deserialize;
 use types::wire::calls::{
     ACCOUNTS_PREFIX, APPROVALS, CallOrigins, DESTRUCTIONS_PREFIX, DOWNTIMES_PREFIX, DescribeCall,
-    LABELS_PREFIX, MEMBERS_PREFIX, METADATA_PREFIX, TRAILS_PREFIX, UPKEEP_PREFIX, USAGES_PREFIX,
-    is_read_only,
+    LABELS_PREFIX, MEMBERS_PREFIX, METADATA_PREFIX, RECOVERY_PREFIX, TRAILS_PREFIX, UPKEEP_PREFIX,
+    USAGES_PREFIX, is_read_only,
 };
 use types::wire::metadata::{MetadataError, MetadataService, ObjectVersion};
 use types::wire::origin::RequestOrigin;
 use types::wire::trail::{AuditKind, RefusedRequest};
 use types::wire::{
     AccountService, AdminService, Approvals, AuditTrails, Destructions, DowntimeService,
-    LabelNames, UsageService,
+    LabelNames, Recovery, UsageService,
 };
 use types::{BucketId, VersionId, codec};
 
 /// Calls that hand out nothing of a user's, and change nothing that a user or an operator decides. Servers make them all
 /// the time.
-const ROUTINE: [&str; 33] = [
+const ROUTINE: [&str; 34] = [
     "/metadata/open_session",
     "/metadata/renew_session",
     "/metadata/open_lease",
@@ -48,6 +48,7 @@ const ROUTINE: [&str; 33] = [
     "/members/labels/labels",
     "/members/labels/review_labels",
     "/members/destructions/destructions",
+    "/members/recovery/recovery_status",
     "/members/trails/trail_anchors",
     "/accounts/named_keys",
     "/accounts/roles",
@@ -217,6 +218,7 @@ fn describe(service: &str, name: &str, body: &[u8]) -> Option<String> {
         APPROVALS => <dyn Approvals>::describe(name, body),
         LABELS_PREFIX => <dyn LabelNames>::describe(name, body),
         DESTRUCTIONS_PREFIX => <dyn Destructions>::describe(name, body),
+        RECOVERY_PREFIX => <dyn Recovery>::describe(name, body),
         TRAILS_PREFIX => <dyn AuditTrails>::describe(name, body),
         MEMBERS_PREFIX => <dyn AdminService>::describe(name, body),
         // Arguments of `/enrolment/` are certificates.

@@ -39,10 +39,10 @@ use types::wire::UpkeepService;
 use types::wire::calls::{
     ACCOUNTS_PREFIX, APPROVALS, CERTIFICATES_PATH, ClusterView, DESTRUCTIONS_PREFIX,
     DOWNTIMES_PREFIX, ENROLMENT_PREFIX, LABELS_PREFIX, LEADER_PATH, Leadership, MEMBERS_PREFIX,
-    METADATA_PREFIX, TRAILS_PREFIX, UPKEEP_PREFIX, USAGES_PREFIX, answer_accounts,
+    METADATA_PREFIX, RECOVERY_PREFIX, TRAILS_PREFIX, UPKEEP_PREFIX, USAGES_PREFIX, answer_accounts,
     answer_approvals, answer_destructions, answer_downtimes, answer_enrolment, answer_labels,
-    answer_members, answer_metadata, answer_trails, answer_upkeep, answer_usages, calls,
-    is_read_only, response_error,
+    answer_members, answer_metadata, answer_recovery, answer_trails, answer_upkeep, answer_usages,
+    calls, is_read_only, response_error,
 };
 use types::wire::metadata::MetadataError;
 
@@ -288,6 +288,8 @@ async fn serve(
         answer_labels(&operator, name, body)
     } else if let Some(name) = path.strip_prefix(DESTRUCTIONS_PREFIX) {
         answer_destructions(&operator, name, body)
+    } else if let Some(name) = path.strip_prefix(RECOVERY_PREFIX) {
+        answer_recovery(&operator, name, body)
     } else if let Some(name) = path.strip_prefix(TRAILS_PREFIX) {
         answer_trails(&operator, name, body)
     } else if let Some(name) = path.strip_prefix(MEMBERS_PREFIX) {

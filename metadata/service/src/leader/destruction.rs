@@ -7,6 +7,7 @@
 //! delete    after the waiting time: what the operators have named, if anything
 //! begin     a new ring key becomes due (`registrar/ring_key_rotation.rs`)
 //! replace   each bucket gets a new key under it, and rows of users are sealed again, here
+//! confirm   if there is a recovery key, operators confirm a new one: the present one opens the old ring keys
 //! back up   since no earlier backup opens any more (`registrar/destruction.rs`, like the rest)
 //! erase     every metadata server writes its key file without the old ring keys, and says so
 //! ```

@@ -8,18 +8,25 @@
 //! There is one backup at a time. The result of the last one is known until another begins, or this server stops.
 
 use super::{POLL_INTERVAL, Registrar, RegistrarConfig};
+use crate::cluster_keys::ClusterKeys;
+use crate::server::MetadataServer;
+use crate::server_secrets::AuthorityKey;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use metadata_raft::{RaftNode, newest_backup};
+use metadata_raft::{BackupAttachments, BackupDescription, RaftNode, stored_backups};
+use metadata_state::feature_level;
 use metadata_state::store::describe;
+use metadata_state::tables::{DELETION_HOLD, RECOVERY, RING_KEY};
+use seal::RingKey;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 use types::NodeId;
 use types::wire::admin::{BackupInfo, BackupProgress};
 use types::wire::metadata::MetadataError;
+use types::wire::recovery::{BackupCopyStatus, BackupSummary, RecoveryStatus};
 
 /// How long a call for the progress waits for the backup to end.
 const PROGRESS_WAIT: Duration = Duration::from_secs(1);
@@ -113,17 +120,100 @@ impl Registrar {
             }
         }
     }
+
+    /// Looks at the folder of backups again, and returns whether the cluster could be restored.
+    ///
+    /// # Errors
+    /// When this server has no such folder, or cannot read the rows now.
+    pub async fn look_at_backups(&self) -> Result<RecoveryStatus, MetadataError> {
+        let folder = &self.require_config()?.backups;
+        self.server.record_newest_backup(folder);
+        let status = self.server.recovery().await?;
+        status.ok_or_else(crate::server::unexpected_reply)
+    }
+
+    /// Whether deletions are held since a restore, as far as this server has applied the log. True if it cannot tell.
+    pub fn may_hold_deletions(&self) -> bool {
+        let held = self.applied(|rows| DELETION_HOLD.contains(rows, &()));
+        held.unwrap_or(true)
+    }
+
+    /// Records why a scheduled backup has failed, for the status. The next backup that succeeds clears it.
+    pub fn record_backup_failure(&self, failure: Option<String>) {
+        if let Some(backups) = &mut *self.server.own_backups() {
+            backups.failure = failure;
+        }
+    }
+
+    /// Records how far this server is with copying its backups, for the status and the metrics.
+    pub fn record_copies(&self, copies: BackupCopyStatus) {
+        let newest = copies.newest.unwrap_or_default();
+        metrics::gauge!("strongroom_metadata_backup_copy_timestamp_seconds")
+            .set(Duration::from_millis(newest.0).as_secs_f64());
+        metrics::gauge!("strongroom_metadata_backup_copies_waiting").set(copies.waiting);
+        metrics::gauge!("strongroom_metadata_backup_copy_failing")
+            .set(u8::from(copies.failure.is_some()));
+        if let Some(backups) = &mut *self.server.own_backups() {
+            backups.copies = Some(copies);
+        }
+    }
+
+    /// What a backup under this ring key has besides the rows. `None` below the feature level for that.
+    fn attachments(
+        &self,
+        config: &RegistrarConfig,
+        ring: &RingKey,
+    ) -> Result<Option<BackupAttachments>, String> {
+        let read = self.applied(|rows| {
+            let level = feature_level::of_cluster(rows)?;
+            Ok((level, RECOVERY.get(rows, &())?, RING_KEY.get(rows, &())?))
+        });
+        let (level, recovery, ring_row) = read.map_err(|error| error.to_string())?;
+        if level < feature_level::RECOVERY_KEYS {
+            return Ok(None);
+        }
+        let recovery = recovery.unwrap_or_default();
+        // This server may still hold ring keys that a destruction is about to erase.
+        let oldest = (recovery.oldest_ring).max(ring_row.unwrap_or_default().oldest);
+        if ring.version() < oldest {
+            return Err("the ring key was replaced meanwhile".to_owned());
+        }
+        let keys = recovery.key.map(|key| {
+            let mut rings = config.secrets.rings();
+            rings.retain(|ring| ring.version() >= oldest);
+            let keys = ClusterKeys {
+                rings,
+                authority: AuthorityKey::new(config.authority.key()),
+                ca: ca::to_pem(config.authority.certificate()),
+                recovery_key: Some(key.clone()),
+            };
+            let sealed = keys.seal(&key, config.cluster);
+            sealed.map(|sealed| (key.id(), sealed))
+        });
+        let (provider, settings) = (seal::provider::default(), config.shared_settings.as_bytes());
+        Ok(Some(BackupAttachments {
+            written: self.server.log.wall_now(),
+            settings: seal::wrap::wrap_settings(&*provider, ring, config.cluster, settings).into(),
+            keys: keys.transpose().map_err(|error| error.to_string())?,
+        }))
+    }
 }
 
-/// Sets the metric of the last backup to the time of the newest one in a folder.
-pub(super) fn record_last_backup(folder: &Path) {
-    let newest = newest_backup(folder).unwrap_or_else(|error| {
-        tracing::warn!(%error, "the backups in {} cannot be listed", folder.display());
-        None
-    });
-    let written = newest.and_then(|(when, _)| when.duration_since(SystemTime::UNIX_EPOCH).ok());
-    metrics::gauge!("strongroom_metadata_backup_timestamp_seconds")
-        .set(written.unwrap_or_default().as_secs_f64());
+impl MetadataServer {
+    /// Records the newest backup in a folder, for the status and the metrics.
+    pub(super) fn record_newest_backup(&self, folder: &Path) {
+        let mut stored = stored_backups(folder).unwrap_or_else(|error| {
+            tracing::warn!(%error, "the backups in {} cannot be listed", folder.display());
+            Vec::new()
+        });
+        let newest = stored.pop().map(BackupSummary::from);
+        let written = newest.as_ref().map_or(0, |newest| newest.written.0);
+        metrics::gauge!("strongroom_metadata_backup_timestamp_seconds")
+            .set(Duration::from_millis(written).as_secs_f64());
+        if let Some(backups) = &mut *self.own_backups() {
+            backups.newest = newest;
+        }
+    }
 }
 
 async fn write(
@@ -131,33 +221,38 @@ async fn write(
     config: Arc<RegistrarConfig>,
     name: String,
 ) -> Result<BackupInfo, String> {
+    let written = write_folder(&registrar, &config, &name).await;
     let registrar = registrar.upgrade().ok_or("the server stops")?;
-    let ring = &registrar.backup_ring(&config).await?;
+    registrar.server.record_newest_backup(&config.backups);
+    let about =
+        written.inspect_err(|why| tracing::error!(name, why, "a backup was not written"))?;
+    tracing::info!(name, entry = about.entry, "a backup was written");
+    registrar.record_backup_failure(None);
+    Ok(BackupInfo {
+        node: registrar.node().id(),
+        folder: config.backups.join(name).display().to_string(),
+        entry: about.entry,
+        ring: (about.ring > 1).then_some(about.ring),
+    })
+}
+
+async fn write_folder(
+    registrar: &Weak<Registrar>,
+    config: &RegistrarConfig,
+    name: &str,
+) -> Result<BackupDescription, String> {
+    let registrar = registrar.upgrade().ok_or("the server stops")?;
+    let ring = &registrar.backup_ring(config).await?;
+    // Before the snapshot, so that the rows are at least as new as the recovery key.
+    let attachments = registrar.attachments(config, ring)?;
     let node = Arc::clone(registrar.node());
     drop(registrar);
-    let folder = &config.backups;
     let provider = seal::provider::default();
-    let written = tokio::select! {
-        written = node.backup(folder, &name, provider, ring, config.cluster) => {
+    tokio::select! {
+        written = node.backup(&config.backups, name, provider, ring, config.cluster, attachments) => {
             written.map_err(|error| describe(&error))
         }
         () = until_deposed(&node) => Err("another server has led since it was begun".to_owned()),
-    };
-    match written {
-        Ok(about) => {
-            tracing::info!(name, entry = about.entry, "a backup was written");
-            record_last_backup(folder);
-            Ok(BackupInfo {
-                node: node.id(),
-                folder: folder.join(name).display().to_string(),
-                entry: about.entry,
-                ring: (about.ring > 1).then_some(about.ring),
-            })
-        }
-        Err(why) => {
-            tracing::error!(name, why, "a backup was not written");
-            Err(why)
-        }
     }
 }
 

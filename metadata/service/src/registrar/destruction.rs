@@ -6,16 +6,20 @@
 use super::{DowntimeOperator, Registrar, RegistrarConfig};
 use crate::peer_calls::{ERASED_PATH, RingErasure};
 use crate::server::{MetadataServer, unavailable, unexpected_reply};
+use metadata_raft::BackupDescription;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::DestructionCommand;
 use metadata_state::queries::deletion_plan;
 use metadata_state::queries::ring_seals::{
-    is_clear_before, old_accounts, old_bucket_keys, old_named_keys, open_destruction,
+    is_clear_before, is_ready_to_erase, old_accounts, old_bucket_keys, old_named_keys,
+    open_destruction,
 };
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{CLOCK, DESTRUCTIONS, DestructionRow, NODES, RING_KEY, RingRow};
+use metadata_state::tables::{
+    CLOCK, DESTRUCTIONS, DestructionRow, NODES, RECOVERY, RING_KEY, RingRow,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -27,6 +31,7 @@ use types::wire::destruction::{
     DestructionTarget, Destructions, ErasedBy, PlanPosition,
 };
 use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::recovery::KeptKeys;
 
 /// How long a new ring key is in use before the earlier ones go. What was sealed before is in the log by then, or lost.
 const SETTLED: Duration = Duration::from_secs(15);
@@ -87,12 +92,14 @@ impl Registrar {
         };
         let own = self.node().id();
         if row.below == 0 {
-            let is_renewed = row.begun.is_some_and(|(_, from)| ring.renewed >= from);
+            let recovery = self.applied(|rows| RECOVERY.get(rows, &()))?;
+            let recovery = recovery.unwrap_or_default();
             if self.leads()
-                && is_renewed
-                && self.applied(|rows| is_clear_before(rows, ring.used))?
+                && !recovery.is_stale_for(number)
+                && self.applied(|rows| is_ready_to_erase(rows, &row, &ring))?
             {
-                if let Err(error) = self.back_up_for(config, number).await {
+                let kept = recovery.kept_keys(&ring);
+                if let Err(error) = self.back_up_for(config, number, kept).await {
                     // Tries again after a pause.
                     *age = RingKeyAge::default();
                     return Err(error);
@@ -122,7 +129,7 @@ impl Registrar {
         Ok(())
     }
 
-    fn applied<T>(
+    pub(super) fn applied<T>(
         &self,
         read: impl FnOnce(&Store) -> Result<T, StoreError>,
     ) -> Result<T, MetadataError> {
@@ -141,15 +148,26 @@ impl Registrar {
         Ok(())
     }
 
-    /// Writes a backup under the ring key in use. Earlier ones do not open any more soon.
+    /// Writes a backup under the ring key in use, and for the recovery key. Earlier ones do not open any more soon.
     async fn back_up_for(
         &self,
         config: &RegistrarConfig,
         number: u64,
+        kept: KeptKeys,
     ) -> Result<(), MetadataError> {
-        let name = format!("destruction-{number}");
-        if config.backups.join(&name).exists() {
-            return Ok(());
+        let mut name = format!("destruction-{number}");
+        // Either key may have been replaced since an earlier attempt.
+        for attempt in 2.. {
+            let folder = config.backups.join(&name);
+            if !folder.exists() {
+                break;
+            }
+            if BackupDescription::read(&folder).is_ok_and(|about| {
+                (about.ring, about.recovery_key) == (kept.ring, kept.recovery_key)
+            }) {
+                return Ok(());
+            }
+            name = format!("destruction-{number}-{attempt}");
         }
         match timeout(BACKUP_WAIT, self.start_backup(name)?).await {
             Ok(written) => written.map(drop).map_err(MetadataError::Unavailable),
@@ -298,6 +316,7 @@ impl DowntimeOperator {
             erased_by: row.erased,
             removed_servers: removed_servers.into_iter().collect(),
             targets: row.targets,
+            old_recovery_keys: row.old_recovery_keys,
             signed: self.server().log.wall_now().0 / 1000,
         };
         let text = receipt.to_text();
@@ -344,7 +363,7 @@ fn read_destructions(store: &Store) -> Result<Vec<Destruction>, StoreError> {
         let (number, row) = row?;
         Ok(Destruction {
             number,
-            stage: stage(store, &row)?,
+            stage: stage(store, number, &row)?,
             reason: row.reason,
             operators: row.operators,
             approved: row.approved,
@@ -358,7 +377,7 @@ fn read_destructions(store: &Store) -> Result<Vec<Destruction>, StoreError> {
     .collect()
 }
 
-fn stage(store: &Store, row: &DestructionRow) -> Result<DestructionStage, StoreError> {
+fn stage(store: &Store, number: u64, row: &DestructionRow) -> Result<DestructionStage, StoreError> {
     let Some((_, renewed)) = row.begun else {
         let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
         let left_ms = row.begins_ms.saturating_sub(now_ms);
@@ -379,6 +398,10 @@ fn stage(store: &Store, row: &DestructionRow) -> Result<DestructionStage, StoreE
         return Ok(DestructionStage::Erasing);
     }
     let ring = RING_KEY.get(store, &())?.unwrap_or_default();
+    let recovery = RECOVERY.get(store, &())?.unwrap_or_default();
+    if recovery.is_stale_for(number) && is_ready_to_erase(store, row, &ring)? {
+        return Ok(DestructionStage::WaitingForRecoveryKey);
+    }
     // Until there is a new key, everything is under an old one.
     let next = ring.used + u32::from(ring.renewed < renewed);
     let buckets = old_bucket_keys(store, next).map(|key| key.map(|(bucket, _)| bucket));

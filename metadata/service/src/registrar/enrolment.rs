@@ -173,6 +173,7 @@ impl RegistrarConfig {
             rings: rings.map(|ring| (ring.version(), *ring.expose())).collect(),
             authority: self.authority.key().to_vec(),
             settings: self.settings,
+            shared_settings: self.shared_settings.to_string(),
         }
     }
 }

@@ -62,6 +62,9 @@ pub(super) async fn follow(registrar: Weak<Registrar>) {
         if let Err(error) = registrar.rotate_if_due(&config, &mut sent).await {
             tracing::warn!(%error, "the new ring key is not in use yet");
         }
+        if let Err(error) = registrar.record_kept_keys() {
+            tracing::debug!(%error, "the kept keys cannot be read now");
+        }
         if let Err(error) = registrar.continue_destruction(&config, &mut age).await {
             tracing::warn!(%error, "what was deleted is not destroyed yet");
         }
@@ -102,7 +105,7 @@ impl Registrar {
             self.use_ring_version(config, version);
             tracing::warn!(
                 version,
-                "a new ring key is in use: replace the copies of key files that you keep for a restore"
+                "a new ring key is in use: copies of key files open no later backup; see `strongroom recovery status`"
             );
         }
         Ok(())

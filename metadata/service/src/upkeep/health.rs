@@ -79,6 +79,7 @@ impl RepairTally {
             repairs: repairs.into_values().collect(),
             deletes: self.deletes,
             waiting: self.waiting,
+            recovery: None,
         }
     }
 
@@ -107,11 +108,15 @@ impl MetadataServer {
         away: Vec<DiskId>,
     ) -> Result<ClusterHealth, MetadataError> {
         let tally = self.tally().await?;
+        let recovery = self.recovery().await?;
         self.read_placed(move |store, placement| {
             let mut away = BTreeSet::from_iter(away);
             // The caller may not know these yet.
             away.extend(disks_of_removed_servers(store)?);
-            Ok(tally.health(placement, &away))
+            Ok(ClusterHealth {
+                recovery,
+                ..tally.health(placement, &away)
+            })
         })
         .await
     }

@@ -37,7 +37,7 @@ pub(crate) fn ask_for(
 }
 
 /// A bucket's key under a version of the ring key.
-fn kek_under(ring: u32) -> KekRow {
+pub(crate) fn kek_under(ring: u32) -> KekRow {
     let (ring, kek) = (RingKey::random(ring), Kek::random(1));
     let wrapped = wrap::wrap_kek(&*seal::provider::default(), &ring, &kek, BUCKET);
     KekRow { wrapped }

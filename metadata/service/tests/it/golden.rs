@@ -15,6 +15,7 @@ mod lifecycle;
 mod named_keys;
 mod object_lock;
 mod policies;
+mod recovery;
 mod rekey;
 mod relabel;
 mod upkeep;
@@ -505,6 +506,7 @@ fn commands_are_readable_for_ever() {
         .chain(approvals::commands())
         .chain(label_names::commands())
         .chain(destruction::commands())
+        .chain(recovery::commands())
         .chain(audit_trails::commands())
         .chain(named_keys::commands())
     {
@@ -633,6 +635,7 @@ fn replies_are_readable_for_ever() {
         .chain(approvals::refusals())
         .chain(label_names::refusals())
         .chain(destruction::refusals())
+        .chain(recovery::refusals())
         .chain(policies::refusals());
     let later = later.chain(named_keys::refusals());
     let later = later.chain(versions::refusals());
@@ -941,6 +944,7 @@ fn rows_are_readable_for_ever() {
     approvals::rows(&mut golden);
     label_names::rows(&mut golden);
     destruction::rows(&mut golden);
+    recovery::rows(&mut golden);
     audit_trails::rows(&mut golden);
     named_keys::rows(&mut golden);
     policies::rows(&mut golden);

@@ -41,6 +41,7 @@ mod raft_partition;
 mod raft_slot;
 mod raft_support;
 mod reclaim;
+mod recovery;
 mod references;
 mod relabel;
 mod removal;

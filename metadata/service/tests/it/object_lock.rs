@@ -485,6 +485,7 @@ fn locks_survive_a_restore() {
         noted: &[],
         access: &[],
         access_as_backed_up: true,
+        recovery_key: None,
     };
     let restored = restore_rows(&mut txn, WallTime(2 * START), "a:1".into(), 9, &notes);
     restored.unwrap();

@@ -102,7 +102,8 @@ async fn backup(
     name: &str,
 ) -> Result<BackupDescription, BackupError> {
     let provider = seal::provider::default();
-    node.backup(under, name, provider, &ring(), CLUSTER).await
+    node.backup(under, name, provider, &ring(), CLUSTER, None)
+        .await
 }
 
 /// Where a restored server is.
@@ -154,6 +155,7 @@ impl Place {
             wall: self.wall,
             noted: self.noted.clone(),
             access_as_backed_up,
+            recovery_key: None,
         };
         restore.run().await
     }
@@ -730,6 +732,7 @@ fn registrar(node: &Arc<RaftNode>, backups: &Path) -> Arc<Registrar> {
             rings: vec![ring()],
             ..ServerSecrets::random()
         }),
+        shared_settings: String::new().into(),
         settings: ServerSettings {
             profile: profile(),
             abandoned_after_seconds: 1,

@@ -3,7 +3,7 @@
 use crate::fixture::{Machine, MemoryLog, Outage, profile};
 use std::sync::Arc;
 use strongroom_metadata::command::RaiseLevel;
-use strongroom_metadata::feature_level::KNOWN;
+use strongroom_metadata::feature_level::{KNOWN, ROLES};
 use strongroom_metadata::{Command, Keyring, MetadataServer, ServerConfig};
 use types::Label;
 use types::id::TenantId;
@@ -250,9 +250,9 @@ async fn sessions_are_refused() {
         assert!(matches!(refused, Err(MetadataError::Malformed(_))));
     }
 
-    let earlier = service_at(KNOWN - 1);
+    let earlier = service_at(ROLES - 1);
     let refused = earlier.issue_session(of_user(&key)).await;
-    assert_eq!(refused.err(), Some(MetadataError::LevelTooLow(KNOWN)));
+    assert_eq!(refused.err(), Some(MetadataError::LevelTooLow(ROLES)));
     let refused = earlier.change_policies(add_role("reader")).await;
     assert!(matches!(refused, Err(MetadataError::Malformed(_))));
 }

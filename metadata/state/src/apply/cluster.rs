@@ -10,6 +10,7 @@ pub(crate) mod join_tokens;
 pub(crate) mod label_names;
 mod named_keys;
 pub(crate) mod policies;
+mod recovery;
 mod ring_key;
 pub(crate) mod roles;
 mod server_removal;
@@ -142,6 +143,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         ClusterCommand::Destruction(command) => destruction::apply(txn, wall, command),
         ClusterCommand::ResealAccount { was, now } => destruction::reseal(txn, was, now),
         ClusterCommand::TrimTrail { node, begins } => audit_trails::trim(txn, *node, *begins),
+        ClusterCommand::Recovery(command) => recovery::apply(txn, command),
     }
 }
 

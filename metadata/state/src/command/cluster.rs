@@ -14,6 +14,7 @@ use types::wire::certificates::{CertificateRole, KeyDigest};
 use types::wire::destruction::{DestructionTarget, ErasedBy};
 use types::wire::metadata::WallTime;
 use types::wire::named_keys::{NamedKeyChange, NewNamedKey};
+use types::wire::recovery::RecoveryPublicKey;
 use types::wire::trail::TrailHead;
 use types::{Label, Profile, codec};
 
@@ -252,6 +253,25 @@ pub enum ClusterCommand {
         node: NodeId,
         /// Where the trail will begin.
         begins: TrailHead,
+    },
+    /// Records what operators keep for a restore. Needs level 8.
+    Recovery(RecoveryCommand),
+}
+
+/// What an operator confirms to keep for a restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RecoveryCommand {
+    /// The private half of a recovery key. Backups are sealed for it from now on.
+    ConfirmKey {
+        /// The operator's number.
+        by: u64,
+        /// The public half.
+        key: RecoveryPublicKey,
+    },
+    /// Copies of a metadata server's key files.
+    ConfirmKeyFiles {
+        /// The version of the ring key in use, which they hold.
+        ring: u32,
     },
 }
 

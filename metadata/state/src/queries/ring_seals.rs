@@ -5,11 +5,12 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     ACCESS_KEYS, AccessKeyRow, BUCKETS, DESTRUCTIONS, DestructionRow, KEKS, NAMED_KEYS,
-    NamedKeyRow, ROLES, SealedAccount, USERS,
+    NamedKeyRow, RECOVERY, RING_KEY, ROLES, RingRow, SealedAccount, USERS,
 };
 use seal::{access_key, wrap};
 use types::Label;
 use types::id::BucketId;
+use types::wire::recovery::KeptKeys;
 
 /// The destruction that is not done yet. There is one at a time.
 ///
@@ -23,6 +24,29 @@ pub fn open_destruction(rows: &impl Rows) -> Result<Option<(u64, DestructionRow)
         }
     }
     Ok(None)
+}
+
+/// Whether a destruction has got its new ring key, and nothing is left under earlier ones.
+///
+/// # Errors
+/// When the store is broken.
+pub fn is_ready_to_erase(
+    rows: &impl Rows,
+    destruction: &DestructionRow,
+    ring: &RingRow,
+) -> Result<bool, StoreError> {
+    let is_renewed = (destruction.begun).is_some_and(|(_, renewed)| ring.renewed >= renewed);
+    Ok(is_renewed && is_clear_before(rows, ring.used)?)
+}
+
+/// What operators keep for a restore, and whether it opens the ring key in use.
+///
+/// # Errors
+/// When the store is broken.
+pub fn kept_keys(rows: &impl Rows) -> Result<KeptKeys, StoreError> {
+    let ring = RING_KEY.get(rows, &())?.unwrap_or_default();
+    let recovery = RECOVERY.get(rows, &())?.unwrap_or_default();
+    Ok(recovery.kept_keys(&ring))
 }
 
 /// Whether nothing is sealed under ring keys before a version.

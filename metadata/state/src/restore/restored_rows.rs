@@ -11,6 +11,7 @@
 //! access         goes to those who had it last, if storage servers know it (`access_list.rs`); otherwise to nobody
 //! certificates   of storage servers and gateways are registered again when they are used; some were renewed since
 //! servers        all earlier metadata servers are out, and one new one is in
+//! recovery key   is the one that has opened the backup, if that is newer than the one in the rows
 //! deletions      are held
 //! ```
 //!
@@ -31,12 +32,13 @@ use crate::tables::{
     APPROVALS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, CLUSTER_LEVEL, ClusterIdKind, DELETION_HOLD,
     DeletionHoldRow, GATEWAY_SESSIONS, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS, INCARNATION,
     LEASES, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NAMESPACE_LEVEL, NODES, NamespaceIdKind,
-    NodeRow, READMISSION, REPLIES, REVISION, SESSION_EXPIRY, SESSIONS, TOKENS, TrustRow,
+    NodeRow, READMISSION, RECOVERY, REPLIES, REVISION, SESSION_EXPIRY, SESSIONS, TOKENS, TrustRow,
 };
 use types::id::{self, NodeId};
 use types::placement::Epoch;
 use types::wire::admin::ServerRole;
 use types::wire::metadata::WallTime;
+use types::wire::recovery::RecoveryPublicKey;
 
 /// The highest incarnation. The first is 0.
 const MAX_INCARNATION: u8 = u8::MAX;
@@ -74,6 +76,8 @@ pub struct RecoveryNotes<'a> {
     pub access: &'a [AccessList],
     /// Whether the backup decides who has access if no list does.
     pub access_as_backed_up: bool,
+    /// The recovery key that has opened the backup. It may be newer than the one in the rows.
+    pub recovery_key: Option<&'a RecoveryPublicKey>,
 }
 
 /// Changes the rows to those of a cluster that goes on from them, with one metadata server at this address.
@@ -117,6 +121,13 @@ pub fn restore_rows(
     TOKENS.clear(txn)?;
     APPROVALS.clear(txn)?;
     forget_server_certificates(txn)?;
+    if let Some(key) = since.recovery_key {
+        let mut row = RECOVERY.get(txn, &())?.unwrap_or_default();
+        if row.key.as_ref() != Some(key) && !row.retired.contains(&key.id()) {
+            row.replace_key(key);
+            RECOVERY.put(txn, &(), &row);
+        }
+    }
     DELETION_HOLD.put(txn, &(), &DeletionHoldRow { since: wall, entry });
     let node = replace_servers(txn, wall, address, incarnation)?;
     Ok(RestoredServer { node, access })

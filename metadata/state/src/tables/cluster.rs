@@ -13,6 +13,7 @@ use types::wire::certificates::{CertificateRole, KeyDigest};
 use types::wire::destruction::{DestructionTarget, ErasedBy};
 use types::wire::metadata::WallTime;
 use types::wire::named_keys::NamedKeyInfo;
+use types::wire::recovery::RecoveryKeyId;
 use types::wire::trail::TrailHead;
 
 /// A server.
@@ -274,6 +275,9 @@ pub struct DestructionRow {
     /// How many of them are gone.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub gone: u32,
+    /// The recovery keys that open the erased ring keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub old_recovery_keys: Vec<RecoveryKeyId>,
 }
 
 impl DestructionRow {

@@ -15,6 +15,7 @@ mod lifecycle;
 mod namespace;
 mod object_lock;
 mod policies;
+mod recovery;
 mod sealed_account;
 mod sealed_row;
 mod upload;
@@ -57,6 +58,7 @@ pub use namespace::{
 };
 pub use object_lock::{LockRow, RetentionRow};
 pub use policies::{PolicyRow, RoleRow, UserGroupRow};
+pub use recovery::RecoveryRow;
 pub use sealed_account::SealedAccount;
 pub use sealed_row::SealedRow;
 pub use upload::{
@@ -147,6 +149,8 @@ pub const CERTIFICATE_TRUST: Table<(), TrustRow> = Table::new(0x15, "trust");
 
 /// Which ring key is in use.
 pub const RING_KEY: Table<(), RingRow> = Table::new(0x16, "ring");
+/// What operators keep for a restore.
+pub const RECOVERY: Table<(), RecoveryRow> = Table::new(0x2d, "recovery");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");

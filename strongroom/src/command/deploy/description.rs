@@ -2,6 +2,7 @@
 //!
 //! Reading it needs neither the cluster nor the network, and finds every mistake at once.
 
+use super::steps::quoted;
 use super::toml_reader::{Lined, Mistake, TomlReader};
 use crate::certificates::s3_certificate::CertificateFiles;
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,6 +127,24 @@ impl CommandTemplates {
     /// Fills in a template.
     pub(in crate::command) fn fill(template: &str, machine: &Machine, role: ServerRole) -> String {
         fill(template, &machine.host, &machine.name, role)
+    }
+
+    /// The folder of a server.
+    pub(super) fn data(&self, machine: &Machine, role: ServerRole) -> String {
+        Self::fill(&self.data, machine, role)
+    }
+
+    /// A command line as the servers' user.
+    pub(super) fn as_user(&self, words: &[&str]) -> String {
+        let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
+        format!("{} {}", self.user, words.join(" "))
+            .trim()
+            .to_owned()
+    }
+
+    /// The same for this program.
+    pub(super) fn program(&self, words: &[&str]) -> String {
+        self.as_user(&[&[&*self.program][..], words].concat())
     }
 }
 

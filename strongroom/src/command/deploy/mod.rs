@@ -5,15 +5,19 @@
 //!                                         plan --> steps --> printed, or done by perform
 //! cluster --state-----> what there is ----'
 //! ```
+//!
+//! `restore` brings the cluster of a file back from a backup of its metadata.
 
 pub(super) mod description;
 pub(super) mod perform;
 mod plan;
+mod restore;
 mod state;
 mod steps;
 mod toml_reader;
 
 use super::client::admin_client::Target;
+use super::client::metadata_client::ask_metadata;
 use super::{health, write_json, write_line};
 use anyhow::{Context, Result};
 use description::ClusterDescription;
@@ -21,6 +25,7 @@ use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 pub(super) use steps::quoted;
+use types::wire::recovery::KeyFilesState;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -50,6 +55,8 @@ enum Action {
         #[arg(long, value_name = "MINUTES", default_value_t = 10)]
         minutes: u64,
     },
+    /// Restore the metadata from a backup, over SSH, after all metadata servers were lost or stopped
+    Restore(Box<restore::Options>),
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
@@ -69,11 +76,15 @@ pub(crate) fn run(options: Options) -> Result<()> {
         }
         Action::Plan { file } => {
             let (wanted, plan) = make_plan(&file, target)?;
+            let warnings = recovery_warnings(target, plan.replaces_ring_key)?;
             if target.json {
                 let steps = plan.steps.iter();
                 let steps: Vec<_> = steps.map(|step| step.to_string()).collect();
-                return write_json(&json!({ "steps": steps, "notes": plan.notes }));
+                return write_json(
+                    &json!({ "steps": steps, "notes": plan.notes, "warnings": warnings }),
+                );
             }
+            warn(&warnings);
             warn(&wanted.warnings);
             warn(&plan.notes);
             for step in &plan.steps {
@@ -90,15 +101,40 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Action::Apply { file, minutes } => {
             let (wanted, plan) = make_plan(&file, target)?;
             warn(&wanted.warnings);
-            perform::perform(&plan.steps, target)?;
+            perform::perform(&plan.steps, target, "apply the file again")?;
             health::wait(target, Duration::from_secs(60 * minutes))?;
             warn(&plan.notes);
+            let warnings = recovery_warnings(target, false)?;
+            warn(&warnings);
             match target.json {
-                true => write_json(&json!({ "steps": plan.steps.len(), "notes": plan.notes })),
+                true => write_json(
+                    &json!({ "steps": plan.steps.len(), "notes": plan.notes, "warnings": warnings }),
+                ),
                 false => write_line("the cluster is whole"),
             }
         }
+        Action::Restore(options) => restore::run(&read(&options.file)?, &options, target),
     }
+}
+
+/// What would keep the cluster from being restored: now, or after its ring key is replaced.
+fn recovery_warnings(target: &Target, replaces_ring_key: bool) -> Result<Vec<String>> {
+    if !target.file().exists() {
+        return Ok(Vec::new());
+    }
+    let status = ask_metadata(target, super::recovery::ask_status)?;
+    let warnings = status.iter().flat_map(crate::admin::recovery::warnings);
+    let mut warnings: Vec<String> = warnings.map(|warning| warning.to_string()).collect();
+    if replaces_ring_key
+        && status.is_none_or(|status| status.keys.key_files != KeyFilesState::NotNeeded)
+    {
+        warnings.push(
+            "A metadata server leaves, so the key files that are kept for a restore will open no later backup. Copy and \
+             confirm them again afterwards, or keep a recovery key instead: strongroom recovery new-key --out FILE"
+                .to_owned(),
+        );
+    }
+    Ok(warnings)
 }
 
 fn make_plan(file: &Path, target: &Target) -> Result<(ClusterDescription, plan::Plan)> {

@@ -8,9 +8,8 @@ use crate::command::write_line;
 use crate::files::{self, FileAccess};
 use anyhow::{Context, Result, ensure};
 use client::RemoteMetadata;
-use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -23,19 +22,20 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Between two questions whether it has started.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Does all steps. Stops at the first that fails; what was done is not in the next plan.
-pub(super) fn perform(steps: &[Step], target: &Target) -> Result<()> {
+/// Does all steps. Stops at the first that fails; what was done is not in the next plan. `again` says
+/// how to go on then.
+pub(super) fn perform(steps: &[Step], target: &Target, again: &str) -> Result<()> {
     let mut joined = None;
     for (index, step) in steps.iter().enumerate() {
         write_line(&format!("{}/{} {}", index + 1, steps.len(), step.about))?;
         let done = do_step(&step.action, target, &mut joined);
-        done.with_context(|| format!("{}; correct it, then apply the file again", step.about))?;
+        done.with_context(|| format!("{}; correct it, then {again}", step.about))?;
     }
     Ok(())
 }
 
 /// `joined` is the number of the last server that has joined.
-fn do_step(action: &Action, target: &Target, joined: &mut Option<String>) -> Result<()> {
+pub(super) fn do_step(action: &Action, target: &Target, joined: &mut Option<String>) -> Result<()> {
     match action {
         Action::Here(arguments) => {
             let number = joined.as_deref().unwrap_or(NUMBER);
@@ -73,9 +73,8 @@ fn do_step(action: &Action, target: &Target, joined: &mut Option<String>) -> Res
             shell,
             print,
             admin,
-            metadata,
             ..
-        } => fetch_operator(shell, print, (admin, metadata), target),
+        } => fetch_operator(shell, print, admin, target),
         Action::SetAdmin(gateways) => {
             let profile = ClusterProfile {
                 admin: gateways.clone(),
@@ -107,7 +106,16 @@ fn run_here(arguments: &[&str], target: &Target) -> Result<Zeroizing<Vec<u8>>> {
 pub(in crate::command) fn run_there(
     shell: &str,
     command: &str,
-    input: &[u8],
+    mut input: &[u8],
+) -> Result<Zeroizing<Vec<u8>>> {
+    stream_there(shell, command, &mut input)
+}
+
+/// The same with an input of any length. The command reads all of it before it prints much.
+pub(super) fn stream_there(
+    shell: &str,
+    command: &str,
+    input: &mut dyn Read,
 ) -> Result<Zeroizing<Vec<u8>>> {
     let mut words = shell.split_whitespace();
     let program = words.next().context("commands.shell is empty")?;
@@ -120,8 +128,7 @@ pub(in crate::command) fn run_there(
         .spawn()
         .with_context(|| format!("running {program}"))?;
     let mut stdin = process.stdin.take().context("it has no standard input")?;
-    // A command that reads nothing may have closed it.
-    let _ = stdin.write_all(input);
+    let sent = io::copy(input, &mut stdin);
     drop(stdin);
     let output = process.wait_with_output()?;
     ensure!(
@@ -129,15 +136,16 @@ pub(in crate::command) fn run_there(
         "{shell} {command:?} failed: {}",
         output.status
     );
-    Ok(Zeroizing::new(output.stdout))
+    match sent {
+        // A command that reads nothing may have closed its input.
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(error).context("sending its input")
+        }
+        _ => Ok(Zeroizing::new(output.stdout)),
+    }
 }
 
-fn fetch_operator(
-    shell: &str,
-    print: &str,
-    (admin, metadata): (&HostAddress, &HostAddress),
-    target: &Target,
-) -> Result<()> {
+fn fetch_operator(shell: &str, print: &str, admin: &HostAddress, target: &Target) -> Result<()> {
     let profile = std::path::absolute(target.file())?;
     let folder = profile.parent().unwrap_or(Path::new("/"));
     files::make_folder(folder)?;
@@ -147,11 +155,14 @@ fn fetch_operator(
         files::write(&file, &text, access)?;
         Ok(file)
     };
+    let theirs = run_there(shell, &format!("{print}profile.toml"), &[])?;
+    let theirs: ClusterProfile =
+        toml::from_slice(&theirs).context("reading the server's profile.toml")?;
     let found = ClusterProfile {
         ca: fetch("ca.pem", FileAccess::Public)?,
         operator: fetch("operator.pem", FileAccess::Private)?,
         admin: vec![admin.clone()],
-        metadata: BTreeMap::from([("1".to_owned(), metadata.clone())]),
+        metadata: theirs.metadata,
     };
     found.write(&profile)?;
     let began = Instant::now();

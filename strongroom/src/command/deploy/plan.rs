@@ -24,6 +24,8 @@ use types::{HostAddress, NodeId};
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     pub(super) notes: Vec<String>,
+    /// Whether a metadata server leaves, so that the ring key is replaced.
+    pub(super) replaces_ring_key: bool,
 }
 
 /// The steps from `state` to `wanted`. `None`: there is no cluster yet.
@@ -78,6 +80,27 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
     planner.plan
 }
 
+/// The steps that give a restored cluster its other metadata servers, on these machines.
+pub(super) fn rejoin(
+    wanted: &ClusterDescription,
+    state: &ClusterState,
+    machines: &[&Machine],
+) -> Plan {
+    let mut planner = Planner {
+        commands: &wanted.commands,
+        plan: Plan::default(),
+    };
+    planner.set_admin(wanted, state);
+    for machine in machines {
+        match state.find(machine, ServerRole::Metadata) {
+            Some(known) => drop(planner.complete(machine, known, state)),
+            None => planner.join(machine, ServerRole::Metadata),
+        }
+    }
+    planner.report_strangers(wanted, state);
+    planner.plan
+}
+
 struct Planner<'a> {
     commands: &'a CommandTemplates,
     plan: Plan,
@@ -121,32 +144,17 @@ impl Planner<'_> {
         self.there(about, (machine, role), command, Input::Nothing);
     }
 
-    fn data(&self, machine: &Machine, role: ServerRole) -> String {
-        CommandTemplates::fill(&self.commands.data, machine, role)
-    }
-
-    /// A command line as the servers' user.
-    fn as_user(&self, words: &[&str]) -> String {
-        let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
-        format!("{} {}", self.commands.user, words.join(" "))
-            .trim()
-            .to_owned()
-    }
-
-    /// The same for this program.
-    fn program(&self, words: &[&str]) -> String {
-        self.as_user(&[&[&*self.commands.program][..], words].concat())
-    }
-
     fn make_cluster(&mut self, first: &Machine, wanted: &ClusterDescription) {
         let role = ServerRole::Metadata;
-        let data = self.data(first, role);
+        let data = self.commands.data(first, role);
         let addresses = addresses(first, role);
         let profile = wanted.profile.to_string();
         let mut words = vec!["init", "--data", &data, "--profile", &profile];
         words.extend(addresses.iter().map(String::as_str));
-        let made = self.as_user(&["test", "-e", &format!("{data}/metadata.toml")]);
-        let command = format!("{made} || {}", self.program(&words));
+        let made = self
+            .commands
+            .as_user(&["test", "-e", &format!("{data}/metadata.toml")]);
+        let command = format!("{made} || {}", self.commands.program(&words));
         let about = format!(
             "{}: makes the cluster, with its first metadata server",
             first.name
@@ -154,22 +162,12 @@ impl Planner<'_> {
         self.there(about, (first, role), command, Input::Nothing);
         let start = self.commands.start.clone();
         self.service("starts", &start, (first, role));
-        let action = Action::FetchOperator {
-            machine: first.name.clone(),
-            shell: CommandTemplates::fill(&self.commands.shell, first, role),
-            print: format!("{}/", self.as_user(&["cat", &data])),
-            admin: first.at(ports(role).admin),
-            metadata: first.recorded(role),
-        };
-        self.step(
-            "the first operator's certificate and profile come here",
-            action,
-        );
+        self.plan.steps.push(fetch_operator(self.commands, first));
         self.set_rack(first, "1");
     }
 
     fn join(&mut self, machine: &Machine, role: ServerRole) {
-        let data = self.data(machine, role);
+        let data = self.commands.data(machine, role);
         let addresses = addresses(machine, role);
         let (disks, names) = (machine.disks.join(","), machine.names.join(","));
         let [certificate, key] = ["s3.pem", "s3.key"].map(|file| format!("{data}/{file}"));
@@ -178,6 +176,9 @@ impl Planner<'_> {
         if role == ServerRole::Storage {
             words.extend(["--disks", &disks]);
         }
+        if role == ServerRole::Metadata {
+            words.push("--copy-settings");
+        }
         if !names.is_empty() {
             words.extend(["--name", &names]);
         }
@@ -185,7 +186,7 @@ impl Planner<'_> {
         if own_certificate {
             words.extend(["--s3-cert", &certificate, "--s3-key", &key]);
         }
-        let command = self.program(&words);
+        let command = self.commands.program(&words);
         let about = format!(
             "{}: joins as a {} server",
             machine.name,
@@ -224,8 +225,10 @@ impl Planner<'_> {
 
     fn admit(&mut self, machine: &Machine) {
         let role = ServerRole::Storage;
-        let config = format!("{}/storage.toml", self.data(machine, role));
-        let command = self.program(&["storage", "--config", &config, "--admit-disks"]);
+        let config = format!("{}/storage.toml", self.commands.data(machine, role));
+        let command = self
+            .commands
+            .program(&["storage", "--config", &config, "--admit-disks"]);
         let about = format!("{}: its empty folders become disks", machine.name);
         self.there(about, (machine, role), command, Input::Nothing);
     }
@@ -292,7 +295,7 @@ impl Planner<'_> {
         if new.is_empty() {
             return false;
         }
-        let config = format!("{}/storage.toml", self.data(machine, role));
+        let config = format!("{}/storage.toml", self.commands.data(machine, role));
         let all: Vec<String> = machine
             .disks
             .iter()
@@ -302,8 +305,8 @@ impl Planner<'_> {
         let edit = format!("s|{line}|disks = [{}]|", all.join(", "));
         let command = format!(
             "{} && {}",
-            self.as_user(&["grep", "-q", line, &config]),
-            self.as_user(&["sed", "-i", &edit, &config])
+            self.commands.as_user(&["grep", "-q", line, &config]),
+            self.commands.as_user(&["sed", "-i", &edit, &config])
         );
         let about = format!("{}: {} in its configuration", machine.name, new.join(", "));
         self.there(about, (machine, role), command, Input::Nothing);
@@ -318,14 +321,14 @@ impl Planner<'_> {
         let Some(files) = &machine.s3_certificate else {
             return;
         };
-        let data = self.data(machine, role);
+        let data = self.commands.data(machine, role);
         for (from, to) in [(&files.key, "s3.key"), (&files.certificate, "s3.pem")] {
             let (new, file) = (
                 quoted(&format!("{data}/{to}.new")),
                 quoted(&format!("{data}/{to}")),
             );
             let script = format!("umask 077 && cat >{new} && mv {new} {file}");
-            let command = self.as_user(&["sh", "-c", &script]);
+            let command = self.commands.as_user(&["sh", "-c", &script]);
             let about = format!("{}: gets {} for S3", machine.name, from.display());
             self.there(about, (machine, role), command, Input::File(from.clone()));
         }
@@ -406,6 +409,7 @@ impl Planner<'_> {
                 machine.name, server.node
             );
             self.here(about, &["server", "rm", &number]);
+            self.plan.replaces_ring_key |= role == ServerRole::Metadata;
             let stop = self.commands.stop.clone();
             self.service("stops", &stop, (machine, role));
         }
@@ -432,8 +436,25 @@ impl Planner<'_> {
     }
 }
 
+/// The step that brings the operator's files from the first metadata server.
+pub(super) fn fetch_operator(commands: &CommandTemplates, first: &Machine) -> Step {
+    let role = ServerRole::Metadata;
+    Step {
+        about: "the first operator's certificate and profile come here".to_owned(),
+        action: Action::FetchOperator {
+            machine: first.name.clone(),
+            shell: CommandTemplates::fill(&commands.shell, first, role),
+            print: format!(
+                "{}/",
+                commands.as_user(&["cat", &commands.data(first, role)])
+            ),
+            admin: first.at(ports(role).admin),
+        },
+    }
+}
+
 /// The options of `init` and `join` for the addresses of a server.
-fn addresses(machine: &Machine, role: ServerRole) -> Vec<String> {
+pub(super) fn addresses(machine: &Machine, role: ServerRole) -> Vec<String> {
     let ports = ports(role);
     let listen = |port| SocketAddr::new(machine.listen, port).to_string();
     let option = match role {

@@ -33,7 +33,6 @@ pub(super) enum Action {
         /// The command that prints a file of this folder, without the file's name.
         print: String,
         admin: HostAddress,
-        metadata: HostAddress,
     },
     /// Writes the admin addresses into the operator's profile.
     SetAdmin(Vec<HostAddress>),

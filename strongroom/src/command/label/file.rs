@@ -8,6 +8,7 @@
 //! is clear is read. What is not is refused, with the line and the reason.
 
 use crate::command::client::label_names::composed;
+use crate::files::decode_text;
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -68,7 +69,7 @@ pub(super) fn read(file: &Path) -> Result<LabelCatalogue> {
 
 /// Reads the bytes of a file. `is_toml` is what its name says.
 pub(super) fn parse(bytes: &[u8], is_toml: Option<bool>) -> Result<LabelCatalogue> {
-    let text = composed(&decode(bytes)?);
+    let text = composed(&decode_text(bytes)?);
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let begins_as_toml = || {
         let lines = text.lines().map(str::trim);
@@ -90,31 +91,6 @@ pub(super) fn parse(bytes: &[u8], is_toml: Option<bool>) -> Result<LabelCatalogu
         let line = lines[bad.position];
         anyhow::Error::new(bad).context(format!("line {line}"))
     })
-}
-
-/// The text of a file in UTF-8, or in UTF-16 with a byte order mark.
-fn decode(bytes: &[u8]) -> Result<String> {
-    let units = |pair: fn([u8; 2]) -> u16| {
-        let pairs = bytes[2..].chunks(2).map(|two| match two {
-            [first, second] => pair([*first, *second]),
-            _ => 0xD800,
-        });
-        String::from_utf16(&pairs.collect::<Vec<u16>>())
-    };
-    match bytes {
-        [0xFF, 0xFE, ..] => units(u16::from_le_bytes).context("the file is cut off"),
-        [0xFE, 0xFF, ..] => units(u16::from_be_bytes).context("the file is cut off"),
-        _ => {
-            let text = std::str::from_utf8(bytes).map_err(|error| {
-                let before = &bytes[..error.valid_up_to()];
-                let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-                anyhow::anyhow!(
-                    "line {line}: the file is not in UTF-8; save it as `CSV UTF-8` or with the encoding UTF-8"
-                )
-            })?;
-            Ok(text.trim_start_matches('\u{feff}').to_owned())
-        }
-    }
 }
 
 fn column(heading: &str) -> Option<Column> {

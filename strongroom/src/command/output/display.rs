@@ -1,9 +1,8 @@
 //! Tables, times and sizes for people.
 
-use time::OffsetDateTime;
+pub(crate) use crate::date::date;
 use types::size::KIB;
 use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
 use types::{Label, LabelCatalogue};
 
 /// Columns as wide as their widest cell, two spaces apart; the first row is the heading.
@@ -22,15 +21,6 @@ pub(crate) fn table(rows: &[Vec<String>]) -> String {
         cells.join("  ").trim_end().to_owned()
     };
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
-}
-
-/// A time to the minute, in UTC.
-pub(crate) fn date(at: WallTime) -> String {
-    let seconds = i64::try_from(at.0 / 1000).unwrap_or(i64::MAX);
-    match OffsetDateTime::from_unix_timestamp(seconds) {
-        Ok(at) => format!("{} {:02}:{:02} UTC", at.date(), at.hour(), at.minute()),
-        Err(_) => "?".to_owned(),
-    }
 }
 
 /// A number of bytes to a tenth of the unit that suits it.
@@ -75,6 +65,7 @@ pub(crate) fn key_scope(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use types::wire::metadata::WallTime;
 
     #[test]
     fn things_are_shown() {

@@ -112,6 +112,7 @@ pub(super) fn rows(g: &mut Samples) {
         ended: None,
         targets: Vec::new(),
         gone: 0,
+        old_recovery_keys: Vec::new(),
     };
     g.check_row("destruction", &DESTRUCTIONS, &7, &asked);
     let deletes = DestructionRow {
@@ -128,6 +129,17 @@ pub(super) fn rows(g: &mut Samples) {
         ..asked
     };
     g.check_row("destruction that is done", &DESTRUCTIONS, &7, &done);
+    let old_recovery_keys = vec![super::recovery::key().id()];
+    let with_keys = DestructionRow {
+        old_recovery_keys,
+        ..done
+    };
+    g.check_row(
+        "destruction with old recovery keys",
+        &DESTRUCTIONS,
+        &7,
+        &with_keys,
+    );
     let ring = RingRow {
         oldest: 2,
         ..RingRow::default()

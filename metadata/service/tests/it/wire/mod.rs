@@ -306,6 +306,7 @@ fn registrar_config(
             storage: StorageKey::random(),
             rings: rings.to_vec(),
         }),
+        shared_settings: String::new().into(),
         settings: ServerSettings {
             profile: profile(),
             abandoned_after_seconds: 3600,

@@ -1,5 +1,6 @@
 //! Two operators approve what one may not do alone: to create an access key at a label, to end this very rule, to
-//! change what names of labels mean that are in use, and to let others read a bucket by giving it another label.
+//! change what names of labels mean that are in use, to let others read a bucket by giving it another label, and to
+//! replace the recovery key.
 //!
 //! ```text
 //! requested --another operator approves--> approved --the key is created--> used
@@ -62,7 +63,8 @@ fn request(txn: &mut Txn<'_>, by: u64, subject: &ApprovalSubject, reason: &str) 
         ApprovalSubject::OneOperator
         | ApprovalSubject::NameLabels { .. }
         | ApprovalSubject::Destroy { .. }
-        | ApprovalSubject::Relabel { .. } => None,
+        | ApprovalSubject::Relabel { .. }
+        | ApprovalSubject::RecoveryKey { .. } => None,
     };
     let now_ms = cluster_time_ms(txn)?;
     let (open, over): (Vec<_>, Vec<_>) = all(txn)?

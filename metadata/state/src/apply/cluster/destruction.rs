@@ -8,19 +8,21 @@
 //! What the operators have named is deleted between the waiting time and the beginning
 //! ([`crate::apply::destruction_targets`]).
 //!
-//! Invariant: a ring key is erased only when no row is sealed under it, whatever the leader believes.
+//! Invariant: a ring key is erased only when no row is sealed under it, and a recovery key that opens it was
+//! replaced, whatever the leader believes.
 
-use super::{allocate_ids, approvals};
+use super::{allocate_ids, approvals, ring_key};
 use crate::apply::level_checks::require_cluster_level;
 use crate::apply::namespace::sessions::cluster_time_ms;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::DestructionCommand;
 use crate::feature_level;
-use crate::queries::ring_seals::{is_clear_before, open_destruction};
+use crate::queries::ring_seals::{is_ready_to_erase, open_destruction};
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    APPROVALS, ClusterIdKind, DESTRUCTIONS, DestructionRow, RING_KEY, RingRow, SealedAccount,
+    APPROVALS, ClusterIdKind, DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY, RingRow,
+    SealedAccount,
 };
 use types::wire::approvals::ApprovalSubject;
 use types::wire::destruction::{DestructionTarget, MAX_REASON, MAX_TARGETS, MAX_WAIT_MS};
@@ -60,6 +62,10 @@ pub(in crate::apply) fn apply(
             let mut row = open(txn, *number)?;
             if row.below == 0 {
                 return Err(Refusal::NoSuchDestruction.into());
+            }
+            if !row.old_recovery_keys.is_empty() {
+                // The replaced recovery key knows the ring key in use.
+                ring_key::count_removed_server(txn)?;
             }
             row.ended = Some(wall);
             DESTRUCTIONS.put(txn, number, &row);
@@ -115,6 +121,7 @@ fn ask(
         ended: None,
         targets: targets.to_vec(),
         gone: 0,
+        old_recovery_keys: Vec::new(),
     };
     let number = allocate_ids(txn, ClusterIdKind::Approval, 1)?;
     DESTRUCTIONS.put(txn, &number, &row);
@@ -171,12 +178,11 @@ fn erase(txn: &mut Txn<'_>, number: u64) -> ApplyResult {
         return Ok(Reply::Done);
     }
     let ring = RING_KEY.get(txn, &())?.unwrap_or_default();
-    let is_renewed = row
-        .begun
-        .is_some_and(|(_, renewed)| ring.renewed >= renewed);
-    if !is_renewed || !is_clear_before(txn, ring.used)? {
+    let recovery = RECOVERY.get(txn, &())?.unwrap_or_default();
+    if !is_ready_to_erase(txn, &row, &ring)? || recovery.is_stale_for(number) {
         return Err(Refusal::StillSealed.into());
     }
+    row.old_recovery_keys = recovery.retired;
     row.below = ring.used;
     DESTRUCTIONS.put(txn, &number, &row);
     let oldest = ring.used;

@@ -1,0 +1,244 @@
+//! The folder of a backup: its files, its description, and how backups are found.
+
+use super::{BackupError, io_error_at};
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+use std::{fs, io};
+use types::ClusterId;
+use types::wire::metadata::WallTime;
+use types::wire::recovery::{BackupSummary, RecoveryKeyId};
+
+/// The file with the [`BackupDescription`].
+pub const DESCRIPTION_FILE: &str = "about";
+/// The file with the rows.
+pub const SNAPSHOT_FILE: &str = crate::storage::snapshot::CURRENT;
+/// The file with the cluster's keys, sealed for the recovery key.
+pub const KEYS_FILE: &str = "keys";
+/// The file with the server's settings, wrapped under the backup's ring key.
+pub const SETTINGS_FILE: &str = "settings";
+
+const FIRST_LINE: &str = "strongroom metadata backup, format 1";
+
+/// What is known about a backup without its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BackupDescription {
+    /// The cluster whose metadata it contains.
+    pub cluster: ClusterId,
+    /// The version of the ring key that opens it.
+    pub ring: u32,
+    /// The last log entry in it.
+    pub entry: u64,
+    /// When it was begun. `None` below feature level 8.
+    pub written: Option<WallTime>,
+    /// The recovery key that opens its [`KEYS_FILE`]. `None` if it has no such file.
+    pub recovery_key: Option<RecoveryKeyId>,
+}
+
+impl BackupDescription {
+    /// Reads the description in a backup's folder.
+    ///
+    /// # Errors
+    /// When there is none that this build understands.
+    pub fn read(folder: &Path) -> Result<Self, BackupError> {
+        let path = folder.join(DESCRIPTION_FILE);
+        let text = fs::read_to_string(&path).map_err(io_error_at(&path))?;
+        Self::parse(&text).ok_or(BackupError::About(path))
+    }
+
+    /// Reads the text of a description. Lines that later builds add are ignored.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut lines = text.lines();
+        lines.next().filter(|line| *line == FIRST_LINE)?;
+        let value = |name: &str| {
+            (lines.clone()).find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
+        };
+        let written = value("written").map(str::parse).transpose().ok()?;
+        Some(Self {
+            cluster: ClusterId::parse(value("cluster")?)?,
+            ring: value("ring")?.parse().ok()?,
+            entry: value("entry")?.parse().ok()?,
+            written: written.map(WallTime),
+            recovery_key: value("recovery").map(str::parse).transpose().ok()?,
+        })
+    }
+
+    /// The text of its file.
+    pub fn text(&self) -> String {
+        let (cluster, ring, entry) = (self.cluster, self.ring, self.entry);
+        let mut text = format!("{FIRST_LINE}\ncluster {cluster}\nring {ring}\nentry {entry}\n");
+        if let Some(WallTime(written)) = self.written {
+            writeln!(text, "written {written}").expect("a string takes text");
+        }
+        if let Some(key) = self.recovery_key {
+            writeln!(text, "recovery {key}").expect("a string takes text");
+        }
+        text
+    }
+}
+
+/// A complete backup in a folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredBackup {
+    /// The name of its folder.
+    pub name: String,
+    /// Its description.
+    pub about: BackupDescription,
+    /// When it was written: by its description, or else by the time of that file.
+    pub written: WallTime,
+}
+
+impl From<StoredBackup> for BackupSummary {
+    fn from(backup: StoredBackup) -> Self {
+        Self {
+            name: backup.name,
+            written: backup.written,
+            ring: backup.about.ring,
+            recovery_key: backup.about.recovery_key,
+        }
+    }
+}
+
+/// The complete backups under `under`, the newest last.
+///
+/// # Errors
+/// When the folder exists and cannot be read.
+pub fn stored_backups(under: &Path) -> io::Result<Vec<StoredBackup>> {
+    let entries = match fs::read_dir(under) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut backups = Vec::new();
+    for entry in entries {
+        let name = entry?.file_name().into_string().ok();
+        let name = name.filter(|name| is_name(name));
+        backups.extend(name.and_then(|name| stored_backup(under, name)));
+    }
+    backups.sort_by_key(|backup| (backup.written, backup.about.entry));
+    Ok(backups)
+}
+
+fn stored_backup(under: &Path, name: String) -> Option<StoredBackup> {
+    let folder = under.join(&name);
+    let about = BackupDescription::read(&folder).ok()?;
+    let written = about.written.or_else(|| {
+        let modified = fs::metadata(folder.join(DESCRIPTION_FILE)).and_then(|file| file.modified());
+        let since = modified.ok()?.duration_since(SystemTime::UNIX_EPOCH);
+        since
+            .unwrap_or_default()
+            .as_millis()
+            .try_into()
+            .ok()
+            .map(WallTime)
+    })?;
+    Some(StoredBackup {
+        name,
+        about,
+        written,
+    })
+}
+
+pub(super) fn is_name(name: &str) -> bool {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    !name.is_empty() && !name.starts_with('.') && name.chars().all(allowed)
+}
+
+/// The folder of a backup that is not complete yet.
+pub(super) fn unfinished(under: &Path, name: &str) -> PathBuf {
+    under.join(format!(".{name}.new"))
+}
+
+/// Removes unfinished backups.
+pub(super) fn sweep(under: &Path) -> Result<(), BackupError> {
+    let entries = match fs::read_dir(under) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries.map_err(io_error_at(under))?,
+    };
+    for entry in entries {
+        let path = entry.map_err(io_error_at(under))?.path();
+        let name = path.file_name().and_then(|name| name.to_str());
+        let name = name.and_then(|name| name.strip_prefix('.')?.strip_suffix(".new"));
+        if name.is_some_and(is_name) && path.is_dir() {
+            fs::remove_dir_all(&path).map_err(io_error_at(&path))?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    /// A description's text stays the same, and is understood again. A changed one is refused.
+    #[test]
+    fn descriptions_read_back() {
+        let about = BackupDescription {
+            cluster: ClusterId::new([7; 16]),
+            ring: 3,
+            entry: 12,
+            written: None,
+            recovery_key: None,
+        };
+        let text = about.text();
+        let stored = golden::check(env!("CARGO_MANIFEST_DIR"), "backup-about", text.as_bytes());
+        let stored = String::from_utf8(stored).unwrap();
+        assert_eq!(BackupDescription::parse(&stored), Some(about));
+        assert_eq!(
+            BackupDescription::parse(&text.replace("format 1", "format 2")),
+            None
+        );
+        assert_eq!(
+            BackupDescription::parse(&text.replace("ring 3\n", "")),
+            None
+        );
+        assert_eq!(BackupDescription::parse(""), None);
+
+        let later = BackupDescription {
+            written: Some(WallTime(1_798_000_000_000)),
+            recovery_key: Some(RecoveryKeyId([0x0a; 8])),
+            ..about
+        };
+        let name = "backup-about-with-recovery-key";
+        let stored = golden::check(env!("CARGO_MANIFEST_DIR"), name, later.text().as_bytes());
+        let stored = String::from_utf8(stored).unwrap();
+        assert_eq!(BackupDescription::parse(&stored), Some(later));
+        assert!(stored.starts_with(&text), "earlier builds read four lines");
+    }
+
+    /// Complete backups are found in the order in which they were written. Unfinished ones and other folders are not.
+    #[test]
+    fn backups_are_found_in_order() {
+        let folder = tempfile::tempdir().unwrap();
+        let under = folder.path().join("backups");
+        assert_eq!(stored_backups(&under).unwrap(), []);
+        let text = format!(
+            "{FIRST_LINE}\ncluster {}\nring 1\nentry 7\n",
+            "07".repeat(16)
+        );
+        for (name, more, modified) in [
+            ("monday", "", 200),
+            ("sunday", "", 100),
+            ("copied-later", "written 150000\n", 900),
+            (".tuesday.new", "", 300),
+        ] {
+            let about = under.join(name).join(DESCRIPTION_FILE);
+            fs::create_dir_all(under.join(name)).unwrap();
+            fs::write(&about, format!("{text}{more}")).unwrap();
+            let at = SystemTime::UNIX_EPOCH + Duration::from_secs(modified);
+            fs::File::open(about).unwrap().set_modified(at).unwrap();
+        }
+        fs::create_dir_all(under.join("other")).unwrap();
+        let found = stored_backups(&under).unwrap();
+        let found: Vec<_> = found
+            .iter()
+            .map(|one| (&*one.name, one.written.0))
+            .collect();
+        let expected = [
+            ("sunday", 100_000),
+            ("copied-later", 150_000),
+            ("monday", 200_000),
+        ];
+        assert_eq!(found, expected);
+    }
+}

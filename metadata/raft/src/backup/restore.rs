@@ -1,0 +1,218 @@
+//! Makes a new metadata server from a backup.
+//!
+//! A restore begins a new log where the backup ends, with one new server. That server can vote freely, because its id
+//! is new.
+
+use super::{BackupDescription, BackupError, folder_disk, open};
+use crate::rebuild;
+use crate::state_machine::ApplyLock;
+use crate::storage::blocking::BlockingMode;
+use crate::storage::frame_file::FrameSealer;
+use crate::storage::log::{self, LogConfig, VerifiedSnapshot};
+use crate::storage::snapshot::{SnapshotError, SnapshotFile, SnapshotStore, encode_rows};
+use crate::type_config::{AppliedMark, Membership, StoredMembership, Vote};
+use disk::Disk;
+use futures::future::LocalBoxFuture;
+use metadata_state::feature_level;
+use metadata_state::queries::ring_seals::is_clear_before;
+use metadata_state::restore::access_list::AccessList;
+use metadata_state::restore::archived_group_table::ArchivedGroupTable;
+use metadata_state::restore::restored_rows::{RecoveryNotes, RestoredServer, restore_rows};
+use metadata_state::store::Store;
+use metadata_state::tables::{RING_KEY, RingRow};
+use openraft::BasicNode;
+use openraft::storage::RaftLogStorage;
+use seal::{Provider, RingKey, StorageKey};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use types::wire::metadata::WallTime;
+use types::wire::recovery::RecoveryPublicKey;
+use types::{ByteCount, NodeId};
+
+/// Bytes of rows in one frame.
+const PIECE: usize = 512 << 10;
+
+/// A metadata server to make from a backup.
+pub struct Restore<'a> {
+    /// The backup's folder.
+    pub backup: &'a Path,
+    /// The cluster's ring keys.
+    pub rings: &'a [RingKey],
+    /// Provides the cryptography.
+    pub provider: Arc<dyn Provider>,
+    /// The new server's own key.
+    pub storage: StorageKey,
+    /// Folder for its cached rows. It must be empty.
+    pub store: &'a Path,
+    /// Disk for its log. It must be empty.
+    pub log: Arc<dyn Disk>,
+    /// The address where others will reach it.
+    pub address: String,
+    /// Now, for display.
+    pub wall: WallTime,
+    /// Group tables that storage servers have kept. They say where slots have moved since the backup, and who had
+    /// access.
+    pub noted: Vec<ArchivedGroupTable>,
+    /// Whether the backup decides who has access if those tables do not. Otherwise nobody has.
+    pub access_as_backed_up: bool,
+    /// The recovery key that has opened the ring keys, if one has. The cluster goes on with it.
+    pub recovery_key: Option<RecoveryPublicKey>,
+}
+
+impl<'a> Restore<'a> {
+    /// Makes the server's snapshot, log and cache. It is alone in its cluster, and leads as soon as it is started.
+    ///
+    /// # Errors
+    /// When the backup is damaged or of a later build, or a disk fails.
+    pub fn run(self) -> LocalBoxFuture<'a, Result<RestoredServer, BackupError>> {
+        Box::pin(async move {
+            let (about, disk) = (
+                BackupDescription::read(self.backup)?,
+                folder_disk(self.backup)?,
+            );
+            self.make(about, disk, BlockingMode::Offload).await
+        })
+    }
+
+    /// The same on the calling thread, from a backup on a disk (see [`RaftNode::backup_onto`]), so that a simulation
+    /// can repeat it. The `backup` folder is not used.
+    ///
+    /// # Errors
+    /// As [`Restore::run`].
+    pub fn run_from(
+        self,
+        about: BackupDescription,
+        disk: Arc<dyn Disk>,
+    ) -> LocalBoxFuture<'a, Result<RestoredServer, BackupError>> {
+        Box::pin(async move { self.make(about, disk, BlockingMode::Inline).await })
+    }
+
+    async fn make(
+        self,
+        about: BackupDescription,
+        disk: Arc<dyn Disk>,
+        apart: BlockingMode,
+    ) -> Result<RestoredServer, BackupError> {
+        let ring = self.rings.iter().find(|ring| ring.version() == about.ring);
+        let ring = ring.ok_or(BackupError::NoRingKey(about.ring))?;
+        let backup = open(disk, Arc::clone(&self.provider), ring, about.cluster);
+        let backup = backup.await?;
+        let missing = SnapshotError::from(io::Error::from(io::ErrorKind::NotFound));
+        let file = backup.verify_current().await?.ok_or(missing)?;
+        let (store, _) = Store::open(self.store)?;
+        let store = Arc::new(store);
+        rebuild::load(&store, &Arc::new(ApplyLock::of(apart)), &file).await?;
+        feature_level::check_known(&*store)?;
+        // A backup from the middle of a destruction opens under the new ring key, and still has rows under erased ones.
+        let oldest = self.rings.iter().map(RingKey::version).min().unwrap_or(0);
+        if oldest > RingRow::default().used && !is_clear_before(&*store, oldest)? {
+            return Err(BackupError::ErasedRingKeys(oldest));
+        }
+
+        let (made, label) = self.change(&store, &file)?;
+        let verified = Arc::new(VerifiedSnapshot::default());
+        let sealing = FrameSealer::new(self.provider, self.storage);
+        let log = Arc::clone(&self.log);
+        let snapshots = SnapshotStore::open(log, sealing.clone(), Arc::clone(&verified)).await?;
+        write(&store, &label, &snapshots).await?;
+        begin_log(self.log, sealing, verified, &label, made.node).await?;
+        store.close_clean()?;
+        Ok(made)
+    }
+
+    /// Changes the rows into those of a cluster that goes on. Returns the new server, and the label of its state.
+    fn change(
+        &self,
+        store: &Store,
+        backup: &SnapshotFile,
+    ) -> Result<(RestoredServer, AppliedMark), BackupError> {
+        let applied = backup.label.applied_id();
+        let entry = applied.map_or(0, |at| at.index);
+        let mut txn = store.begin();
+        let address = self.address.clone();
+        let since = RecoveryNotes {
+            noted: &self.noted,
+            access: &self.access_lists(),
+            access_as_backed_up: self.access_as_backed_up,
+            recovery_key: self.recovery_key.as_ref(),
+        };
+        let made = restore_rows(&mut txn, self.wall, address, entry, &since)?;
+        let node = made.node.get();
+        // There may have been newer ring keys since the backup, and no later key may get the version of one of them.
+        // The copy of the keys that was enough for this restore must also be enough for the next one.
+        let ring = RING_KEY.get(&txn, &())?.unwrap_or_default();
+        let held = self.rings.iter().map(RingKey::version).max();
+        let last = ring.last.max(held.unwrap_or(0));
+        RING_KEY.put(&mut txn, &(), &RingRow { last, ..ring });
+        let voters = vec![BTreeSet::from([node])];
+        let nodes = BTreeMap::from([(node, BasicNode::new(&self.address))]);
+        let alone = Membership::new(voters, nodes).expect("one server is a membership");
+        let label = AppliedMark::new(applied, &StoredMembership::new(applied, alone));
+        store.commit(txn.into_changes(), &types::codec::encode(&label))?;
+        Ok((made, label))
+    }
+
+    /// The access lists of the tables. One that does not open is damaged or forged, and the others say the same.
+    fn access_lists(&self) -> Vec<AccessList> {
+        let sealed = self.noted.iter().filter_map(|noted| noted.access.as_ref());
+        let opened = sealed.filter_map(|sealed| {
+            let list = AccessList::open(&*self.provider, self.rings, sealed);
+            list.inspect_err(|error| tracing::warn!(%error, "an access list cannot be used"))
+                .ok()
+        });
+        opened.collect()
+    }
+}
+
+/// Writes the rows as the new server's snapshot.
+async fn write(
+    store: &Store,
+    label: &AppliedMark,
+    snapshots: &SnapshotStore,
+) -> Result<(), BackupError> {
+    let mut writer = snapshots.begin(label).await?;
+    let (mut piece, mut bytes) = (Vec::new(), 0);
+    for row in store.rows() {
+        let row = row?;
+        bytes += row.0.len() + row.1.len();
+        piece.push(row);
+        if bytes >= PIECE {
+            writer.add(&encode_rows(&piece)).await?;
+            piece.clear();
+            bytes = 0;
+        }
+    }
+    writer.add(&encode_rows(&piece)).await?;
+    let file = snapshots.finish(writer).await?;
+    snapshots.publish(&file).await?;
+    Ok(())
+}
+
+/// Creates a log that goes on after the snapshot.
+async fn begin_log(
+    disk: Arc<dyn Disk>,
+    sealing: FrameSealer,
+    verified: Arc<VerifiedSnapshot>,
+    label: &AppliedMark,
+    node: NodeId,
+) -> Result<(), BackupError> {
+    let sizes = LogConfig {
+        segment: ByteCount::new(64 << 20),
+        cache: ByteCount::ZERO,
+    };
+    let (mut log, _, task) = log::open(disk, sizes, sealing, verified).await?;
+    if let Some(applied) = label.applied_id() {
+        // This term is as high as that of the last entry, so later terms are higher.
+        let vote = Vote::new(applied.leader_id.term, node.get());
+        let begun = async {
+            RaftLogStorage::save_vote(&mut log, &vote).await?;
+            RaftLogStorage::purge(&mut log, applied).await
+        };
+        begun.await.map_err(SnapshotError::from)?;
+    }
+    drop(log);
+    task.ended().await;
+    Ok(())
+}

@@ -1,0 +1,84 @@
+//! Tells operators whether the cluster could be restored, and records what they keep for that.
+
+use super::{DowntimeOperator, Registrar};
+use crate::server::{MetadataServer, unexpected_reply};
+use metadata_state::command::{ClusterCommand, RecoveryCommand};
+use metadata_state::feature_level;
+use metadata_state::queries::ring_seals::kept_keys;
+use metadata_state::reply::Reply;
+use metadata_state::store::{Store, StoreError};
+use std::sync::{MutexGuard, PoisonError};
+use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::recovery::{
+    KeyFilesProof, KeyFilesState, Recovery, RecoveryPublicKey, RecoveryStatus, ServerBackups,
+};
+
+impl MetadataServer {
+    /// The state of this server's backups. `None` if it has no folder for them.
+    pub(super) fn own_backups(&self) -> MutexGuard<'_, Option<ServerBackups>> {
+        self.backups.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the cluster could be restored. `None` if this server writes no backups.
+    pub(crate) async fn recovery(&self) -> Result<Option<RecoveryStatus>, MetadataError> {
+        let Some(backups) = self.own_backups().clone() else {
+            return Ok(None);
+        };
+        let keys = self.read(|store: &Store| kept_keys(store)).await?;
+        Ok(Some(RecoveryStatus { keys, backups }))
+    }
+}
+
+impl Registrar {
+    /// Sets the metric that says whether the kept key files are out of date.
+    pub(super) fn record_kept_keys(&self) -> Result<(), StoreError> {
+        let outdated =
+            kept_keys(&*self.node().applied_rows())?.key_files == KeyFilesState::Outdated;
+        metrics::gauge!("strongroom_metadata_kept_keys_outdated").set(u8::from(outdated));
+        Ok(())
+    }
+
+    async fn propose_recovery(&self, command: RecoveryCommand) -> Result<Reply, MetadataError> {
+        // A server of an earlier build could no longer read the log.
+        if self.server.read(feature_level::of_cluster).await? < feature_level::RECOVERY_KEYS {
+            return Err(MetadataError::LevelTooLow(feature_level::RECOVERY_KEYS));
+        }
+        self.propose(ClusterCommand::Recovery(command)).await
+    }
+}
+
+impl Recovery for DowntimeOperator {
+    fn recovery_status(&self) -> MetadataFuture<'_, RecoveryStatus> {
+        Box::pin(async {
+            self.registrar.require_config()?;
+            self.server().recovery().await?.ok_or_else(unexpected_reply)
+        })
+    }
+
+    fn confirm_recovery_key(&self, key: RecoveryPublicKey) -> MetadataFuture<'_, bool> {
+        Box::pin(async move {
+            let cluster = self.registrar.require_config()?.cluster;
+            // Otherwise every later backup would fail.
+            seal::recovery::seal_for(&key, cluster, &[])
+                .map_err(|error| MetadataError::Malformed(error.to_string()))?;
+            let (by, id) = (self.number, key.id());
+            let confirm = RecoveryCommand::ConfirmKey { by, key };
+            let is_in_use = self.registrar.propose_recovery(confirm).await? == Reply::Done;
+            tracing::warn!(operator = by, key = %id, is_in_use, "a recovery key was confirmed");
+            Ok(is_in_use)
+        })
+    }
+
+    fn confirm_key_files(&self, proof: KeyFilesProof) -> MetadataFuture<'_, ()> {
+        Box::pin(async move {
+            let config = self.registrar.require_config()?;
+            let ring = self.registrar.backup_ring(config).await;
+            if ring.map_err(MetadataError::Unavailable)?.prove_kept() != proof {
+                let text = "these files do not hold the ring key in use: copy them from a metadata server again";
+                return Err(MetadataError::MembersUnchanged(text.to_owned()));
+            }
+            let confirm = RecoveryCommand::ConfirmKeyFiles { ring: proof.ring };
+            self.registrar.propose_recovery(confirm).await.map(drop)
+        })
+    }
+}

@@ -1,0 +1,129 @@
+//! Whether the metadata could be restored, in words. The status, `deploy` and the console all say the same.
+
+use crate::date::date;
+use serde::Serialize;
+use std::fmt;
+use types::wire::recovery::{KeyFilesState, RecoveryStatus};
+
+/// What is wrong with key files that are out of date.
+pub(crate) const OUTDATED_KEY_FILES: &str =
+    "the key files that are kept for a restore were out of date";
+
+/// Something that would make a restore fail, or lose more than it has to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct RecoveryWarning {
+    /// What is wrong.
+    pub(crate) title: String,
+    /// Why, and what to do. The command follows it.
+    pub(crate) detail: String,
+    pub(crate) command: Option<&'static str>,
+}
+
+impl fmt::Display for RecoveryWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}. {}", self.title, self.detail)?;
+        self.command
+            .map_or(Ok(()), |command| write!(f, " {command}"))
+    }
+}
+
+fn warning(title: &str, detail: &str, command: Option<&'static str>) -> RecoveryWarning {
+    let (title, detail) = (title.to_owned(), detail.to_owned());
+    RecoveryWarning {
+        title,
+        detail,
+        command,
+    }
+}
+
+/// Everything that needs an operator, the worst first.
+pub(crate) fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
+    let RecoveryStatus { keys, backups } = status;
+    let mut warnings = Vec::from_iter(outdated_key_files(status));
+    if let Some(why) = &backups.failure {
+        warnings.push(warning("The last scheduled backup has failed", why, None));
+    }
+    if let Some(why) = backups
+        .copies
+        .as_ref()
+        .and_then(|copies| copies.failure.as_ref())
+    {
+        warnings.push(warning("Copying backups off site fails", why, None));
+    }
+    let newest = backups
+        .newest
+        .as_ref()
+        .and_then(|newest| newest.recovery_key);
+    if let Some(key) = keys.recovery_key.filter(|key| newest != Some(*key)) {
+        warnings.push(warning(
+            &format!("The leader has no backup for recovery key {key} yet"),
+            "With backup_hours, it writes one within a minute. Otherwise:",
+            Some("strongroom metadata backup NAME"),
+        ));
+    }
+    if keys.key_files == KeyFilesState::Unconfirmed {
+        warnings.push(warning(
+            "No keys are confirmed as kept for a restore",
+            "Without them, no backup opens. Make a recovery key, or confirm the key files that you keep:",
+            Some("strongroom recovery new-key --out FILE"),
+        ));
+    }
+    warnings
+}
+
+/// The warning about key files that open no new backup, if there is a reason for it.
+pub(crate) fn outdated_key_files(status: &RecoveryStatus) -> Option<RecoveryWarning> {
+    (status.keys.key_files == KeyFilesState::Outdated).then(|| {
+        warning(
+            "The key files that are kept for a restore are OUT OF DATE",
+            "They open no new backup. Make a recovery key, or copy the files from a metadata server again, then:",
+            Some("strongroom recovery confirm --keys DIR"),
+        )
+    })
+}
+
+/// The lines of a status about backups and keys.
+pub(crate) fn lines(status: &RecoveryStatus) -> Vec<String> {
+    let RecoveryStatus { keys, backups } = status;
+    let server = backups.server;
+    let newest = match &backups.newest {
+        Some(newest) => format!(
+            "{} on {server}, written {}",
+            newest.name,
+            date(newest.written)
+        ),
+        None => format!("none on {server}, which leads"),
+    };
+    let copies = match &backups.copies {
+        None => "none: the leader has no backup_s3".to_owned(),
+        Some(copies) => {
+            let newest = copies
+                .newest
+                .map(|at| format!("the newest was written {}", date(at)));
+            let newest = newest.unwrap_or_else(|| "none known of the leader's backups".to_owned());
+            match copies.waiting {
+                0 => newest,
+                waiting => format!("{newest}; {waiting} waiting"),
+            }
+        }
+    };
+    let key = keys.recovery_key.map(|key| format!("recovery key {key}"));
+    let files = match keys.key_files {
+        KeyFilesState::NotNeeded => None,
+        KeyFilesState::Unconfirmed => Some("none confirmed"),
+        KeyFilesState::Current => Some("key files, up to date"),
+        KeyFilesState::Outdated => Some("key files, OUT OF DATE"),
+    };
+    let kept: Vec<&str> = key.as_deref().into_iter().chain(files).collect();
+    let mut lines = vec![
+        format!("backup   {newest}"),
+        format!("copies   {copies}"),
+        format!("kept     {}", kept.join("; ")),
+    ];
+    lines.extend(
+        warnings(status)
+            .iter()
+            .map(|warning| format!("WARNING  {warning}")),
+    );
+    lines
+}

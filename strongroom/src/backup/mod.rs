@@ -1,0 +1,33 @@
+//! Backups of the metadata, outside the server's core: when they are written, where copies go, and what opens them.
+//!
+//! ```text
+//! on a server    schedule.rs       writes backups when they are due, and removes old ones
+//!                copier.rs         keeps the copies in S3 like the folder
+//! for a restore  source.rs         finds a backup in a folder or in S3, and opens it
+//!                kept_keys.rs      what an operator has kept: key files, or a recovery key
+//!                recovery_key.rs   a recovery key and its shares as text
+//! for both       s3_backups.rs     backups in a bucket
+//! ```
+//!
+//! The format of a backup is in the crate `metadata-raft`.
+
+pub(crate) mod copier;
+pub(crate) mod kept_keys;
+pub(crate) mod recovery_key;
+pub(crate) mod s3_backups;
+pub(crate) mod schedule;
+pub(crate) mod source;
+
+use std::time::Duration;
+
+/// The names of scheduled backups begin with this. Only these are ever removed.
+const SCHEDULED: &str = "scheduled-";
+
+/// Tests do not wait for a minute.
+fn interval(usual: Duration) -> Duration {
+    #[cfg(debug_assertions)]
+    if std::env::var_os("STRONGROOM_TEST_BACKUPS").is_some() {
+        return Duration::from_secs(1);
+    }
+    usual
+}

@@ -1,0 +1,314 @@
+//! Backups in a bucket of any S3 endpoint: `s3://BUCKET/PREFIX/NAME/FILE`.
+//!
+//! The endpoint and the access key come from the same variables as for every AWS client (`s3_endpoint.rs`). A copy is
+//! whole once it has its file `about`, which is sent last and removed first. Every request with data has a
+//! `Content-MD5`: a bucket with object lock requires a checksum, and every store knows this one.
+
+use crate::s3_endpoint::{S3Answer, S3Endpoint, element};
+use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use metadata::raft::DESCRIPTION_FILE;
+use reqwest::Method;
+use seal::md5::Md5;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::str::FromStr;
+use std::{fmt, fs, io};
+use tokio::fs::File;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// Files of up to this length go in one request, and longer ones in parts of it.
+const PART_BYTES: u64 = 64 << 20;
+/// Most parts of an upload.
+const MAX_PARTS: u64 = 10_000;
+/// How often a part is asked for before a download fails.
+const ATTEMPTS: u32 = 3;
+
+/// The files of a backup, and their lengths.
+pub(super) type FileLengths = BTreeMap<String, u64>;
+
+/// A place for backups: `s3://BUCKET/PREFIX`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct S3Place {
+    bucket: String,
+    /// Empty, or with a slash at its end.
+    prefix: String,
+}
+
+/// Other characters than the plain ones would need care in requests and answers.
+impl FromStr for S3Place {
+    type Err = anyhow::Error;
+
+    fn from_str(url: &str) -> Result<Self> {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._/".contains(&byte);
+        let path = url
+            .strip_prefix("s3://")
+            .filter(|path| path.bytes().all(is_plain));
+        let path = format!("{}/", path.unwrap_or_default().trim_end_matches('/'));
+        let parts = path
+            .split_once('/')
+            .filter(|(bucket, _)| !bucket.is_empty());
+        let (bucket, prefix) = parts.with_context(|| {
+            format!(
+                "{url} must be s3://BUCKET/PREFIX, in letters, digits, dots, dashes and underscores"
+            )
+        })?;
+        let (bucket, prefix) = (bucket.to_owned(), prefix.to_owned());
+        Ok(Self { bucket, prefix })
+    }
+}
+
+impl fmt::Display for S3Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "s3://{}/{}", self.bucket, self.prefix)
+    }
+}
+
+impl S3Place {
+    /// The place above this one, and the last word of this one. `None` for a whole bucket.
+    pub(super) fn split_last(&self) -> Option<(Self, String)> {
+        let prefix = self.prefix.strip_suffix('/')?;
+        let (prefix, name) = prefix.split_at(prefix.rfind('/').map_or(0, |slash| slash + 1));
+        let (bucket, prefix) = (self.bucket.clone(), prefix.to_owned());
+        Some((Self { bucket, prefix }, name.to_owned()))
+    }
+}
+
+/// The backups at a place.
+pub(super) struct S3Backups {
+    endpoint: S3Endpoint,
+    pub(super) place: S3Place,
+}
+
+impl S3Backups {
+    /// At the endpoint that the environment describes.
+    pub(super) fn at(place: S3Place) -> Result<Self> {
+        let endpoint = S3Endpoint::from_environment()?;
+        Ok(Self { endpoint, place })
+    }
+
+    /// The folders at the place, whole or not, with their files. Files at the place itself are under the empty name.
+    pub(super) async fn list(&self) -> Result<BTreeMap<String, FileLengths>> {
+        let S3Place { bucket, prefix } = &self.place;
+        let mut folders: BTreeMap<String, FileLengths> = BTreeMap::new();
+        let mut token: Option<String> = None;
+        loop {
+            let mut query = vec![("list-type", "2"), ("prefix", prefix)];
+            query.extend(token.as_deref().map(|token| ("continuation-token", token)));
+            let listed = self
+                .endpoint
+                .send(&Method::GET, bucket, &query, Bytes::new());
+            let document = listed
+                .await
+                .with_context(|| format!("listing {}", self.place))?
+                .body;
+            let document = String::from_utf8_lossy(&document);
+            for entry in document.split("<Contents>").skip(1) {
+                let key = element(entry, "Key").context("a listed object has no key")?;
+                let length = element(entry, "Size").and_then(|size| size.parse().ok());
+                let length = length.context("a listed object has no size")?;
+                let path = key.strip_prefix(prefix).unwrap_or(&key);
+                let (name, file) = path.split_once('/').unwrap_or(("", path));
+                // Anything deeper is no backup, and these names become those of local files.
+                if !file.contains('/') && !["", ".", ".."].contains(&file) {
+                    let files = folders.entry(name.to_owned()).or_default();
+                    files.insert(file.to_owned(), length);
+                }
+            }
+            token = element(&document, "NextContinuationToken");
+            if token.as_deref().is_none_or(str::is_empty) {
+                return Ok(folders);
+            }
+        }
+    }
+
+    /// Copies the backup in a folder, under a name.
+    pub(super) async fn upload(&self, folder: &Path, name: &str) -> Result<()> {
+        let mut files: Vec<String> = file_lengths(folder)?.into_keys().collect();
+        files.sort_by_key(|file| file == DESCRIPTION_FILE);
+        for file in files {
+            let sent = self
+                .send(&self.path(name, &file), &folder.join(&file))
+                .await;
+            sent.with_context(|| format!("sending {}{name}/{file}", self.place))?;
+        }
+        Ok(())
+    }
+
+    /// Removes a copy with these files.
+    pub(super) async fn remove(&self, name: &str, files: &FileLengths) -> Result<()> {
+        let mut files: Vec<&String> = files.keys().collect();
+        files.sort_by_key(|file| *file != DESCRIPTION_FILE);
+        for file in files {
+            let path = self.path(name, file);
+            let removed = self
+                .endpoint
+                .send(&Method::DELETE, &path, &[], Bytes::new());
+            removed
+                .await
+                .with_context(|| format!("removing s3://{path}"))?;
+        }
+        Ok(())
+    }
+
+    /// The content of a small file.
+    pub(super) async fn read(&self, name: &str, file: &str) -> Result<Bytes> {
+        self.get(&self.path(name, file), &[]).await
+    }
+
+    /// Copies a backup with these files into a folder.
+    pub(super) async fn download(&self, name: &str, files: &FileLengths, to: &Path) -> Result<()> {
+        for (file, length) in files {
+            let (path, to) = (self.path(name, file), to.join(file));
+            let writing = || format!("writing {}", to.display());
+            let mut local = File::create(&to).await.with_context(writing)?;
+            for first in (0..*length).step_by(usize::try_from(PART_BYTES)?) {
+                let bytes = PART_BYTES.min(length - first);
+                let range = format!("bytes={first}-{}", first + bytes - 1);
+                let part = self.get(&path, &[("range", &range)]).await?;
+                ensure!(part.len() as u64 == bytes, "s3://{path} has changed");
+                local.write_all(&part).await.with_context(writing)?;
+            }
+            local.flush().await.with_context(writing)?;
+        }
+        Ok(())
+    }
+
+    fn path(&self, name: &str, file: &str) -> String {
+        format!("{}/{}{name}/{file}", self.place.bucket, self.place.prefix)
+    }
+
+    async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Result<Bytes> {
+        let mut attempt = 1;
+        loop {
+            let answer = (self.endpoint).send_with(&Method::GET, path, &[], headers, Bytes::new());
+            match answer.await {
+                Err(_) if attempt < ATTEMPTS => attempt += 1,
+                answer => return Ok(answer.with_context(|| format!("reading s3://{path}"))?.body),
+            }
+        }
+    }
+
+    async fn put(&self, to: &str, query: &[(&str, &str)], body: Bytes) -> Result<S3Answer> {
+        let hashed = body.clone();
+        let checksum = tokio::task::spawn_blocking(move || {
+            let mut md5 = Md5::new();
+            md5.update(&hashed);
+            STANDARD.encode(md5.finalize())
+        });
+        let checksum = checksum.await?;
+        let headers = [("content-md5", checksum.as_str())];
+        let sent = self
+            .endpoint
+            .send_with(&Method::PUT, to, query, &headers, body);
+        sent.await
+    }
+
+    async fn send(&self, to: &str, path: &Path) -> Result<()> {
+        let mut file = File::open(path).await?;
+        let length = file.metadata().await?.len();
+        if length <= PART_BYTES {
+            let body = read_part(&mut file, length).await?;
+            return self.put(to, &[], body).await.map(drop);
+        }
+        let begun = self
+            .endpoint
+            .send(&Method::POST, to, &[("uploads", "")], Bytes::new());
+        let upload = element(&String::from_utf8_lossy(&begun.await?.body), "UploadId");
+        let upload = upload.context("the endpoint began no upload")?;
+        let sent = self.send_parts(to, &upload, &mut file, length).await;
+        if sent.is_err() {
+            let id = [("uploadId", upload.as_str())];
+            let aborted = self.endpoint.send(&Method::DELETE, to, &id, Bytes::new());
+            if let Err(error) = aborted.await {
+                tracing::warn!("an upload to S3 was left unfinished: {error:#}");
+            }
+        }
+        sent
+    }
+
+    async fn send_parts(&self, to: &str, upload: &str, file: &mut File, length: u64) -> Result<()> {
+        let part_bytes = PART_BYTES.max(length.div_ceil(MAX_PARTS));
+        let (mut left, mut number, mut parts) = (length, 0_u32, String::new());
+        while left > 0 {
+            number += 1;
+            let body = read_part(file, part_bytes.min(left)).await?;
+            left -= body.len() as u64;
+            let text = number.to_string();
+            let query = [("partNumber", text.as_str()), ("uploadId", upload)];
+            let sent = self.put(to, &query, body).await?;
+            let etag = sent.headers.get("etag").and_then(|etag| etag.to_str().ok());
+            let etag = etag.context("the endpoint gave a part no ETag")?;
+            parts += &format!("<Part><PartNumber>{text}</PartNumber><ETag>{etag}</ETag></Part>");
+        }
+        let document = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+        let query = [("uploadId", upload)];
+        let completed = self
+            .endpoint
+            .send(&Method::POST, to, &query, document.into());
+        let answer = completed.await?.body;
+        // An endpoint may notice a failure after it has begun to answer.
+        let is_whole = element(&String::from_utf8_lossy(&answer), "ETag").is_some();
+        ensure!(is_whole, "the endpoint did not complete the upload");
+        Ok(())
+    }
+}
+
+/// The files in a local folder.
+pub(super) fn file_lengths(folder: &Path) -> io::Result<FileLengths> {
+    let mut files = FileLengths::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let about = entry.metadata()?;
+        if let (true, Ok(name)) = (about.is_file(), entry.file_name().into_string()) {
+            files.insert(name, about.len());
+        }
+    }
+    Ok(files)
+}
+
+async fn read_part(file: &mut File, length: u64) -> Result<Bytes> {
+    let mut part = Vec::with_capacity(usize::try_from(length)?);
+    file.take(length).read_to_end(&mut part).await?;
+    ensure!(part.len() as u64 == length, "the file has become shorter");
+    Ok(part.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A place is a bucket, with or without a prefix.
+    #[test]
+    fn places_are_read() {
+        let at = |bucket: &str, prefix: &str| {
+            Some(S3Place {
+                bucket: bucket.to_owned(),
+                prefix: prefix.to_owned(),
+            })
+        };
+        for (url, place) in [
+            ("s3://backups", at("backups", "")),
+            ("s3://backups/", at("backups", "")),
+            ("s3://backups/site-1/", at("backups", "site-1/")),
+            ("s3://backups/a/b", at("backups", "a/b/")),
+            ("backups", None),
+            ("s3://", None),
+            ("s3:///a", None),
+            ("s3://a b", None),
+            ("s3://a/<b>", None),
+        ] {
+            assert_eq!(url.parse().ok(), place, "{url}");
+        }
+        for (url, above) in [
+            ("s3://backups", None),
+            ("s3://backups/monday", at("backups", "")),
+            ("s3://backups/a/b/monday/", at("backups", "a/b/")),
+        ] {
+            let split = url.parse::<S3Place>().unwrap().split_last();
+            assert_eq!(split, above.map(|above| (above, "monday".to_owned())));
+        }
+    }
+}
