@@ -349,8 +349,28 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.job }} has no backup of its metadata that is younger than a week'
-          description: Run `strongroom metadata backup NAME`, and copy the folder to another machine.
+          description: Run `strongroom metadata backup NAME`. `strongroom recovery status` shows why scheduled ones fail.
           runbook: docs/operating/backup.md
+
+      - alert: StrongroomBackupNotCopied
+        expr: strongroom_metadata_backup_copy_failing == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} cannot copy its backups off site'
+          description: The server's log says why, and for the leader `strongroom recovery status`. It tries again each minute.
+          runbook: docs/operating/backup.md#copies-off-site
+
+      - alert: StrongroomKeptKeysOutdated
+        expr: max by (job) (strongroom_metadata_kept_keys_outdated) == 1
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: The key files that are kept for {{ $labels.job }} open no new backup
+          description: Copy them again and run `strongroom recovery confirm --keys DIR`, or keep a recovery key instead.
+          runbook: docs/operating/backup.md#key-files
 
       - alert: StrongroomRecordsNotSent
         expr: strongroom_audit_export_failing == 1

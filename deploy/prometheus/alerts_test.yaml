@@ -40,6 +40,11 @@ tests:
         values: 9000000x290
       - series: strongroom_metadata_backup_timestamp_seconds{job="strongroom", instance="a"}
         values: 0x290
+      # The other site is away for twenty minutes.
+      - series: strongroom_metadata_backup_copy_failing{job="strongroom", instance="a"}
+        values: 0x8 1x3 0x277
+      - series: strongroom_metadata_kept_keys_outdated{job="strongroom", instance="a"}
+        values: 0x290
     promql_expr_test:
       - expr: ALERTS
         eval_time: 1h
@@ -234,6 +239,10 @@ tests:
         values: 0x30
       - series: strongroom_metadata_backup_timestamp_seconds{job="strongroom", instance="m"}
         values: 0x30
+      - series: strongroom_metadata_backup_copy_failing{job="strongroom", instance="m"}
+        values: 1x30
+      - series: strongroom_metadata_kept_keys_outdated{job="strongroom", instance="m"}
+        values: 1x30
       - series: strongroom_audit_export_failing{job="strongroom", instance="m", to="archive"}
         values: 1x30
     promql_expr_test:
@@ -247,6 +256,10 @@ tests:
           - labels: '{alertname="StrongroomClusterTimeWrong"}'
             value: 1
           - labels: '{alertname="StrongroomMetadataRowsDiffer", server="3"}'
+            value: 1
+          - labels: '{alertname="StrongroomBackupNotCopied"}'
+            value: 1
+          - labels: '{alertname="StrongroomKeptKeysOutdated"}'
             value: 1
           - labels: '{alertname="StrongroomRecordsNotSent"}'
             value: 1

@@ -33,7 +33,7 @@ use strongroom_tests::Joined;
 use strongroom_tests::roles::Server;
 
 /// Metrics that a healthy cluster does not have, or not within minutes, and when they appear.
-const RARE: [(&str, &str); 8] = [
+const RARE: [(&str, &str); 9] = [
     ("ALERTS", "while an alert fires"),
     (
         "strongroom_audit_export_failing",
@@ -59,6 +59,7 @@ const RARE: [(&str, &str); 8] = [
         "strongroom_gateway_refused_connections_total",
         "once a client has had too many connections",
     ),
+    ("strongroom_metadata_backup_copy_failing", "with backup_s3"),
     (
         "strongroom_outvoted_total",
         "once a disk has returned wrong data",

@@ -275,6 +275,7 @@ export function findings({ status, slots, scrubs, members, level, servers, liste
     for (const server of status.metadata.filter((server) => server.stopped)) {
       all.push({ level: 'bad', title: `Metadata server ${server.node} has stopped`, detail: server.stopped })
     }
+    all.push(...(status.warnings ?? []).map((warning) => ({ level: 'warn', ...warning })))
   }
   for (const { disk_text, why } of slots?.waiting ?? [])
     all.push({ level: 'warn', title: `Slots of ${disk_text} cannot move`, detail: why })
