@@ -10,11 +10,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Earlier builds. Each is upgraded to this build while it serves.
-const EARLIER: [&str; 2] = [
+const EARLIER: [&str; 3] = [
     // The last build that knows only feature level 1. Its formats differ most from this build's.
     "3cfde5608ae29609ed89ef9cb7d2f90031e687d4",
     // The last build of level 6.
     "3aa9d76982082d6c27c36cf0c6b1776a6c94771a",
+    // The last build of level 7.
+    "d67501b3671b096582ace1d35d7b5fec8356fc76",
 ];
 
 pub(crate) fn test() -> Result<()> {

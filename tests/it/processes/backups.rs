@@ -7,8 +7,9 @@ use aws_sdk_s3::Client;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
+use std::process::Command;
 use std::time::{Duration, Instant};
-use strongroom_tests::{Joined, wait_until};
+use strongroom_tests::{Joined, place, wait_until};
 
 const BUCKET: &str = "backups";
 const PREFIX: &str = "site-1/";
@@ -35,7 +36,8 @@ async fn one_copy(client: &Client, not: &BTreeSet<String>) -> BTreeSet<String> {
 }
 
 /// A metadata server writes a backup when there is none that is new enough, copies it to S3, and keeps as many as it
-/// should. A rehearsal opens all objects in it while the cluster runs.
+/// should. A rehearsal opens all objects in it while the cluster runs. An operator's backup is copied, too, and
+/// can be rehearsed from there.
 /// Method: the cluster itself is the S3 endpoint, and one backup stays.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_are_made_by_schedule() {
@@ -48,16 +50,17 @@ async fn backups_are_made_by_schedule() {
     }
     let keys = cluster.credentials().unwrap();
     let endpoint = format!("http://{}", cluster.gateway.address("s3").unwrap());
+    let variables = [
+        ("STRONGROOM_TEST_BACKUPS", "1"),
+        ("STRONGROOM_BACKUP_KEEP", "1"),
+        ("STRONGROOM_BACKUP_S3", "s3://backups/site-1"),
+        ("AWS_ENDPOINT_URL", &endpoint),
+        ("AWS_ACCESS_KEY_ID", &keys.access_key),
+        ("AWS_SECRET_ACCESS_KEY", &keys.secret_key),
+    ];
     tokio::task::block_in_place(|| {
         let (_, server) = &mut cluster.metadata[0];
-        for (name, value) in [
-            ("STRONGROOM_TEST_BACKUPS", "1"),
-            ("STRONGROOM_BACKUP_KEEP", "1"),
-            ("STRONGROOM_BACKUP_S3", "s3://backups/site-1"),
-            ("AWS_ENDPOINT_URL", &endpoint),
-            ("AWS_ACCESS_KEY_ID", &keys.access_key),
-            ("AWS_SECRET_ACCESS_KEY", &keys.secret_key),
-        ] {
+        for (name, value) in variables {
             server.set(name, value);
         }
         server.stop().unwrap();
@@ -78,4 +81,27 @@ async fn backups_are_made_by_schedule() {
     wait_until("one backup stays", SOON, || {
         fs::read_dir(&backups).is_ok_and(|left| left.count() == 1)
     });
+
+    // A backup of an operator, with a file that goes in parts.
+    cluster.command(&["metadata", "backup", "monday"]).unwrap();
+    let (large, unfinished) = (content(65 * MIB), backups.join(".tuesday"));
+    fs::rename(backups.join("monday"), &unfinished).unwrap();
+    fs::write(unfinished.join("large"), large.all()).unwrap();
+    fs::rename(unfinished, backups.join("tuesday")).unwrap();
+    let began = Instant::now();
+    let name = loop {
+        let mut found = copies(&client).await.into_iter();
+        if let Some(name) = found.find(|name| name.starts_with("tuesday.entry-")) {
+            break name;
+        }
+        assert!(began.elapsed() < SOON, "it is not copied");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    };
+    let key = format!("{PREFIX}{name}/large");
+    support::check(&client, BUCKET, &key, large).await.unwrap();
+    let copy = format!("s3://{BUCKET}/{PREFIX}{name}");
+    let mut rehearse = Command::new(place::program().unwrap());
+    rehearse.args(["metadata", "rehearse", "--data", home, "--backup", &copy]);
+    let rehearsed = rehearse.envs(variables).output().unwrap();
+    assert!(rehearsed.status.success(), "{rehearsed:?}");
 }

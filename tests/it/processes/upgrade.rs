@@ -1,12 +1,14 @@
 //! A cluster of an earlier build is upgraded to this build, one server after the other. `cargo xtask upgrade` builds
 //! the earlier program and runs this test.
 
+use super::kept_keys::{new_recovery_key, rehearse};
 use super::metadata::{Busy, client_of};
 use super::{SOON, content};
 use crate::support::{self, MIB, make_bucket};
 use aws_sdk_s3::Client;
 use serde_json::Value;
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 use strongroom_tests::roles::Server;
 use strongroom_tests::{Joined, place, wait_until};
 use tokio::task::block_in_place;
@@ -48,6 +50,25 @@ async fn list_in_turns(clients: [&Client; 2]) -> usize {
     }
 }
 
+/// Makes a backup, and moves it to the others. `None` if the build has no backups.
+fn back_up(cluster: &Joined, name: &str) -> Option<PathBuf> {
+    let written = cluster
+        .attempt(&["metadata", "backup", name, "--json"])
+        .unwrap();
+    // Wrong usage.
+    if written.status.code() == Some(2) {
+        return None;
+    }
+    let written: Value = serde_json::from_slice(&written.stdout).unwrap();
+    let (all, backup) = (
+        cluster.folder("backups"),
+        cluster.folder("backups").join(name),
+    );
+    fs::create_dir_all(all).unwrap();
+    fs::rename(written["folder"].as_str().unwrap(), &backup).unwrap();
+    Some(backup)
+}
+
 /// Restarts a server with another program.
 fn upgrade(server: &mut Server, program: &Path) {
     server.stop().unwrap();
@@ -58,6 +79,7 @@ fn upgrade(server: &mut Server, program: &Path) {
 /// Servers of two builds work as one cluster. All servers are upgraded one after the other, and a metadata server goes
 /// back to the earlier build and forward again, without a failed request. New features are refused until every server
 /// knows them and an operator has raised the feature level. Then they work, and the rows of all servers are equal.
+/// A recovery key opens the backup that the earlier build has written.
 /// Method: clients that never retry write, read, compare and list all the time, through a gateway of each build. The
 /// client of the earlier gateway ends before that is restarted, as if a load balancer had moved it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -69,6 +91,7 @@ async fn servers_of_two_builds_work_as_one_cluster() {
     support::put(&client, BUCKET, "large", content(5 * MIB))
         .await
         .unwrap();
+    let old_backup = back_up(&cluster, "old");
     let busy = Busy::start(&client, BUCKET, "upgrade");
     block_in_place(|| {
         busy.after(20);
@@ -137,6 +160,10 @@ async fn servers_of_two_builds_work_as_one_cluster() {
                     .count()
                     == 3
         });
+        let (key, _) = new_recovery_key(&cluster, "recovery.key");
+        for backup in back_up(&cluster, "new").iter().chain(&old_backup) {
+            rehearse(&cluster, backup, ["--recovery-key", &key]).unwrap();
+        }
         busy.after(20);
     });
     let rounds = rounds + busy.end().await;

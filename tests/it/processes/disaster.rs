@@ -1,0 +1,317 @@
+//! All metadata servers are lost, and one command restores the cluster from its off-site copy and its recovery key.
+
+use super::hall::Hall;
+use super::{SOON, content};
+use crate::support::{self, MIB, make_bucket};
+use aws_sdk_s3::Client;
+use aws_sdk_s3::types::{
+    DefaultRetention, ObjectLockConfiguration, ObjectLockEnabled, ObjectLockRetentionMode,
+    ObjectLockRule,
+};
+use aws_smithy_http_client::Builder;
+use serde_json::Value;
+use std::fs;
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
+use strongroom_tests::wait_until;
+
+const HOSTS: [(&str, &str); 5] = [
+    ("a", "127.1.0.1"),
+    ("b", "127.1.0.2"),
+    ("c", "127.1.0.3"),
+    ("d", "127.1.0.4"),
+    ("s", "127.1.0.5"),
+];
+const GATEWAY: &str = "127.1.0.5:9000";
+const OFF_SITE: &str = "127.1.0.9:9000";
+const COPIES: &str = "s3://far-away/site-1";
+/// What the operator sets on the first metadata server, and on no other.
+const SETTINGS: [&str; 3] = [
+    "audit = true",
+    "backup_keep = 2",
+    "backup_s3 = \"s3://far-away/site-1\"",
+];
+const BUCKET: &str = "corpus";
+
+fn variables(hall: &Hall) -> Vec<(&'static str, String)> {
+    let credentials = hall.folder.join("off-site/credentials");
+    vec![
+        ("STRONGROOM_TEST_BACKUPS", "1".to_owned()),
+        ("STRONGROOM_DRAIN_SECONDS", "0".to_owned()),
+        ("STRONGROOM_S3", GATEWAY.to_owned()),
+        ("AWS_ENDPOINT_URL_S3", format!("http://{OFF_SITE}")),
+        (
+            "AWS_SHARED_CREDENTIALS_FILE",
+            credentials.display().to_string(),
+        ),
+        ("AWS_ACCESS_KEY_ID", String::new()),
+        ("AWS_PROFILE", String::new()),
+    ]
+}
+
+/// Writes the file of a cluster with metadata servers on these machines, and all else on `s`.
+fn describe(hall: &Hall, metadata: &[&str], leaving: &str) -> String {
+    let mut text = String::new();
+    for (name, address) in HOSTS {
+        let table =
+            format!("[servers.{name}]\nhost = \"{name}.hall.test\"\nlisten = \"{address}\"\n");
+        if metadata.contains(&name) {
+            text += &format!(
+                "{table}roles = [\"metadata\"]\nleaving = {}\n",
+                name == leaving
+            );
+        } else if name == "s" {
+            let disks = [0, 1, 2].map(|number| hall.folder.join(format!("s/disk-{number}")));
+            disks
+                .iter()
+                .for_each(|disk| fs::create_dir_all(disk).unwrap());
+            text += &format!("{table}roles = [\"storage\", \"gateway\"]\ndisks = {disks:?}\n");
+        }
+    }
+    hall.describe(&text)
+}
+
+/// Starts the other site: a cluster in one process.
+fn start_off_site(hall: &Hall) -> Child {
+    let mut dev = Command::new(&hall.program);
+    dev.args([
+        "dev",
+        "--disks",
+        "3",
+        "--s3",
+        OFF_SITE,
+        "--s3-tls",
+        "127.1.0.9:9443",
+    ]);
+    dev.args(["--admin", "127.1.0.9:9001", "--data"])
+        .arg(hall.folder.join("off-site"));
+    let dev = dev
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    wait_until("the other site serves", SOON, || {
+        TcpStream::connect(OFF_SITE).is_ok()
+    });
+    dev
+}
+
+fn client(address: &str, (id, secret): &(String, String)) -> Client {
+    support::client_at(
+        format!("http://{address}"),
+        Builder::new().build_http(),
+        id,
+        secret,
+    )
+}
+
+/// Makes the bucket for copies, which keeps everything for a day.
+async fn make_locked_bucket(hall: &Hall) {
+    let text = fs::read_to_string(hall.folder.join("off-site/credentials")).unwrap();
+    let value = |name: &str| {
+        let line = text.lines().find(|line| line.starts_with(name)).unwrap();
+        line.split_once('=').unwrap().1.trim().to_owned()
+    };
+    let client = client(
+        OFF_SITE,
+        &(value("aws_access_key_id"), value("aws_secret_access_key")),
+    );
+    let create = client.create_bucket().bucket("far-away");
+    create
+        .object_lock_enabled_for_bucket(true)
+        .send()
+        .await
+        .unwrap();
+    let retention = DefaultRetention::builder()
+        .mode(ObjectLockRetentionMode::Compliance)
+        .days(1);
+    let lock = ObjectLockConfiguration::builder()
+        .object_lock_enabled(ObjectLockEnabled::Enabled)
+        .rule(
+            ObjectLockRule::builder()
+                .default_retention(retention.build())
+                .build(),
+        );
+    let put = client.put_object_lock_configuration().bucket("far-away");
+    put.object_lock_configuration(lock.build())
+        .send()
+        .await
+        .unwrap();
+}
+
+fn json(hall: &Hall, arguments: &[&str]) -> Value {
+    serde_json::from_str(&hall.run(&[arguments, &["--json"]].concat())).unwrap()
+}
+
+fn add_key(hall: &Hall, label: &str) -> (String, String) {
+    let key = json(hall, &["key", "add", "ada", "--label", label]);
+    let text = |value: &Value| value.as_str().unwrap_or_else(|| panic!("{key}")).to_owned();
+    (text(&key["key"]["id"]), text(&key["secret"]))
+}
+
+/// Waits until the leader's newest backup is for the recovery key and the ring key in use, and has a whole copy.
+fn wait_for_copy(hall: &Hall) {
+    wait_until("the newest backup is off site", SOON, || {
+        let status = json(hall, &["recovery", "status"]);
+        let (newest, copies) = (&status["backups"]["newest"], &status["backups"]["copies"]);
+        status["warnings"] == serde_json::json!([])
+            && newest["ring"] == status["keys"]["ring"]
+            && copies["newest"] == newest["written"]
+    });
+}
+
+fn assert_settings(hall: &Hall, machines: &[&str]) {
+    for machine in machines {
+        let config =
+            fs::read_to_string(hall.folder.join(machine).join("metadata/metadata.toml")).unwrap();
+        for line in SETTINGS.into_iter().chain([":9013"]) {
+            assert!(config.contains(line), "{machine}: {config}");
+        }
+    }
+}
+
+/// A metadata server is replaced, the endpoint of the copies is away for a while, and then all metadata servers are lost.
+/// The off-site copy and the recovery key of the first day bring back every object, the settings, and who was shut out.
+/// Method: the commands of the manual. The servers' folders, their backups and the operator's own files are deleted,
+/// except that one machine still has a server without its keys.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
+    let test =
+        "processes::disaster::the_off_site_copy_and_the_first_recovery_key_restore_everything";
+    let Some(hall) = Hall::enter("disaster", test, variables) else {
+        return;
+    };
+    let (hall, folder) = (&*hall, hall.folder.display().to_string());
+    hall.name_hosts(&HOSTS);
+    let mut off_site = start_off_site(hall);
+    make_locked_bucket(hall).await;
+
+    // The first day.
+    hall.run(&["deploy", "apply", &describe(hall, &["a"], "")]);
+    let made = json(hall, &["recovery", "new-key", "--needed", "2", "--of", "3"]);
+    let shares = [0, 1, 2].map(|number| {
+        let file = format!("{folder}/share-{number}");
+        fs::write(&file, made["shares"][number].as_str().unwrap()).unwrap();
+        file
+    });
+    hall.run(&[
+        "recovery",
+        "confirm",
+        "--recovery-key",
+        &shares[0],
+        &shares[1],
+    ]);
+    let config = hall.folder.join("a/metadata/metadata.toml");
+    fs::write(
+        &config,
+        fs::read_to_string(&config).unwrap() + &SETTINGS.join("\n"),
+    )
+    .unwrap();
+    hall.run(&["upgrade", &describe(hall, &["a"], "")]);
+    hall.run(&["deploy", "apply", &describe(hall, &["a", "b", "c"], "")]);
+    hall.run(&["user", "add", "ada"]);
+    let (key, withdrawn) = (add_key(hall, "level 2"), add_key(hall, "level 2"));
+    let s3 = client(GATEWAY, &key);
+    make_bucket(&s3, BUCKET).await;
+    let put = async |lengths: &[u64]| {
+        for length in lengths {
+            let put = support::put(&s3, BUCKET, &length.to_string(), content(*length)).await;
+            put.unwrap();
+        }
+    };
+    let (early, late) = ([0, 700, 100_000, 5 * MIB], [900, 3 * MIB]);
+    put(&early).await;
+
+    // d takes the place of a, so the ring key is replaced.
+    hall.run(&[
+        "deploy",
+        "apply",
+        &describe(hall, &["a", "b", "c", "d"], "a"),
+    ]);
+    let file = describe(hall, &["b", "c", "d"], "");
+    assert_settings(hall, &["b", "c", "d"]);
+    wait_until("the ring key is new", SOON, || {
+        json(hall, &["recovery", "status"])["keys"]["ring"] == 2
+    });
+    wait_for_copy(hall);
+
+    // The other site is away while the backup is made that has everything.
+    off_site.kill().unwrap();
+    off_site.wait().unwrap();
+    put(&late).await;
+    hall.run(&["metadata", "backup", "friday"]);
+    wait_until("the status says that copies fail", SOON, || {
+        let status = hall.run(&["status"]);
+        status.contains("Copying backups off site fails") && status.contains("1 waiting")
+    });
+    let mut off_site = start_off_site(hall);
+    wait_for_copy(hall);
+    let table = hall.folder.join("s/storage/groups-0.table");
+    let noted = fs::read(&table).unwrap();
+    hall.run(&["key", "rm", &withdrawn.0]);
+    wait_until("the storage server has noted it", SOON, || {
+        fs::read(&table).is_ok_and(|now| now.len() < noted.len())
+    });
+
+    let restore = [
+        "deploy",
+        "restore",
+        &file,
+        "--backup",
+        COPIES,
+        "--recovery-key",
+        &shares[2],
+    ];
+    let restore = [&restore[..], &[&shares[0]]].concat();
+    let refused = hall.refused(&restore);
+    assert!(
+        refused.contains("a metadata server runs on b, c, d"),
+        "{refused}"
+    );
+    hall.shell(&format!(
+        "cd {folder} && kill -9 $(cat [bcd]/metadata/pid) && sleep 1 && \
+         rm -r a b c operator d/metadata/backups d/metadata/slot d/metadata/root.key 2>&1; test ! -e b"
+    ));
+    let refused = hall.refused(&restore[..restore.len() - 1]);
+    assert!(
+        refused.contains("takes 2 different shares, and got 1"),
+        "{refused}"
+    );
+    hall.run(&[&restore[..], &["--dry-run"]].concat());
+    assert!(hall.folder.join("d/metadata/log").exists() && !hall.folder.join("b").exists());
+
+    let printed = hall.run(&restore);
+    assert!(
+        printed.contains("d: its old server is in") && printed.contains("the cluster is whole"),
+        "{printed}"
+    );
+    for length in early.into_iter().chain(late) {
+        let read = support::check(&s3, BUCKET, &length.to_string(), content(length)).await;
+        read.unwrap();
+    }
+    let refused = client(GATEWAY, &withdrawn).list_buckets().send().await;
+    assert_eq!(
+        support::refusal(refused.unwrap_err()).code.as_deref(),
+        Some("InvalidAccessKeyId")
+    );
+    assert_settings(hall, &["b", "c", "d"]);
+    assert_eq!(
+        hall.run(&["deploy", "plan", &file]),
+        "the cluster is as the file says\n"
+    );
+    hall.run(&["audit", "verify"]);
+
+    // The same command again loses nothing that was written since.
+    put(&[1234]).await;
+    assert!(hall.run(&restore).contains("the restore goes on"));
+    support::check(&client(GATEWAY, &key), BUCKET, "1234", content(1234))
+        .await
+        .unwrap();
+    hall.run(&["metadata", "release"]);
+    hall.run(&["metadata", "backup", "saturday"]);
+    wait_for_copy(hall);
+    let kept = json(hall, &["recovery", "status"]);
+    assert_eq!(kept["keys"]["recovery_key"], made["recovery_key"]);
+    off_site.kill().unwrap();
+    off_site.wait().unwrap();
+}

@@ -1,0 +1,162 @@
+//! What operators keep opens their backups, or the cluster says that it does not.
+
+use super::SOON;
+use super::metadata::operator_made_in;
+use super::restored::escrow;
+use serde_json::Value;
+use std::fs;
+use std::path::Path;
+use strongroom_tests::{Joined, place, wait_until};
+
+fn printed(cluster: &Joined, arguments: &[&str]) -> String {
+    String::from_utf8(cluster.command(arguments).unwrap().stdout).unwrap()
+}
+
+fn refused(cluster: &Joined, arguments: &[&str]) -> String {
+    let output = cluster.attempt(arguments).unwrap();
+    assert!(!output.status.success(), "{arguments:?}: {output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+/// Rehearses a restore without any server's folder. The error is what the command says.
+pub(super) fn rehearse(cluster: &Joined, backup: &Path, kept: [&str; 2]) -> Result<(), String> {
+    let scratch = cluster.folder("rehearsal");
+    let (backup, scratch) = (backup.to_str().unwrap(), scratch.to_str().unwrap());
+    let arguments = [
+        "metadata",
+        "rehearse",
+        "--backup",
+        backup,
+        "--scratch",
+        scratch,
+        kept[0],
+        kept[1],
+    ];
+    let output = place::output(&place::program().unwrap(), &arguments).unwrap();
+    match output.status.success() {
+        true => Ok(()),
+        false => Err(String::from_utf8(output.stderr).unwrap()),
+    }
+}
+
+/// Makes and confirms a recovery key. Returns its file and its id.
+pub(super) fn new_recovery_key(cluster: &Joined, name: &str) -> (String, String) {
+    let file = cluster.folder(name).display().to_string();
+    let made = printed(cluster, &["recovery", "new-key", "--out", &file, "--json"]);
+    let made: Value = serde_json::from_str(&made).unwrap();
+    cluster
+        .command(&["recovery", "confirm", "--recovery-key", &file])
+        .unwrap();
+    (file, made["recovery_key"].as_str().unwrap().to_owned())
+}
+
+/// Once a metadata server is removed, the status and a metric say that the kept key files are out of date, and a
+/// rehearsal with them fails. Only files that open new backups can be confirmed. A recovery key opens backups from before
+/// and after, also those that were written before it was made.
+#[test]
+fn outdated_key_files_are_reported_until_new_ones_are_confirmed() {
+    let mut cluster = Joined::start("joined-kept-keys", 1, 1, 1).unwrap();
+    let second = cluster.join_metadata().unwrap().to_string();
+    let (home, kept) = (cluster.folder("metadata-0"), escrow(&cluster, "metadata-0"));
+    let (backups, files) = (home.join("backups"), ["--keys", kept.to_str().unwrap()]);
+    let confirm = ["recovery", "confirm", files[0], files[1]];
+    let outdated = |expected: bool| {
+        wait_until("the metric tells", SOON, || {
+            let metric = cluster.metadata_metric(0, "strongroom_metadata_kept_keys_outdated");
+            metric.is_ok_and(|value| value == f64::from(expected))
+        });
+        let status = printed(&cluster, &["status"]);
+        assert_eq!(status.contains("OUT OF DATE"), expected, "{status}");
+    };
+    assert!(printed(&cluster, &["status"]).contains("No keys are confirmed"));
+    let own = refused(
+        &cluster,
+        &["recovery", "confirm", "--keys", home.to_str().unwrap()],
+    );
+    assert!(own.contains("would be lost with it"), "{own}");
+    cluster.command(&confirm).unwrap();
+    cluster.command(&["metadata", "backup", "before"]).unwrap();
+    outdated(false);
+
+    cluster.command(&["server", "rm", &second]).unwrap();
+    outdated(true);
+    assert!(printed(&cluster, &["metadata", "backup", "after"]).contains("OUT OF DATE"));
+    rehearse(&cluster, &backups.join("before"), files).unwrap();
+    let why = rehearse(&cluster, &backups, files).unwrap_err();
+    assert!(
+        why.contains("ring key 2, which these keys do not hold"),
+        "{why}"
+    );
+    assert!(refused(&cluster, &confirm).contains("do not hold ring key 2"));
+    outdated(true);
+    fs::remove_dir_all(&kept).unwrap();
+    escrow(&cluster, "metadata-0");
+    cluster.command(&confirm).unwrap();
+    outdated(false);
+    rehearse(&cluster, &backups, files).unwrap();
+
+    let (key, id) = new_recovery_key(&cluster, "recovery.key");
+    assert!(refused(&cluster, &["recovery", "new-key", "--out", &key]).contains("exists"));
+    cluster.command(&["metadata", "backup", "last"]).unwrap();
+    for name in ["before", "after", "last"] {
+        rehearse(&cluster, &backups.join(name), ["--recovery-key", &key]).unwrap();
+    }
+    let other = cluster.folder("other.key").display().to_string();
+    cluster
+        .command(&["recovery", "new-key", "--out", &other])
+        .unwrap();
+    let why = rehearse(&cluster, &backups, ["--recovery-key", &other]).unwrap_err();
+    assert!(
+        why.contains(&format!("sealed for recovery key {id}")),
+        "{why}"
+    );
+}
+
+/// A destruction waits for a new recovery key, writes a backup for it, and only then erases. The new key opens no backup
+/// from before. The old key does, so the receipt names it; it opens no later backup.
+/// Method: a cluster without buckets, whose keys would live for hours.
+#[test]
+fn a_destruction_waits_for_a_new_recovery_key() {
+    let cluster = Joined::start("joined-destroy-keys", 1, 1, 1).unwrap();
+    let home = cluster.folder("metadata-0");
+    let (theirs, backups) = (operator_made_in(&cluster, &home), home.join("backups"));
+    let (old, old_id) = new_recovery_key(&cluster, "old.key");
+    cluster.command(&["metadata", "backup", "before"]).unwrap();
+    let begin = ["destroy", "begin", "--reason", "ended", "--after", "0m"];
+    cluster.command(&begin).unwrap();
+    let second = [&begin[..], &["--cluster", &theirs, "--json"]].concat();
+    let approved = place::run(&place::program().unwrap(), &second).unwrap();
+    let number = serde_json::from_slice::<Value>(&approved.stdout).unwrap()["number"].to_string();
+    let reaches = |state: &str| {
+        wait_until(state, 2 * SOON, || {
+            printed(&cluster, &["destroy", "status"]).contains(state)
+        });
+    };
+    reaches("waits for a new recovery key");
+    cluster
+        .command(&["recovery", "confirm", "--recovery-key", &old])
+        .unwrap();
+    assert!(printed(&cluster, &["destroy", "status"]).contains("waits for a new recovery key"));
+    let (new, _) = new_recovery_key(&cluster, "new.key");
+    reaches("done");
+
+    let [old, new] = [&old, &new].map(|key| ["--recovery-key", key.as_str()]);
+    rehearse(
+        &cluster,
+        &backups.join(format!("destruction-{number}")),
+        new,
+    )
+    .unwrap();
+    let why = rehearse(&cluster, &backups.join("before"), new).unwrap_err();
+    assert!(why.contains("a destruction has erased it"), "{why}");
+    rehearse(&cluster, &backups.join("before"), old).unwrap();
+    cluster.command(&["metadata", "backup", "after"]).unwrap();
+    rehearse(&cluster, &backups.join("after"), new).unwrap();
+    let why = rehearse(&cluster, &backups.join("after"), old).unwrap_err();
+    assert!(why.contains("which these keys do not hold"), "{why}");
+    let receipt = printed(&cluster, &["destroy", "receipt", &number]);
+    assert!(
+        receipt.contains(&format!(r#""old_recovery_keys":["{old_id}"]"#)),
+        "{receipt}"
+    );
+}
