@@ -74,15 +74,7 @@ fn describe(hall: &Hall, metadata: &[&str], leaving: &str) -> String {
 /// Starts the other site: a cluster in one process.
 fn start_off_site(hall: &Hall) -> Child {
     let mut dev = Command::new(&hall.program);
-    dev.args([
-        "dev",
-        "--disks",
-        "3",
-        "--s3",
-        OFF_SITE,
-        "--s3-tls",
-        "127.1.0.9:9443",
-    ]);
+    dev.args(["dev", "--s3", OFF_SITE, "--s3-tls", "127.1.0.9:9443"]);
     dev.args(["--admin", "127.1.0.9:9001", "--data"])
         .arg(hall.folder.join("off-site"));
     let dev = dev
@@ -146,7 +138,7 @@ fn json(hall: &Hall, arguments: &[&str]) -> Value {
 fn add_key(hall: &Hall, label: &str) -> (String, String) {
     let key = json(hall, &["key", "add", "ada", "--label", label]);
     let text = |value: &Value| value.as_str().unwrap_or_else(|| panic!("{key}")).to_owned();
-    (text(&key["key"]["id"]), text(&key["secret"]))
+    (text(&key["id"]), text(&key["secret"]))
 }
 
 /// Waits until the leader's newest backup is for the recovery key and the ring key in use, and has a whole copy.
