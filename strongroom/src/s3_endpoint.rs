@@ -98,6 +98,14 @@ impl S3Endpoint {
         Self::new(gateway, credentials, Some(ca), None)
     }
 
+    /// An endpoint that checks no signatures.
+    #[cfg(test)]
+    pub(crate) fn of_test(address: std::net::SocketAddr) -> Self {
+        let text = "[default]\naws_access_key_id=A\naws_secret_access_key=s";
+        let url = format!("http://{address}").parse().unwrap();
+        Self::new(url, parse_credentials(text, "default").unwrap(), None, None).unwrap()
+    }
+
     /// Trusts `ca` and `AWS_CA_BUNDLE`. Without either, it trusts what the system does.
     fn new(
         endpoint: Url,

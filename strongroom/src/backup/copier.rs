@@ -10,6 +10,7 @@
 use super::s3_backups::{FileLengths, S3Backups, S3Place, file_lengths};
 use super::{SCHEDULED, interval};
 use crate::background_task::BackgroundTask;
+use crate::s3_endpoint::S3Endpoint;
 use anyhow::{Context, Result};
 use metadata::Registrar;
 use metadata::raft::{DESCRIPTION_FILE, StoredBackup, stored_backups};
@@ -18,6 +19,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
+use types::wire::metadata::WallTime;
 use types::wire::recovery::BackupCopyStatus;
 
 /// Between two looks at the folder.
@@ -83,7 +85,11 @@ impl BackupCopier {
         // All that is known if the endpoint does not answer.
         let is_later = |backup: &&LocalBackup| Some(backup.stored.written) > status.newest;
         status.waiting = count(local.iter().filter(is_later).count());
-        let bucket = S3Backups::at(self.place.clone()).context("backup_s3 needs an endpoint")?;
+        // Each time, so that a new file of credentials counts.
+        let bucket = S3Backups {
+            endpoint: S3Endpoint::from_environment().context("backup_s3 needs an endpoint")?,
+            place: self.place.clone(),
+        };
         let mut copies = bucket.list().await?;
         let mut failure = None;
         let missing = missing(&local, &copies, self.keep);
@@ -161,10 +167,7 @@ impl LocalBackup {
     }
 }
 
-fn newest_copied(
-    local: &[LocalBackup],
-    copies: &Copies,
-) -> Option<types::wire::metadata::WallTime> {
+fn newest_copied(local: &[LocalBackup], copies: &Copies) -> Option<WallTime> {
     let copied = local.iter().filter(|backup| backup.is_copied(copies));
     copied.map(|backup| backup.stored.written).max()
 }
@@ -208,7 +211,6 @@ mod tests {
     use super::*;
     use metadata::raft::BackupDescription;
     use types::ClusterId;
-    use types::wire::metadata::WallTime;
 
     fn files(snapshot: u64) -> FileLengths {
         FileLengths::from([("about".to_owned(), 80), ("snapshot".to_owned(), snapshot)])

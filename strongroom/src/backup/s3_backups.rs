@@ -78,17 +78,11 @@ impl S3Place {
 
 /// The backups at a place.
 pub(super) struct S3Backups {
-    endpoint: S3Endpoint,
+    pub(super) endpoint: S3Endpoint,
     pub(super) place: S3Place,
 }
 
 impl S3Backups {
-    /// At the endpoint that the environment describes.
-    pub(super) fn at(place: S3Place) -> Result<Self> {
-        let endpoint = S3Endpoint::from_environment()?;
-        Ok(Self { endpoint, place })
-    }
-
     /// The folders at the place, whole or not, with their files. Files at the place itself are under the empty name.
     pub(super) async fn list(&self) -> Result<BTreeMap<String, FileLengths>> {
         let S3Place { bucket, prefix } = &self.place;
@@ -279,6 +273,9 @@ async fn read_part(file: &mut File, length: u64) -> Result<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use axum::extract::Request;
+    use axum::http::StatusCode;
+    use std::sync::{Arc, Mutex};
 
     /// A place is a bucket, with or without a prefix.
     #[test]
@@ -310,5 +307,57 @@ mod tests {
             let split = url.parse::<S3Place>().unwrap().split_last();
             assert_eq!(split, above.map(|above| (above, "monday".to_owned())));
         }
+    }
+
+    /// Every request with data has its checksum, as a bucket with a default retention requires, and `about` goes last.
+    /// A listing is read to its end.
+    /// Method: an endpoint that refuses what AWS would, and lists one object a page.
+    #[tokio::test]
+    async fn copies_suit_a_locked_bucket() {
+        let stored = Arc::new(Mutex::new(Vec::<(String, usize)>::new()));
+        let objects = Arc::clone(&stored);
+        let answer = move |request: Request| async move {
+            let (head, body) = request.into_parts();
+            let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+            let mut objects = objects.lock().unwrap();
+            if head.method == Method::PUT {
+                let declared = head.headers.get("content-md5");
+                if declared.is_none_or(|declared| declared != "kAFQmDzST7DWlj99KOF/cg==") {
+                    return (StatusCode::BAD_REQUEST, String::new());
+                }
+                objects.push((head.uri.path().replace("/far/", ""), body.len()));
+                return (StatusCode::OK, String::new());
+            }
+            let token = head.uri.query().unwrap().split_once("continuation-token=");
+            let page: usize = token.map_or(0, |(_, page)| page.parse().unwrap());
+            let (key, size) = &objects[page];
+            let mut listed = format!("<Contents><Key>{key}</Key><Size>{size}</Size></Contents>");
+            if page + 1 < objects.len() {
+                listed += &format!(
+                    "<NextContinuationToken>{}</NextContinuationToken>",
+                    page + 1
+                );
+            }
+            (StatusCode::OK, listed)
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let bucket = S3Backups {
+            endpoint: S3Endpoint::of_test(listener.local_addr().unwrap()),
+            place: "s3://far/away".parse().unwrap(),
+        };
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+
+        let folder = tempfile::tempdir().unwrap();
+        for file in ["about", "keys", "snapshot"] {
+            // Its MD5 is in RFC 1321.
+            fs::write(folder.path().join(file), "abc").unwrap();
+        }
+        bucket.upload(folder.path(), "monday").await.unwrap();
+        assert_eq!(stored.lock().unwrap()[2].0, "away/monday/about");
+        let files = file_lengths(folder.path()).unwrap();
+        assert_eq!(
+            bucket.list().await.unwrap(),
+            BTreeMap::from([("monday".to_owned(), files)])
+        );
     }
 }

@@ -6,6 +6,7 @@
 
 use super::kept_keys::KeptKeys;
 use super::s3_backups::{FileLengths, S3Backups, S3Place};
+use crate::s3_endpoint::S3Endpoint;
 use anyhow::{Context, Result, bail, ensure};
 use metadata::ClusterKeys;
 use metadata::raft::{
@@ -250,7 +251,8 @@ fn find_in_folder(at: &Path) -> Result<Found> {
 }
 
 async fn find_in_s3(place: S3Place) -> Result<Found> {
-    let mut bucket = S3Backups::at(place)?;
+    let endpoint = S3Endpoint::of_user()?;
+    let mut bucket = S3Backups { endpoint, place };
     let mut folders = bucket.list().await?;
     let is_whole = |files: &FileLengths| files.contains_key(DESCRIPTION_FILE);
     let own = folders.remove("").filter(is_whole);

@@ -182,7 +182,8 @@ fn backup(name: &str, target: &Target) -> Result<()> {
     write_line(&format!("server   {node}"))?;
     write_line(&format!("folder   {}", written.folder))?;
     write_line(&format!("entry    {entry}"))?;
-    let status = ask_metadata(target, super::recovery::ask_status)?;
+    // The backup is written, whatever becomes of this question.
+    let status = ask_metadata(target, super::recovery::ask_status).unwrap_or_default();
     let warning = status
         .as_ref()
         .and_then(crate::admin::recovery::outdated_key_files);
