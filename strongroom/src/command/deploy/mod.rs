@@ -11,6 +11,7 @@
 pub(super) mod description;
 pub(super) mod perform;
 mod plan;
+mod remote;
 mod restore;
 mod state;
 mod steps;

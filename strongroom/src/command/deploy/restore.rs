@@ -11,10 +11,9 @@
 //! goes on at `point`. The recovery key stays where the operator works: the first machine gets the cluster's keys sealed
 //! for a key that is made for this one transfer.
 
-use super::description::{ClusterDescription, CommandTemplates, Machine};
-use super::perform::{self, run_there, stream_there};
-use super::steps::quoted;
-use super::{plan, state, warn};
+use super::description::{ClusterDescription, Machine};
+use super::remote::{Server, on_each, reach};
+use super::{perform, plan, state, warn};
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::recovery_key::key_text;
 use crate::backup::source::{BackupSource, OpenedBackup};
@@ -37,13 +36,10 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::wire::AdminService;
-use types::wire::admin::ServerRole::{self, Gateway, Metadata, Storage};
-use zeroize::Zeroizing;
+use types::wire::admin::ServerRole::{Gateway, Metadata, Storage};
 
 /// How long a metadata server may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many machines run a command at once.
-const AT_ONCE: usize = 16;
 const AGAIN: &str = "run the same command again";
 
 #[derive(clap::Args)]
@@ -66,14 +62,6 @@ pub(super) struct Options {
     /// Minutes after which a cluster that is not whole counts as failed
     #[arg(long, value_name = "MINUTES", default_value_t = 10)]
     minutes: u64,
-}
-
-/// One server of the file.
-#[derive(Clone, Copy)]
-struct Server<'a> {
-    commands: &'a CommandTemplates,
-    machine: &'a Machine,
-    role: ServerRole,
 }
 
 pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Target) -> Result<()> {
@@ -159,28 +147,6 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Targe
     health::wait(target, Duration::from_secs(60 * options.minutes))?;
     warn(&super::recovery_warnings(target, false)?);
     write_line("the cluster is whole. Check your buckets; only then: strongroom metadata release")
-}
-
-/// The servers on the machines that can be reached, and the names of the other machines.
-fn reach(wanted: &ClusterDescription) -> (Vec<Server<'_>>, Vec<&str>) {
-    let commands = &wanted.commands;
-    let all = wanted.machines.iter().flat_map(|machine| {
-        let roles = machine.roles.iter();
-        roles.map(move |&role| Server {
-            commands,
-            machine,
-            role,
-        })
-    });
-    let mut all: Vec<_> = all.collect();
-    let failed = on_each(&all, |server| {
-        Ok(server.run("true").is_err().then_some(server.machine))
-    });
-    let mut failed: Vec<&Machine> = failed.into_iter().flatten().flatten().collect();
-    failed.dedup();
-    all.retain(|server| !failed.contains(&server.machine));
-    let needed = failed.into_iter().filter(|machine| !machine.leaving);
-    (all, needed.map(|machine| machine.name.as_str()).collect())
 }
 
 /// Whether an earlier run has restored this backup. Fails if any other metadata server runs.
@@ -409,70 +375,4 @@ fn point(server: Server<'_>, metadata: &str) -> Result<()> {
         "{}: the {role} server has restarted with the restored metadata",
         server.machine.name
     ))
-}
-
-/// Does something for each server, several at once. Stops after the first failure.
-fn on_each<'a, T: Send>(
-    servers: &[Server<'a>],
-    work: impl Fn(Server<'a>) -> Result<T> + Sync,
-) -> Result<Vec<T>> {
-    let work = |server: Server<'a>| {
-        let (name, role) = (&server.machine.name, ca::Role::from(server.role));
-        work(server).with_context(|| format!("at the {role} server of {name}"))
-    };
-    let mut done = Vec::new();
-    for some in servers.chunks(AT_ONCE) {
-        let results: Vec<Result<T>> = std::thread::scope(|scope| {
-            let threads: Vec<_> = some
-                .iter()
-                .map(|server| scope.spawn(|| work(*server)))
-                .collect();
-            let threads = threads.into_iter();
-            threads
-                .map(|thread| thread.join().expect("a step does not panic"))
-                .collect()
-        });
-        done.extend(results.into_iter().collect::<Result<Vec<T>>>()?);
-    }
-    Ok(done)
-}
-
-impl Server<'_> {
-    fn fill(&self, template: &str) -> String {
-        CommandTemplates::fill(template, self.machine, self.role)
-    }
-
-    fn data(&self) -> String {
-        self.commands.data(self.machine, self.role)
-    }
-
-    fn run(&self, command: &str) -> Result<Zeroizing<Vec<u8>>> {
-        run_there(&self.fill(&self.commands.shell), command, &[])
-    }
-
-    fn as_user(&self, words: &[&str]) -> Result<Zeroizing<Vec<u8>>> {
-        self.run(&self.commands.as_user(words))
-    }
-
-    fn service(&self, template: &str) -> Result<()> {
-        self.run(&self.fill(template)).map(drop)
-    }
-
-    /// Runs this program on the machine, and returns what it prints.
-    fn program(&self, words: &[&str], input: &[u8]) -> Result<String> {
-        let printed = run_there(
-            &self.fill(&self.commands.shell),
-            &self.commands.program(words),
-            input,
-        )?;
-        Ok(String::from_utf8_lossy(&printed).into_owned())
-    }
-
-    /// Writes a file on the machine, for the servers' user alone.
-    fn send(&self, folder: &str, name: &str, content: &mut dyn Read) -> Result<()> {
-        let (folder, name) = (quoted(folder), quoted(name));
-        let script = format!("umask 077 && mkdir -p {folder} && cat >{folder}/{name}");
-        let command = self.commands.as_user(&["sh", "-c", &script]);
-        stream_there(&self.fill(&self.commands.shell), &command, content).map(drop)
-    }
 }
