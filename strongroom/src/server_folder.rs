@@ -178,7 +178,12 @@ impl ServerFolder {
                 self.0.display()
             );
         }
-        let _lock = files::lock(&self.0)?;
+        let Ok(_lock) = files::lock(&self.0) else {
+            bail!(
+                "{} is in use, or cannot be written: stop its metadata server",
+                self.0.display()
+            );
+        };
         let aside = self.0.join(subfolder);
         fs::create_dir(&aside).with_context(|| format!("making {}", aside.display()))?;
         files::make_folder(&aside)?;

@@ -24,7 +24,9 @@ pub(crate) fn parse(what: &str, lengths: &[usize], text: &str) -> Result<Zeroizi
     let digits = Zeroizing::new(digits.collect::<String>());
     let bytes = hex::decode(&*digits).ok().map(Zeroizing::new);
     let bytes = bytes.filter(|bytes| lengths.iter().any(|length| length + CHECK == bytes.len()));
-    let bytes = bytes.with_context(|| format!("that is no {what}"))?;
+    let bytes = bytes.with_context(|| {
+        format!("that is no {what}: write it in one line, of the digits 0 to 9 and a to f")
+    })?;
     let (secret, sum) = bytes.split_at(bytes.len() - CHECK);
     ensure!(sum == check(secret), "there is a mistake in that {what}");
     Ok(Zeroizing::new(secret.to_vec()))

@@ -249,17 +249,17 @@ impl Joined {
         Ok(id)
     }
 
-    /// Replaces all metadata servers by one that starts from a backup, with a copy of the keys and of the notes of the
-    /// storage servers. The other servers get its address.
-    pub fn restore(&mut self, backup: &Path, keys: &Path) -> Result<u64> {
+    /// Replaces all metadata servers by one that starts from a backup, with the option that names the kept keys, and the
+    /// notes of the storage servers. The other servers get its address.
+    pub fn restore(&mut self, backup: &Path, kept: [&str; 2]) -> Result<u64> {
         for (_, server) in &mut self.metadata {
             server.end_at_once();
         }
         self.metadata.clear();
         self.first = self.folder.join("metadata-restored");
         let (home, listen) = (self.first.clone(), self.listen()?);
-        let (backup, keys, data) = (text(backup), text(keys), text(&home));
-        let paths = ["--backup", &backup, "--keys", &keys, "--data", &data];
+        let (backup, data) = (text(backup), text(&home));
+        let paths = ["--backup", &backup, kept[0], kept[1], "--data", &data];
         let at = ["--listen", &listen, "--admin", ANY];
         let mut noted = Vec::new();
         for server in &self.storage {

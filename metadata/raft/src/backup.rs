@@ -100,6 +100,8 @@ pub enum BackupError {
 pub struct BackupAttachments {
     /// Now.
     pub written: WallTime,
+    /// Whether deletions are held since a restore.
+    pub is_unreleased: bool,
     /// The content of [`SETTINGS_FILE`].
     pub settings: Vec<u8>,
     /// The recovery key, and the content of [`KEYS_FILE`].
@@ -158,6 +160,7 @@ impl RaftNode {
             let mut about = write_onto(&backup, &current, ring, cluster).await?;
             if let Some(attachments) = attachments {
                 about.written = Some(attachments.written);
+                about.is_unreleased = attachments.is_unreleased;
                 write_file(&folder.join(SETTINGS_FILE), &attachments.settings)?;
                 if let Some((id, keys)) = attachments.keys {
                     about.recovery_key = Some(id);
@@ -236,6 +239,7 @@ async fn write_onto(
         entry: written.label.applied.map_or(0, |at| at.index),
         written: None,
         recovery_key: None,
+        is_unreleased: false,
     })
 }
 

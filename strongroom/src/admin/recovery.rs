@@ -38,7 +38,7 @@ fn warning(title: &str, detail: &str, command: Option<&'static str>) -> Recovery
 
 /// Everything that needs an operator, the worst first.
 pub(crate) fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
-    let RecoveryStatus { keys, backups } = status;
+    let RecoveryStatus { keys, backups, .. } = status;
     let mut warnings = Vec::from_iter(outdated_key_files(status));
     if let Some(why) = &backups.failure {
         warnings.push(warning("The last scheduled backup has failed", why, None));
@@ -68,6 +68,13 @@ pub(crate) fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
             Some("strongroom recovery new-key --out FILE"),
         ));
     }
+    if status.deletions_held {
+        warnings.push(warning(
+            "Nothing is deleted since the metadata was restored",
+            "When you have checked that it was the right backup:",
+            Some("strongroom metadata release"),
+        ));
+    }
     warnings
 }
 
@@ -84,7 +91,7 @@ pub(crate) fn outdated_key_files(status: &RecoveryStatus) -> Option<RecoveryWarn
 
 /// The lines of a status about backups and keys.
 pub(crate) fn lines(status: &RecoveryStatus) -> Vec<String> {
-    let RecoveryStatus { keys, backups } = status;
+    let RecoveryStatus { keys, backups, .. } = status;
     let server = backups.server;
     let newest = match &backups.newest {
         Some(newest) => format!(

@@ -223,6 +223,7 @@ mod tests {
             entry,
             written: None,
             recovery_key: None,
+            is_unreleased: false,
         };
         let (name, written) = (name.to_owned(), WallTime(entry));
         let stored = StoredBackup {

@@ -74,7 +74,10 @@ struct KeyReader {
 impl KeyReader {
     fn add_file(&mut self, file: &Path) -> Result<()> {
         let bytes = Zeroizing::new(std::fs::read(file)?);
-        let text = Zeroizing::new(files::decode_text(&bytes)?);
+        // Whatever is not UTF-8 can only be in a comment.
+        let text = files::decode_text(&bytes)
+            .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+        let text = Zeroizing::new(text);
         for (number, line) in (1..).zip(text.lines()) {
             self.add(line).with_context(|| format!("line {number}"))?;
         }
@@ -159,6 +162,8 @@ mod tests {
         ] {
             assert_eq!(read_from(&[content]).unwrap(), key.id());
         }
+        let latin = [b"# f\xfcr Ada\n", text.as_bytes()].concat();
+        assert_eq!(read_from(&[&latin]).unwrap(), key.id());
         let other = if digits.starts_with('0') { "1" } else { "0" };
         let mistyped = format!("{other}{}", &digits[1..]);
         for (content, cause) in [

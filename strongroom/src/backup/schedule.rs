@@ -162,6 +162,7 @@ mod tests {
             };
             let key_files = KeyFilesState::NotNeeded;
             let status = RecoveryStatus {
+                deletions_held: false,
                 keys: KeptKeys {
                     recovery_key,
                     key_files,

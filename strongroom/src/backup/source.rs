@@ -6,17 +6,19 @@
 
 use super::kept_keys::KeptKeys;
 use super::s3_backups::{FileLengths, S3Backups, S3Place};
+use crate::date::date;
 use crate::s3_endpoint::S3Endpoint;
 use anyhow::{Context, Result, bail, ensure};
 use metadata::ClusterKeys;
 use metadata::raft::{
-    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, stored_backups,
+    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, stored_backups,
 };
 use seal::recovery::RecoveryKey;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
+use types::wire::metadata::WallTime;
 use zeroize::Zeroizing;
 
 /// The backup that an operator has named, among those beside it.
@@ -60,6 +62,16 @@ impl BackupSource {
             None => find_in_folder(at)?,
         };
         backups.sort_by_key(|found| std::cmp::Reverse((found.about.written, found.about.entry)));
+        if named.is_none() {
+            for name in store.begun() {
+                if backups.iter().all(|found| found.name != name) {
+                    eprintln!(
+                        "note: {} is incomplete, and left out; it may be newer",
+                        store.address(&name)
+                    );
+                }
+            }
+        }
         let chosen = named.as_ref().or(backups.first()).cloned();
         let chosen =
             chosen.with_context(|| format!("there is no whole backup in {}", at.display()))?;
@@ -80,10 +92,18 @@ impl BackupSource {
 
     /// Where the backup is, for people.
     pub(crate) fn address(&self) -> String {
-        match &self.store {
-            BackupStore::Folder(folder) => folder.join(&self.chosen.name).display().to_string(),
-            BackupStore::S3(bucket, _) => format!("{}{}", bucket.place, self.chosen.name),
-        }
+        self.store.address(&self.chosen.name)
+    }
+
+    /// When it was written. `None` for the copy in S3 of a backup that does not say.
+    pub(crate) fn written(&self) -> Option<WallTime> {
+        self.about().written.or_else(|| {
+            let BackupStore::Folder(folder) = &self.store else {
+                return None;
+            };
+            let mut stored = stored_backups(folder).ok()?.into_iter();
+            Some(stored.find(|one| one.name == self.chosen.name)?.written)
+        })
     }
 
     /// Its description.
@@ -99,8 +119,51 @@ impl BackupSource {
         }
     }
 
-    /// The keys that open the backup.
+    /// Fails if the newest backup was taken, and may be the outcome of a wrong restore.
+    pub(crate) fn ensure_unambiguous(&self) -> Result<()> {
+        if self.is_named || !self.about().is_unreleased {
+            return Ok(());
+        }
+        let line = |FoundBackup { name, about }: &FoundBackup| {
+            let written = about.written.map(|at| format!(", written {}", date(at)));
+            let mark = if about.is_unreleased {
+                ", after a restore that was not released"
+            } else {
+                ""
+            };
+            format!(
+                "\n  {}{}{mark}",
+                self.store.address(name),
+                written.unwrap_or_default()
+            )
+        };
+        bail!(
+            "the newest backup is of a restored cluster that was never released, so an older one may have later data. \
+             Name one with --backup:{}",
+            self.backups.iter().map(line).collect::<String>()
+        )
+    }
+
+    /// The keys that open the backup. Says if the cluster has had later ones.
     pub(crate) async fn keys(&self, kept: &KeptKeys) -> Result<ClusterKeys> {
+        let keys = self.opening_keys(kept).await?;
+        let later = self.backups.iter().find(|found| {
+            found.about.ring > self.about().ring && keys.ring(found.about.ring).is_none()
+        });
+        if let Some(FoundBackup { name, about }) = later {
+            let other = about
+                .recovery_key
+                .map(|id| format!(", such as recovery key {id}"));
+            eprintln!(
+                "note: these keys were replaced, and do not open the later backup {name}. Use the later keys if you have \
+                 them{}: only they open the record of who has access. Otherwise confirm a new recovery key after a restore",
+                other.unwrap_or_default()
+            );
+        }
+        Ok(keys)
+    }
+
+    async fn opening_keys(&self, kept: &KeptKeys) -> Result<ClusterKeys> {
         let about = self.about();
         let keys = match kept {
             KeptKeys::RecoveryKey(key) => self.keys_for(key).await?,
@@ -130,9 +193,8 @@ impl BackupSource {
         Ok(keys)
     }
 
-    /// Opens the backup. If it is in S3, it is downloaded into a new folder below `scratch`.
-    pub(crate) async fn open(&self, kept: &KeptKeys, scratch: &Path) -> Result<OpenedBackup> {
-        let keys = self.keys(kept).await?;
+    /// Opens the backup with its [`Self::keys`]. If it is in S3, it is downloaded into a new folder below `scratch`.
+    pub(crate) async fn open(&self, keys: ClusterKeys, scratch: &Path) -> Result<OpenedBackup> {
         let settings = self.settings(&keys).await;
         let name = &self.chosen.name;
         let (folder, download) = match &self.store {
@@ -207,6 +269,34 @@ impl BackupSource {
 }
 
 impl BackupStore {
+    fn address(&self, name: &str) -> String {
+        match self {
+            Self::Folder(folder) => folder.join(name).display().to_string(),
+            Self::S3(bucket, _) => format!("{}{name}", bucket.place),
+        }
+    }
+
+    /// The names of the folders that have any file of a backup.
+    fn begun(&self) -> Vec<String> {
+        let files = [SNAPSHOT_FILE, SETTINGS_FILE, KEYS_FILE, DESCRIPTION_FILE];
+        match self {
+            Self::Folder(folder) => {
+                let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+                let begun = entries
+                    .filter(|entry| files.iter().any(|file| entry.path().join(file).exists()));
+                begun
+                    .map(|entry| entry.file_name().to_string_lossy().into_owned())
+                    .collect()
+            }
+            Self::S3(_, folders) => {
+                let begun = folders
+                    .iter()
+                    .filter(|(_, found)| files.iter().any(|file| found.contains_key(*file)));
+                begun.map(|(name, _)| name.clone()).collect()
+            }
+        }
+    }
+
     async fn read(&self, name: &str, file: &str) -> Result<Vec<u8>> {
         match self {
             Self::Folder(folder) => {

@@ -15,13 +15,13 @@ use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, ensure};
 use disk::EngineChoice;
 use metadata::keyring::{Rehearsal, rehearse};
-use metadata::raft::{DESCRIPTION_FILE, Restore, stored_backups};
+use metadata::raft::{Restore, stored_backups};
 use metadata::{Keyring, Store, ring_seals};
 use seal::StorageKey;
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 use types::wire::admin::ServerRole;
 use types::wire::metadata::WallTime;
 use types::wire::recovery::KeyFilesState;
@@ -49,7 +49,7 @@ pub(super) struct Options {
 /// How a rehearsal went.
 struct Outcome {
     backup: String,
-    written: WallTime,
+    written: Option<WallTime>,
     /// What has opened the backup, for people.
     keys: String,
     rehearsal: Rehearsal,
@@ -112,13 +112,6 @@ fn own_backups(options: &Options) -> Result<PathBuf> {
     Ok(folder.join(newest.name))
 }
 
-/// The time of a backup whose description has none.
-fn modified(backup: &Path) -> Result<WallTime> {
-    let modified = fs::metadata(backup.join(DESCRIPTION_FILE))?.modified()?;
-    let since = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
-    Ok(WallTime(since.as_millis().try_into()?))
-}
-
 async fn restore_and_open(
     options: &Options,
     source: &BackupSource,
@@ -138,7 +131,7 @@ async fn restore_and_open(
         Some(kept) => (false, kept),
         None => (true, KeptKeys::in_folder(options.data()?).await?),
     };
-    let backup = source.open(&kept, scratch).await?;
+    let backup = source.open(source.keys(&kept).await?, scratch).await?;
     let (log, rows) = (scratch.join("log"), scratch.join("rows"));
     files::make_folder(&log)?;
     let began = Instant::now();
@@ -167,10 +160,7 @@ async fn restore_and_open(
     }
     Ok(Outcome {
         backup: source.address(),
-        written: backup
-            .about
-            .written
-            .map_or_else(|| modified(&backup.folder), Ok)?,
+        written: source.written(),
         keys,
         rehearsal,
         restored_in,
@@ -200,7 +190,7 @@ fn report(as_json: bool, outcome: &Outcome) -> Result<()> {
             "opened_seconds": opened_in.as_secs_f64(),
         }));
     }
-    let written = display::date(*written);
+    let written = written.map_or("at an unknown time".to_owned(), display::date);
     let Rehearsal {
         buckets,
         objects,

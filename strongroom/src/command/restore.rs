@@ -59,11 +59,14 @@ async fn restore(options: &Options) -> Result<()> {
     let provider = seal::provider::default();
     let kept = options.kept.read_required().await?;
     let source = BackupSource::find(&options.backup).await?;
+    source.ensure_unambiguous()?;
     let about = *source.about();
     let tables = options.group_table.iter();
     let tables = tables.map(|file| read_group_table(file, about.cluster));
     let tables = tables.collect::<Result<_>>()?;
-    let backup = source.open(&kept, home.folder()).await?;
+    let backup = source
+        .open(source.keys(&kept).await?, home.folder())
+        .await?;
     let (settings, keys) = (settings(&kept, &backup)?, &backup.keys);
     let authority = Authority::with_key(&keys.ca, keys.authority.expose())?;
     files::make_folder(&home.log())?;
@@ -107,6 +110,10 @@ async fn restore(options: &Options) -> Result<()> {
     write_line(&format!("name     {node}"))?;
     write_line(&format!("access   {}", access_text(access)))?;
     write_line(
+        "repeat   labels, policies, access control lists, locks and operators are as in the backup: repeat what was closed \
+         since, before clients return",
+    )?;
+    write_line(
         "keys     under a new root key in root.key; to keep that outside: strongroom root-key",
     )?;
     write_line(&format!(
@@ -147,12 +154,15 @@ fn access_text(access: AccessSource) -> String {
     match access {
         AccessSource::Noted(at) => {
             let at = date(at);
-            format!("as it was at {at}: what was removed or disabled by then stays so")
+            format!(
+                "as it was at {at}: servers, users and access keys that were removed or disabled by then stay so. Users whose \
+                 policies have changed since the backup have their keys disabled: key ls"
+            )
         }
         AccessSource::Backup => "as in the backup: servers, users and keys that were removed since have access again; remove \
                                  them with strongroom server revoke, key rm"
             .to_owned(),
-        AccessSource::Nowhere => "nobody: the storage servers have no record of it. Once this server runs, admit servers and \
+        AccessSource::Nowhere => "nobody: the storage servers have no record of it that these keys open. Once this server runs, admit servers and \
                                   keys: strongroom server ls, server admit SERVER …; key ls, key enable KEY"
             .to_owned(),
     }

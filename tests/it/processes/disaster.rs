@@ -299,6 +299,30 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
     support::check(&client(GATEWAY, &key), BUCKET, "1234", content(1234))
         .await
         .unwrap();
+    assert!(
+        hall.run(&["status"])
+            .contains("Nothing is deleted since the metadata was restored")
+    );
+
+    // The restored cluster has a backup of its own now, which nobody takes by mistake.
+    hall.run(&["metadata", "backup", "unreleased"]);
+    let by_hand = format!(
+        "metadata restore --backup {COPIES} --recovery-key {} {} --no-group-table --data {folder}/other --listen 127.1.0.8:1",
+        shares[0], shares[1]
+    );
+    wait_until("that backup is off site", SOON, || {
+        let backups = &json(hall, &["recovery", "status"])["backups"];
+        backups["copies"]["newest"] == backups["newest"]["written"]
+    });
+    let refused = Command::new(&hall.program)
+        .args(by_hand.split(' '))
+        .output()
+        .unwrap();
+    let refused = String::from_utf8(refused.stderr).unwrap();
+    assert!(
+        refused.contains("never released") && refused.contains("friday.entry-"),
+        "{refused}"
+    );
     hall.run(&["metadata", "release"]);
     hall.run(&["metadata", "backup", "saturday"]);
     wait_for_copy(hall);

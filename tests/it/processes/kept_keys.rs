@@ -112,6 +112,43 @@ fn outdated_key_files_are_reported_until_new_ones_are_confirmed() {
     );
 }
 
+/// A recovery key that was replaced stays shut out when a backup from its time is restored. An incomplete backup is not
+/// passed over in silence.
+#[test]
+fn a_restore_brings_no_replaced_key_back() {
+    let mut cluster = Joined::start("joined-replaced-key", 1, 1, 1).unwrap();
+    let backups = cluster.folder("metadata-0").join("backups");
+    let (old, _) = new_recovery_key(&cluster, "old.key");
+    cluster.command(&["metadata", "backup", "before"]).unwrap();
+    let (new, new_id) = new_recovery_key(&cluster, "new.key");
+    cluster.command(&["metadata", "backup", "after"]).unwrap();
+    cluster
+        .restore(&backups.join("before"), ["--recovery-key", &new])
+        .unwrap();
+    cluster
+        .command(&["metadata", "backup", "restored"])
+        .unwrap();
+    let restored = backups.join("restored");
+    fs::rename(
+        cluster.folder("metadata-restored/backups/restored"),
+        &restored,
+    )
+    .unwrap();
+    rehearse(&cluster, &restored, ["--recovery-key", &new]).unwrap();
+    let why = rehearse(&cluster, &restored, ["--recovery-key", &old]).unwrap_err();
+    assert!(
+        why.contains("do not hold") && why.contains(&new_id),
+        "{why}"
+    );
+
+    fs::write(restored.join("about"), "").unwrap();
+    let why = rehearse(&cluster, &backups, ["--recovery-key", &old]).unwrap_err();
+    assert!(
+        why.contains("restored is incomplete, and left out"),
+        "{why}"
+    );
+}
+
 /// A destruction waits for a new recovery key, writes a backup for it, and only then erases. The new key opens no backup
 /// from before. The old key does, so the receipt names it; it opens no later backup.
 /// Method: a cluster without buckets, whose keys would live for hours.

@@ -111,7 +111,9 @@ async fn disks_are_added_and_drained_under_load() {
     drop(client);
     block_in_place(|| {
         let keys = escrow(&cluster, "metadata-0");
-        cluster.restore(&backup, &keys).unwrap();
+        cluster
+            .restore(&backup, ["--keys", keys.to_str().unwrap()])
+            .unwrap();
         let counts = counts(&slots(&cluster));
         assert!(
             counts

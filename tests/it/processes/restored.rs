@@ -59,7 +59,9 @@ async fn a_cluster_goes_on_from_a_backup() {
 
     let keys = escrow(&cluster, "metadata-1");
     tokio::task::block_in_place(|| {
-        cluster.restore(&backup, &keys).unwrap();
+        cluster
+            .restore(&backup, ["--keys", keys.to_str().unwrap()])
+            .unwrap();
         wait_until("the storage servers are back", SOON, || {
             let disks = cluster.command(&["disk", "ls", "--json"]);
             let disks = disks.map(|disks| String::from_utf8_lossy(&disks.stdout).into_owned());

@@ -155,7 +155,9 @@ async fn a_week_of_an_operator_loses_nothing() {
         let backup = back_up(&week.cluster, "friday");
         let keys = escrow(&week.cluster, "metadata-1");
         drop(week.cluster.storage.remove(0));
-        week.cluster.restore(&backup, &keys).unwrap();
+        week.cluster
+            .restore(&backup, ["--keys", keys.to_str().unwrap()])
+            .unwrap();
         week.until_whole();
     });
     week.all_is_there_after("a restore").await;

@@ -159,6 +159,8 @@ pub struct RecoveryStatus {
     pub keys: KeptKeys,
     /// The backups of the leader, which writes the next one.
     pub backups: ServerBackups,
+    /// Whether the cluster was restored, and nothing is deleted until an operator releases that.
+    pub deletions_held: bool,
 }
 
 /// Records what operators keep for a restore. Servers of older builds answer [`MetadataError::NoSuchCall`].

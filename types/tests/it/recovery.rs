@@ -21,6 +21,7 @@ pub(crate) fn proof() -> KeyFilesProof {
 fn messages_about_recovery_stay_the_same() {
     let (recovery_key, ring) = (Some(key().id()), 2);
     let status = RecoveryStatus {
+        deletions_held: true,
         keys: KeptKeys {
             recovery_key,
             key_files: KeyFilesState::NotNeeded,

@@ -33,6 +33,8 @@ pub struct BackupDescription {
     pub written: Option<WallTime>,
     /// The recovery key that opens its [`KEYS_FILE`]. `None` if it has no such file.
     pub recovery_key: Option<RecoveryKeyId>,
+    /// Whether it is of a restored cluster whose deletions were still held. That restore may have been a mistake.
+    pub is_unreleased: bool,
 }
 
 impl BackupDescription {
@@ -60,6 +62,7 @@ impl BackupDescription {
             entry: value("entry")?.parse().ok()?,
             written: written.map(WallTime),
             recovery_key: value("recovery").map(str::parse).transpose().ok()?,
+            is_unreleased: value("deletions") == Some("held"),
         })
     }
 
@@ -72,6 +75,9 @@ impl BackupDescription {
         }
         if let Some(key) = self.recovery_key {
             writeln!(text, "recovery {key}").expect("a string takes text");
+        }
+        if self.is_unreleased {
+            text.push_str("deletions held\n");
         }
         text
     }
@@ -179,6 +185,7 @@ mod tests {
             entry: 12,
             written: None,
             recovery_key: None,
+            is_unreleased: false,
         };
         let text = about.text();
         let stored = golden::check(env!("CARGO_MANIFEST_DIR"), "backup-about", text.as_bytes());
@@ -197,6 +204,7 @@ mod tests {
         let later = BackupDescription {
             written: Some(WallTime(1_798_000_000_000)),
             recovery_key: Some(RecoveryKeyId([0x0a; 8])),
+            is_unreleased: true,
             ..about
         };
         let name = "backup-about-with-recovery-key";

@@ -15,13 +15,14 @@ use disk::Disk;
 use futures::future::LocalBoxFuture;
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::is_clear_before;
-use metadata_state::restore::access_list::AccessList;
+use metadata_state::restore::access_list::{AccessList, OpenAccessListError};
 use metadata_state::restore::archived_group_table::ArchivedGroupTable;
 use metadata_state::restore::restored_rows::{RecoveryNotes, RestoredServer, restore_rows};
 use metadata_state::store::Store;
 use metadata_state::tables::{RING_KEY, RingRow};
 use openraft::BasicNode;
 use openraft::storage::RaftLogStorage;
+use seal::access_list::AccessListError;
 use seal::{Provider, RingKey, StorageKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -33,6 +34,8 @@ use types::{ByteCount, NodeId};
 
 /// Bytes of rows in one frame.
 const PIECE: usize = 512 << 10;
+/// How many ring keys may have followed the newest one that a restore has.
+const MAX_UNKNOWN_RINGS: u32 = 10_000;
 
 /// A metadata server to make from a backup.
 pub struct Restore<'a> {
@@ -132,20 +135,21 @@ impl<'a> Restore<'a> {
         let entry = applied.map_or(0, |at| at.index);
         let mut txn = store.begin();
         let address = self.address.clone();
+        let (access, unknown_ring) = self.access_lists();
         let since = RecoveryNotes {
             noted: &self.noted,
-            access: &self.access_lists(),
+            access: &access,
             access_as_backed_up: self.access_as_backed_up,
             recovery_key: self.recovery_key.as_ref(),
         };
         let made = restore_rows(&mut txn, self.wall, address, entry, &since)?;
         let node = made.node.get();
-        // There may have been newer ring keys since the backup, and no later key may get the version of one of them.
-        // The copy of the keys that was enough for this restore must also be enough for the next one.
         let ring = RING_KEY.get(&txn, &())?.unwrap_or_default();
-        let held = self.rings.iter().map(RingKey::version).max();
-        let last = ring.last.max(held.unwrap_or(0));
-        RING_KEY.put(&mut txn, &(), &RingRow { last, ..ring });
+        RING_KEY.put(
+            &mut txn,
+            &(),
+            &ring_after_restore(ring, self.newest_ring(), unknown_ring),
+        );
         let voters = vec![BTreeSet::from([node])];
         let nodes = BTreeMap::from([(node, BasicNode::new(&self.address))]);
         let alone = Membership::new(voters, nodes).expect("one server is a membership");
@@ -154,15 +158,37 @@ impl<'a> Restore<'a> {
         Ok((made, label))
     }
 
-    /// The access lists of the tables. One that does not open is damaged or forged, and the others say the same.
-    fn access_lists(&self) -> Vec<AccessList> {
-        let sealed = self.noted.iter().filter_map(|noted| noted.access.as_ref());
-        let opened = sealed.filter_map(|sealed| {
-            let list = AccessList::open(&*self.provider, self.rings, sealed);
-            list.inspect_err(|error| tracing::warn!(%error, "an access list cannot be used"))
-                .ok()
-        });
-        opened.collect()
+    fn newest_ring(&self) -> u32 {
+        self.rings.iter().map(RingKey::version).max().unwrap_or(0)
+    }
+
+    /// The access lists of the tables, and the highest version of a ring key that one of them needs in vain. Any other
+    /// list that does not open is damaged or forged, and the others say the same.
+    fn access_lists(&self) -> (Vec<AccessList>, u32) {
+        let (mut lists, mut unknown_ring) = (Vec::new(), 0);
+        for sealed in self.noted.iter().filter_map(|noted| noted.access.as_ref()) {
+            match AccessList::open(&*self.provider, self.rings, sealed) {
+                Ok(list) => lists.push(list),
+                Err(OpenAccessListError::Sealed(AccessListError::NoRingKey(version))) => {
+                    unknown_ring = unknown_ring.max(version);
+                }
+                Err(error) => tracing::warn!(%error, "an access list cannot be used"),
+            }
+        }
+        (lists, unknown_ring)
+    }
+}
+
+/// The ring key may have been replaced since the backup, to shut out a server or a recovery key. So the cluster goes on
+/// with the newest one that is `held`. If there was a later one, `unknown`, a new one is due. No version is used twice.
+fn ring_after_restore(row: RingRow, held: u32, unknown: u32) -> RingRow {
+    // Nothing vouches for that number, and it must not use up the versions.
+    let unknown = unknown.min(held.saturating_add(MAX_UNKNOWN_RINGS));
+    RingRow {
+        used: row.used.max(held),
+        last: row.last.max(held).max(unknown),
+        removed: row.removed.saturating_add(u32::from(unknown > held)),
+        ..row
     }
 }
 
@@ -215,4 +241,28 @@ async fn begin_log(
     drop(log);
     task.ended().await;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A restored cluster never goes back to a ring key that is known to have been replaced.
+    #[test]
+    fn a_replaced_ring_key_stays_replaced() {
+        for (held, unknown, expected) in [
+            (1, 0, (1, 1, false)),
+            (3, 0, (3, 3, false)),
+            (3, 2, (3, 3, false)),
+            (1, 3, (1, 3, true)),
+            (1, u32::MAX, (1, 10_001, true)),
+        ] {
+            let row = ring_after_restore(RingRow::default(), held, unknown);
+            assert_eq!(
+                (row.used, row.last, row.is_due()),
+                expected,
+                "{held} {unknown}"
+            );
+        }
+    }
 }

@@ -193,6 +193,7 @@ impl Registrar {
         let (provider, settings) = (seal::provider::default(), config.shared_settings.as_bytes());
         Ok(Some(BackupAttachments {
             written: self.server.log.wall_now(),
+            is_unreleased: self.may_hold_deletions(),
             settings: seal::wrap::wrap_settings(&*provider, ring, config.cluster, settings).into(),
             keys: keys.transpose().map_err(|error| error.to_string())?,
         }))

@@ -7,6 +7,7 @@ use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::DELETION_HOLD;
 use std::sync::{MutexGuard, PoisonError};
 use types::wire::metadata::{MetadataError, MetadataFuture};
 use types::wire::recovery::{
@@ -24,8 +25,13 @@ impl MetadataServer {
         let Some(backups) = self.own_backups().clone() else {
             return Ok(None);
         };
-        let keys = self.read(|store: &Store| kept_keys(store)).await?;
-        Ok(Some(RecoveryStatus { keys, backups }))
+        let read = |store: &Store| Ok((kept_keys(store)?, DELETION_HOLD.contains(store, &())?));
+        let (keys, deletions_held) = self.read(read).await?;
+        Ok(Some(RecoveryStatus {
+            keys,
+            backups,
+            deletions_held,
+        }))
     }
 }
 

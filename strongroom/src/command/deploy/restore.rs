@@ -90,13 +90,11 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Targe
             .clone()
             .next()
             .context("no machine for a metadata server can be reached")?;
+        source.ensure_unambiguous()?;
         let kept = block_on(options.kept.read_required())?;
-        let ca = block_on(source.keys(&kept))?.ca;
-        let tables = group_tables(&of_role(Storage).collect::<Vec<_>>(), &ca)?;
-        let written = source
-            .about()
-            .written
-            .map(|at| format!(", written {}", date(at)));
+        let keys = block_on(source.keys(&kept))?;
+        let tables = group_tables(&of_role(Storage).collect::<Vec<_>>(), &keys.ca)?;
+        let written = source.written().map(|at| format!(", written {}", date(at)));
         write_line(&format!(
             "backup   {}{}",
             source.address(),
@@ -105,7 +103,7 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Targe
         write_line(&format!("first    {}", first.machine.name))?;
         if !options.dry_run {
             let folder = operator_folder(target)?;
-            let backup = block_on(source.open(&kept, &folder))?;
+            let backup = block_on(source.open(keys, &folder))?;
             let transfer = Transfer::of(&backup, &kept, tables)?;
             on_each(&metadata, set_aside)?;
             has_access = make_first(*first, transfer, options.let_all_in)?;
@@ -146,7 +144,7 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Targe
     );
     health::wait(target, Duration::from_secs(60 * options.minutes))?;
     warn(&super::recovery_warnings(target, false)?);
-    write_line("the cluster is whole. Check your buckets; only then: strongroom metadata release")
+    write_line("the cluster is whole")
 }
 
 /// Whether an earlier run has restored this backup. Fails if any other metadata server runs.
@@ -286,7 +284,7 @@ fn set_aside(server: Server<'_>) -> Result<()> {
     let printed = server.program(&["metadata", "set-aside", "--data", &server.data()], &[])?;
     match printed.strip_prefix("moved") {
         Some(aside) => write_line(&format!(
-            "{}: its old server is in {}, with keys and audit trail; remove that once all is well",
+            "{}: its old server is in {}, with keys and its audit trail, which no report has any more",
             server.machine.name,
             aside.trim()
         )),
@@ -340,10 +338,11 @@ fn make_first(first: Server<'_>, transfer: Transfer, let_all_in: bool) -> Result
     let removed = first.as_user(&["rm", "-rf", &staging]);
     let printed = restored.with_context(|| format!("restoring on {}", first.machine.name))?;
     removed?;
-    for line in printed
-        .lines()
-        .filter(|line| line.starts_with("access") || line.starts_with("keys"))
-    {
+    for line in printed.lines().filter(|line| {
+        ["access", "repeat", "keys"]
+            .iter()
+            .any(|word| line.starts_with(word))
+    }) {
         write_line(line)?;
     }
     Ok(!printed.contains(restore::NOBODY))
