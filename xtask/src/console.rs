@@ -7,7 +7,8 @@
 //! ```
 
 use crate::python::Python;
-use crate::run::{self, Report};
+use crate::run;
+use crate::steps::Report;
 use crate::suite;
 use crate::workspace::Workspace;
 use crate::{debian, npm};

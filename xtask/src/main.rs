@@ -35,6 +35,7 @@ mod run;
 mod s3_tests;
 mod sanitize;
 mod soak;
+mod steps;
 mod suite;
 mod training;
 mod upgrade;

@@ -1,14 +1,11 @@
-//! Runs other programs: prints each command first, and records times and counts of tests.
+//! Runs other programs: prints each command first, and counts the results of tests.
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
-use std::fmt;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
 
 /// `cargo VERB --ignore-rust-version`, because s3s declares a newer Rust version than it needs.
 pub(crate) fn cargo(verb: &str) -> Command {
@@ -68,16 +65,12 @@ pub(crate) fn nice(command: &Command) -> Command {
     nice
 }
 
-/// Does both at once, and returns the first error.
-pub(crate) fn both(
-    one: impl FnOnce() -> Result<()>,
-    other: impl FnOnce() -> Result<()> + Send,
-) -> Result<()> {
+/// Does both at once.
+pub(crate) fn both(one: impl FnOnce(), other: impl FnOnce() + Send) {
     thread::scope(|scope| {
-        let other = scope.spawn(other);
-        let one = one();
-        one.and(other.join().expect("a step does not panic"))
-    })
+        scope.spawn(other);
+        one();
+    });
 }
 
 /// Runs a program without showing its output. The error contains the last line that it wrote.
@@ -124,13 +117,14 @@ pub(crate) fn run_counted(command: &mut Command) -> (Counts, Result<()>) {
 
 /// When the output of tests is shown.
 #[derive(Clone, Copy)]
-enum Output {
+pub(crate) enum Output {
     AsItComes,
     /// So that it does not mix with that of others.
     AtTheEnd,
 }
 
-fn count(command: &mut Command, output: Output) -> (Counts, Result<()>) {
+/// The same, with a choice of when the output is shown.
+pub(crate) fn count(command: &mut Command, output: Output) -> (Counts, Result<()>) {
     print_command(command);
     match piped(command, output) {
         Ok((counts, true)) if counts.passed == 0 => (
@@ -276,87 +270,6 @@ fn without_colour(line: &str) -> String {
     parts.fold(first, |text, part| {
         text + part.split_once('m').map_or(part, |(_, rest)| rest)
     })
-}
-
-/// Times and counts of all steps, printed at the end.
-pub(crate) struct Report {
-    started: Instant,
-    steps: Mutex<Vec<Step>>,
-}
-
-/// What has ended.
-struct Step {
-    name: &'static str,
-    time: Duration,
-    tests: Option<Counts>,
-}
-
-impl Report {
-    /// A report of a run that begins now.
-    pub(crate) fn begin() -> Self {
-        Self {
-            started: Instant::now(),
-            steps: Mutex::default(),
-        }
-    }
-
-    /// Runs a step and records its time.
-    pub(crate) fn step<T>(
-        &self,
-        name: &'static str,
-        work: impl FnOnce() -> Result<T>,
-    ) -> Result<T> {
-        self.timed(name, || (None, work()))
-    }
-
-    /// Runs tests, and records their time and counts.
-    pub(crate) fn tests(&self, name: &'static str, command: &mut Command) -> Result<()> {
-        self.counted(name, command, Output::AsItComes)
-    }
-
-    /// The same beside others: the output is shown at the end.
-    pub(crate) fn tests_beside(&self, name: &'static str, command: &mut Command) -> Result<()> {
-        self.counted(name, command, Output::AtTheEnd)
-    }
-
-    fn counted(&self, name: &'static str, command: &mut Command, output: Output) -> Result<()> {
-        self.timed(name, || {
-            let (counts, outcome) = count(command, output);
-            (Some(counts), outcome)
-        })
-    }
-
-    fn timed<T>(
-        &self,
-        name: &'static str,
-        work: impl FnOnce() -> (Option<Counts>, Result<T>),
-    ) -> Result<T> {
-        let started = Instant::now();
-        let (tests, outcome) = work();
-        let time = started.elapsed();
-        let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        steps.push(Step { name, time, tests });
-        outcome.with_context(|| format!("step `{name}`"))
-    }
-}
-
-impl fmt::Display for Report {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Some steps run beside others, so this is less than their sum.
-        let total = self.started.elapsed();
-        let steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        let times = steps.iter().map(|step| (step.name, step.time));
-        writeln!(out)?;
-        for (name, time) in times.chain([("total", total)]) {
-            writeln!(out, "{name:<28} {:>7.1} s", time.as_secs_f64())?;
-        }
-        for step in steps.iter() {
-            if let Some(Counts { passed, failed }) = step.tests {
-                writeln!(out, "{}: {passed} passed, {failed} failed", step.name)?;
-            }
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -8,13 +8,14 @@
 
 use crate::many::Proposed;
 use crate::python::Python;
-use crate::run::{self, Report, cargo};
+use crate::run::{self, cargo};
+use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{
     bench, clients, console, features, fips, full_disk, fuzz, policy, python_lint, python_package,
     root_keys, training,
 };
-use anyhow::Result;
+use anyhow::{Context, Result};
 use std::path::Path;
 use std::process::Command;
 use std::thread;
@@ -58,44 +59,44 @@ const LISTED: u64 = 50_000;
 /// How long each fuzz target runs.
 const FUZZ_SECONDS: u64 = 60;
 
-/// Runs all steps, and with `all` also those that a commit hardly ever breaks. Stops at the first step that fails;
-/// prints times and counts in any case.
+/// Runs all steps, and with `all` also those that a commit hardly ever breaks. A step is left out only if it needs what a
+/// failed step should have made: the build, the Python environment, or a cluster. The error names all failed steps.
 pub(crate) fn everything(all: bool) -> Result<()> {
     let report = Report::begin();
     let outcome = steps(&report, all);
-    eprint!("{report}");
-    outcome
+    report.end(outcome)
 }
 
 fn steps(report: &Report, all: bool) -> Result<()> {
     let workspace = Workspace::read()?;
-    report.step("format", || {
+    report.go_on(report.step("format", || {
         run::run(Command::new("cargo").args(["fmt", "--all", "--check"]))
-    })?;
-    report.step("deny.toml", policy::check)?;
+    }));
+    report.go_on(report.step("deny.toml", policy::check));
     let python = thread::scope(|scope| {
         // These mostly wait for downloads, so they run beside the compiler.
         let prepared = scope.spawn(|| prepare(report, &workspace));
         report.step("build", || {
             run::run(cargo("build").args(BUILT).arg("--tests").args(PROGRAMS))
         })?;
-        prepared.join().expect("lints do not panic")
+        anyhow::Ok(prepared.join().expect("a report catches panics"))
     })?;
-    unit(report)?;
-    system(report, &workspace)?;
-    clients(report, &workspace, &python)?;
+    unit(report);
+    report.go_on(system(report, &workspace).context("building the whole-system tests"));
+    clients(report, &workspace, python.as_ref());
     if all {
-        rarely_broken(report, &workspace, &python)?;
+        rarely_broken(report, &workspace, python.as_ref());
     }
     Ok(())
 }
 
-/// Checks what needs no build, and installs the Python environment.
-fn prepare(report: &Report, workspace: &Workspace) -> Result<Python> {
-    report.step("features", || features::check(workspace))?;
-    report.step("Python lint", || python_lint::check(workspace))?;
-    report.step("JavaScript lint", || console::lint(workspace))?;
-    report.step("Python environment", || Python::ready(workspace))
+/// Checks what needs no build, and installs the Python environment. `None`: that failed.
+fn prepare(report: &Report, workspace: &Workspace) -> Option<Python> {
+    report.go_on(report.step("features", || features::check(workspace)));
+    report.go_on(report.step("Python lint", || python_lint::check(workspace)));
+    report.go_on(report.step("JavaScript lint", || console::lint(workspace)));
+    let python = report.step("Python environment", || Python::ready(workspace));
+    python.map_err(|error| report.go_on(Err(error))).ok()
 }
 
 /// Clippy and rustdoc for everything.
@@ -128,7 +129,7 @@ pub(crate) fn programs() -> Result<()> {
 }
 
 /// Runs the tests of single crates, and the simulation.
-fn unit(report: &Report) -> Result<()> {
+fn unit(report: &Report) {
     if has_nextest() {
         // The planted bugs test the simulation, not the product. `cargo xtask test sim` runs all of them.
         let unit = format!(
@@ -138,16 +139,15 @@ fn unit(report: &Report) -> Result<()> {
         let model = format!("package({MODEL})");
         for (name, filter) in [("unit, property, simulation", &unit), ("model", &model)] {
             let mut tests = nextest();
-            report.tests(name, tests.args(BUILT).args(["--tests", "-E", filter]))?;
+            report.go_on(report.tests(name, tests.args(BUILT).args(["--tests", "-E", filter])));
         }
     } else {
         let mut tests = cargo("test");
         tests
             .args(BUILT)
             .args(["--no-fail-fast", "--lib", "--bins", "--test", "it"]);
-        report.tests("unit, property, simulation, model", &mut tests)?;
+        report.go_on(report.tests("unit, property, simulation, model", &mut tests));
     }
-    Ok(())
 }
 
 /// Runs the whole-system tests. They mostly wait for servers, so several run at once, with the lints beside them.
@@ -160,10 +160,11 @@ fn system(report: &Report, workspace: &Workspace) -> Result<()> {
             .flat_map(|tests| ["--skip", tests]),
     );
     run::both(
-        || report.tests("whole system", &mut tests),
-        || report.step("clippy, documentation", lint),
-    )?;
-    report.tests("many clients", system_tests(workspace)?.arg("pressure::"))
+        || report.go_on(report.tests("whole system", &mut tests)),
+        || report.go_on(report.step("clippy, documentation", lint)),
+    );
+    report.go_on(report.tests("many clients", system_tests(workspace)?.arg("pressure::")));
+    Ok(())
 }
 
 /// The whole-system tests; arguments that follow choose some of them. They run without cargo, which would wait for the
@@ -177,27 +178,34 @@ fn system_tests(workspace: &Workspace) -> Result<Command> {
 }
 
 /// Runs S3 clients of others, and fills disks beside them. Clients written in Python keep one core busy.
-fn clients(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
-    let matrix = || {
+fn clients(report: &Report, workspace: &Workspace, python: Option<&Python>) {
+    let matrix = |python| {
         let mut cluster = Cluster::start("clients")?;
         let mut tests = clients::in_suite(workspace, python, &cluster)?;
-        report.tests("clients", &mut tests)?;
+        report.go_on(report.tests("clients", &mut tests));
         cluster.stop().map(drop)
     };
-    let others = || {
+    let others = |python| {
         let mut cluster = Cluster::start("python")?;
         let mut tests = pytest(python, &cluster, "");
-        report.tests_beside("boto3 and awscli", &mut tests)?;
+        report.go_on(report.tests_beside("boto3 and awscli", &mut tests));
         let mut package = python_package::quick(workspace, python, &cluster);
-        report.tests_beside("Python package", &mut package)?;
-        cluster.stop()?;
-        report.step("full disks", full_disk::run)
+        report.go_on(report.tests_beside("Python package", &mut package));
+        cluster.stop().map(drop)
     };
-    run::both(matrix, others)
+    let matrix = || python.map_or(Ok(()), matrix);
+    let others = || python.map_or(Ok(()), others);
+    run::both(
+        || report.go_on(matrix().context("around the step `clients`")),
+        || {
+            report.go_on(others().context("around the step `boto3 and awscli`"));
+            report.go_on(report.step("full disks", full_disk::run));
+        },
+    );
 }
 
 /// Runs what a commit hardly ever breaks.
-fn rarely_broken(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
+fn rarely_broken(report: &Report, workspace: &Workspace, python: Option<&Python>) {
     if has_nextest() {
         let mut planted = cargo("test");
         features::select(&mut planted, &[SIMULATION]).args([
@@ -206,22 +214,29 @@ fn rarely_broken(report: &Report, workspace: &Workspace, python: &Python) -> Res
             "planted::",
             "more_seeds::",
         ]);
-        report.tests("planted bugs, more seeds", &mut planted)?;
+        report.go_on(report.tests("planted bugs, more seeds", &mut planted));
     }
-    let mut long = system_tests(workspace)?;
-    long.arg("--test-threads=1").args(LONG);
-    report.tests("long whole-system tests", &mut long)?;
-    report.step("bench, short", || bench::short(workspace, false))?;
-    let proposed = Proposed::start(workspace, LISTED)?;
-    report.tests("many objects", &mut proposed.listings(python))?;
-    proposed.stop()?;
-    let chromium = console::chromium()?;
-    console::test(report, workspace, python, &chromium)?;
-    report.step("training run", || training::run(workspace))?;
-    report.step("Python package, extras", python_package::extras)?;
-    report.step("root keys", root_keys::test)?;
-    report.step("FIPS", fips::test)?;
-    report.step("fuzz", || fuzz::run(None, FUZZ_SECONDS))
+    report.go_on(system_tests(workspace).and_then(|mut long| {
+        long.arg("--test-threads=1").args(LONG);
+        report.tests("long whole-system tests", &mut long)
+    }));
+    report.go_on(report.step("bench, short", || bench::short(workspace, false)));
+    if let Some(python) = python {
+        let listed = Proposed::start(workspace, LISTED).and_then(|proposed| {
+            report.go_on(report.tests("many objects", &mut proposed.listings(python)));
+            proposed.stop()
+        });
+        report.go_on(listed.context("around the step `many objects`"));
+        let chromium = console::chromium().context("around the step `console`");
+        report.go_on(
+            chromium.and_then(|chromium| console::test(report, workspace, python, &chromium)),
+        );
+    }
+    report.go_on(report.step("training run", || training::run(workspace)));
+    report.go_on(report.step("Python package, extras", python_package::extras));
+    report.go_on(report.step("root keys", root_keys::test));
+    report.go_on(report.step("FIPS", fips::test));
+    report.go_on(report.step("fuzz", || fuzz::run(None, FUZZ_SECONDS)));
 }
 
 /// The inner loop of one crate: format, lints, tests.
@@ -230,15 +245,14 @@ pub(crate) fn one(crate_name: &str) -> Result<()> {
     let package = workspace.member(crate_name)?.name.as_str();
     let report = Report::begin();
     let outcome = inner_loop(&report, package);
-    eprint!("{report}");
-    outcome
+    report.end(outcome)
 }
 
 fn inner_loop(report: &Report, package: &str) -> Result<()> {
-    report.step("format", || {
+    report.go_on(report.step("format", || {
         run::run(Command::new("cargo").args(["fmt", "--check", "--package", package]))
-    })?;
-    report.step("clippy", || {
+    }));
+    report.go_on(report.step("clippy", || {
         let mut clippy = cargo("clippy");
         run::run(features::select(&mut clippy, &[package]).args([
             "--all-targets",
@@ -246,7 +260,7 @@ fn inner_loop(report: &Report, package: &str) -> Result<()> {
             "-D",
             "warnings",
         ]))
-    })?;
+    }));
     if package == SYSTEM {
         report.step("build", program)?;
     }

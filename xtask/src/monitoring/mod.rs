@@ -16,7 +16,8 @@ mod prometheus;
 mod rules;
 
 use crate::python::Python;
-use crate::run::{self, Report};
+use crate::run;
+use crate::steps::Report;
 use crate::suite;
 use crate::workspace::Workspace;
 use anyhow::{Context, Result, bail, ensure};
