@@ -125,6 +125,11 @@ impl BufferBudget {
         permit.ok().map(|permit| Reservation { permit })
     }
 
+    /// The bytes that an upload could reserve now.
+    pub(crate) fn free_for_uploads(&self) -> usize {
+        self.common.free.available_permits()
+    }
+
     /// The size of the rescue lane.
     pub(crate) fn rescue_total(&self) -> usize {
         self.rescue.total

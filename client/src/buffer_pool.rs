@@ -4,6 +4,9 @@
 //! used buffer costs nothing, and is often still in the processor's cache. What always holds: nobody sees the bytes of
 //! an earlier use. A [`SegmentBuffer`] is handed on only after all of it was overwritten, and a [`ChunkBuffer`] is
 //! empty at first.
+//!
+//! Idle buffers for chunks live on memory that nobody has reserved. An upload that takes memory from the budget frees
+//! those for which no room is left.
 
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -42,14 +45,18 @@ impl BufferPool {
         }
     }
 
-    /// A buffer for `bytes`, and not for much more.
-    fn take(&self, bytes: usize) -> Option<Vec<u8>> {
+    /// A buffer for `bytes`, and not for much more. What it has beyond them and all buffers that stay idle fit into
+    /// `spare` bytes.
+    fn take(&self, bytes: usize, spare: usize) -> Option<Vec<u8>> {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let fits = |buffer: &Vec<u8>| (bytes..=2 * bytes).contains(&buffer.capacity());
-        let at = kept.buffers.iter().rposition(fits)?;
-        let buffer = kept.buffers.remove(at)?;
-        kept.bytes -= buffer.capacity();
-        Some(buffer)
+        let fitting = bytes..=bytes + bytes.min(spare);
+        let fits = |buffer: &Vec<u8>| fitting.contains(&buffer.capacity());
+        let at = kept.buffers.iter().rposition(fits);
+        let buffer = at.and_then(|at| kept.buffers.remove(at));
+        let capacity = buffer.as_ref().map_or(0, Vec::capacity);
+        kept.bytes -= capacity;
+        kept.shrink_to(spare - capacity.saturating_sub(bytes));
+        buffer
     }
 
     /// Keeps a buffer, and frees the oldest ones if there are too many. So sizes that are no longer used disappear.
@@ -57,12 +64,19 @@ impl BufferPool {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         kept.bytes += buffer.capacity();
         kept.buffers.push_back(buffer);
-        while kept.bytes > self.most {
-            let oldest = kept
+        kept.shrink_to(self.most);
+    }
+}
+
+impl PooledBuffers {
+    /// Frees the oldest buffers.
+    fn shrink_to(&mut self, bytes: usize) {
+        while self.bytes > bytes {
+            let oldest = self
                 .buffers
                 .pop_front()
                 .expect("the pool has that many bytes");
-            kept.bytes -= oldest.capacity();
+            self.bytes -= oldest.capacity();
         }
     }
 }
@@ -75,7 +89,7 @@ impl SegmentBuffer {
     pub(crate) fn take_uncleared() -> Self {
         Self(
             SEGMENT_POOL
-                .take(SEGMENT_BYTES)
+                .take(SEGMENT_BYTES, usize::MAX)
                 .unwrap_or_else(|| vec![0; SEGMENT_BYTES]),
         )
     }
@@ -107,13 +121,28 @@ impl Drop for SegmentBuffer {
 pub(crate) struct ChunkBuffer(Vec<u8>);
 
 impl ChunkBuffer {
-    /// An empty buffer with room for `bytes`.
+    /// An empty buffer with room for `bytes`, which are reserved in the rescue lane.
     pub(crate) fn with_capacity(bytes: usize) -> Self {
-        let recycled = CHUNK_POOL.take(bytes).map(|mut buffer| {
+        Self::within(bytes, usize::MAX)
+    }
+
+    /// An empty buffer with room for `bytes`. They are reserved, and `spare` more bytes are free in their lane.
+    pub(crate) fn within(bytes: usize, spare: usize) -> Self {
+        let recycled = CHUNK_POOL.take(bytes, spare).map(|mut buffer| {
             buffer.clear();
             buffer
         });
         Self(recycled.unwrap_or_else(|| Vec::with_capacity(bytes)))
+    }
+
+    /// Moves into a buffer with room for `bytes`, if that frees a quarter of this one or more. `Vec::shrink_to` is not
+    /// enough: the allocator keeps a whole block while half of it is in use.
+    pub(crate) fn release_beyond(&mut self, bytes: usize) {
+        if bytes <= self.capacity() / 4 * 3 {
+            let mut smaller = Vec::with_capacity(bytes);
+            smaller.extend_from_slice(self);
+            *self = Self(smaller);
+        }
     }
 }
 
@@ -174,6 +203,27 @@ mod tests {
         assert!(kept.bytes <= SEGMENT_POOL.most && kept.bytes >= SEGMENT_BYTES);
     }
 
+    /// Idle buffers, and the unused end of a buffer that is taken, hold no more than the budget has to spare.
+    #[test]
+    fn idle_buffers_give_way_to_reservations() {
+        for (bytes, spare, taken, left) in [
+            (1000, 9000, Some(2000), 4000),
+            (1000, 4999, Some(2000), 1000),
+            (1000, 999, Some(1000), 0),
+            (1500, 0, None, 0),
+            (3000, 0, Some(3000), 0),
+            (100, 3000, None, 3000),
+        ] {
+            let idle = BufferPool::new(6000);
+            for length in [3000, 1000, 2000] {
+                idle.keep(Vec::with_capacity(length));
+            }
+            let found = idle.take(bytes, spare).map(|buffer| buffer.capacity());
+            let kept = idle.kept.lock().unwrap().bytes;
+            assert_eq!((found, kept), (taken, left), "{bytes} with {spare}");
+        }
+    }
+
     /// A buffer is used again for about the same length, and a chunk begins empty.
     /// Method: return three buffers to a pool with room for two, so that it frees the oldest.
     #[test]
@@ -182,10 +232,16 @@ mod tests {
         for length in [1000, 2000, 2500] {
             idle.keep(Vec::with_capacity(length));
         }
-        assert!(idle.take(3000).is_none(), "none is as long");
-        assert!(idle.take(900).is_none(), "the first was freed");
-        assert_eq!(idle.take(1500).map(|buffer| buffer.capacity()), Some(2500));
-        assert_eq!(idle.take(1500).map(|buffer| buffer.capacity()), Some(2000));
+        assert!(idle.take(3000, usize::MAX).is_none(), "none is as long");
+        assert!(idle.take(900, usize::MAX).is_none(), "the first was freed");
+        assert_eq!(
+            idle.take(1500, usize::MAX).map(|buffer| buffer.capacity()),
+            Some(2500)
+        );
+        assert_eq!(
+            idle.take(1500, usize::MAX).map(|buffer| buffer.capacity()),
+            Some(2000)
+        );
         assert_eq!(idle.kept.lock().unwrap().bytes, 0);
 
         for _ in 0..2 {

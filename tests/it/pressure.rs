@@ -27,6 +27,8 @@ const BUDGET: u64 = 512 * MIB;
 /// Memory for everything else: the caches of log and row store, buffers for each connection, and the program.
 const BESIDES: u64 = 192 * MIB + CONNECTIONS * 100 * KIB + 64 * MIB;
 const CONNECTIONS: u64 = (IDLE + BUSY + SLOW_READERS + SLOW_WRITERS) as u64;
+/// Most memory of an idle connection: its task, and the buffers of HTTP.
+const IDLE_CONNECTION: u64 = 48 * KIB;
 /// 99 of 100 small requests must be answered within this time. On two cores, which 200 clients share with the cluster,
 /// requests mostly wait for a core.
 const BOUND: Duration = Duration::from_secs(5);
@@ -108,10 +110,14 @@ async fn more_clients_than_there_is_memory_for() {
         access_key: keys.access_key,
         secret: keys.secret_key,
     };
+    let resident = || Vitals::of(cluster.pid()).unwrap().resident;
+    let before = resident();
     let mut idle = Vec::with_capacity(IDLE);
     for _ in 0..IDLE {
         idle.push(idle_client(&target).await);
     }
+    let each = resident().saturating_sub(before) / IDLE as u64;
+    eprintln!("pressure: an idle connection takes {each} bytes");
     let stop = Arc::new(AtomicBool::new(false));
     let slow: Vec<JoinHandle<u64>> = (0..SLOW_READERS)
         .map(|_| tokio::spawn(slow_reader(target.clone(), large, Arc::clone(&stop))))
@@ -128,9 +134,15 @@ async fn more_clients_than_there_is_memory_for() {
     let began = Instant::now();
     while began.elapsed() < TIME {
         tokio::time::sleep(Duration::from_millis(250)).await;
-        most = most.max(Vitals::of(cluster.pid()).unwrap().resident);
+        most = most.max(resident());
     }
     stop.store(true, Ordering::Relaxed);
+    // The idle connections still work. They are closed after a minute, which may pass until the last client is served.
+    let heads = idle
+        .iter_mut()
+        .step_by(100)
+        .map(|stream| head_on(stream, &target));
+    futures::future::join_all(heads).await;
     let (mut small, mut big) = (Met::default(), Met::default());
     for task in busy {
         let (of_small, of_big) = task.await.expect("a client");
@@ -168,12 +180,10 @@ async fn more_clients_than_there_is_memory_for() {
     }
     assert!(dripped > 50 * MIB, "the slow ones were starved: {dripped}");
     assert!(most < BUDGET + BESIDES, "{} MB", most / 1_000_000);
+    assert!(each < IDLE_CONNECTION, "{each} bytes");
     assert!(small.within(99) < BOUND, "{:?}", small.within(99));
 
-    // The idle connections still work. Then all clients leave.
-    for stream in idle.iter_mut().step_by(100) {
-        head_on(stream, &target).await;
-    }
+    // All clients leave.
     drop(idle);
     let began = Instant::now();
     while Vitals::of(cluster.pid()).unwrap().descriptors > 200 {

@@ -81,11 +81,16 @@ pub(crate) fn full_chunk_footprint(profile: Profile) -> usize {
 }
 
 impl ChunkBuilder {
-    /// An empty chunk that will have at most `capacity` bytes, parity included.
-    pub(crate) fn new(profile: Profile, capacity: usize, memory: Reservation) -> Self {
-        Self {
+    /// An empty chunk that will have at most `capacity` bytes, parity included. Waits for that memory.
+    pub(crate) async fn reserve(
+        budget: &BufferBudget,
+        profile: Profile,
+        capacity: usize,
+    ) -> Result<Self, BudgetExhausted> {
+        let memory = budget.reserve_for_upload(capacity).await?;
+        Ok(Self {
             profile,
-            framed: buffer_pool::ChunkBuffer::with_capacity(capacity),
+            framed: buffer_pool::ChunkBuffer::within(capacity, budget.free_for_uploads()),
             capacity,
             seen: None,
             segments: 0,
@@ -93,7 +98,7 @@ impl ChunkBuilder {
             last_plain: 0,
             memory,
             more: None,
-        }
+        })
     }
 
     /// How many segments are sealed.
@@ -143,7 +148,7 @@ impl ChunkBuilder {
     /// Returns the memory of segments that have not begun.
     pub(crate) fn release_unused(&mut self) {
         let kept = self.begun_bytes();
-        self.framed.shrink_to(kept);
+        self.framed.release_beyond(kept);
         self.memory.shrink_to(kept);
     }
 

@@ -306,8 +306,7 @@ impl Upload {
             }
             None => full_chunk_footprint(self.profile()),
         };
-        let memory = self.context.budget.reserve_for_upload(capacity).await?;
-        Ok(ChunkBuilder::new(self.profile(), capacity, memory))
+        Ok(ChunkBuilder::reserve(&self.context.budget, self.profile(), capacity).await?)
     }
 
     /// The plaintext that is not sealed yet.

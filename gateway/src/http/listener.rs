@@ -240,7 +240,9 @@ impl HttpListener {
                     let (authenticator, recheck) =
                         (self.authenticator.clone(), self.limits.key_recheck_interval);
                     self.connections.spawn(async move {
-                        let served = connection.run(stream, services);
+                        // On the heap: each future that wraps it would have room for another copy, for every idle
+                        // connection.
+                        let served = Box::pin(connection.run(stream, services));
                         let served = async {
                             match &authenticator {
                                 Some(authenticator) => {
