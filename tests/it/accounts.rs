@@ -65,17 +65,18 @@ async fn listed(client: &Client) -> Result<Vec<String>, Refusal> {
     Ok(names.map(str::to_owned).collect())
 }
 
-/// Asks until the answer is as expected, for a second at most.
+/// Asks until the answer is as expected. It must be for a request that is sent a second from now, however long that takes.
 async fn within_a_second(client: &Client, works: bool) {
     let changed = Instant::now();
     loop {
+        let sent = changed.elapsed();
         match listed(client).await {
             Ok(_) if works => return,
             Err(refused) if !works => {
                 assert!(refused.is(403, "InvalidAccessKeyId"), "{refused:?}");
                 return;
             }
-            other => assert!(changed.elapsed() < Duration::from_secs(1), "{other:?}"),
+            other => assert!(sent < Duration::from_secs(1), "{other:?}"),
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

@@ -14,6 +14,9 @@ use tokio::task::{JoinHandle, block_in_place};
 
 const BUCKET: &str = "batches";
 const SOON: Duration = Duration::from_secs(60);
+const READERS: u64 = 2;
+/// The readers of a test read more items than this, however busy the machine is.
+const ENOUGH_ITEMS: u64 = 1000;
 /// In the metadata, on one disk, on several, and so long that they are streamed.
 const LENGTHS: [u64; 7] = [
     100,
@@ -62,10 +65,11 @@ impl Objects {
         }
     }
 
-    /// Reads random items until it is stopped. After an answer that ended early, it asks for the rest, as clients do.
+    /// Reads random items until it is stopped and has read enough. After an answer that ended early, it asks for the
+    /// rest, as clients do.
     async fn read(self, mut dice: Dice, stop: Arc<AtomicBool>) -> Tally {
         let mut tally = Tally::default();
-        while !stop.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Relaxed) || tally.items <= ENOUGH_ITEMS / READERS {
             let mut items: Vec<Item> = (0..200).map(|_| self.choose(&mut dice)).collect();
             let begun = Instant::now();
             while !items.is_empty() {
@@ -127,7 +131,7 @@ impl Objects {
     }
 
     fn start(&self, dice: &mut Dice, stop: &Arc<AtomicBool>) -> Vec<JoinHandle<Tally>> {
-        let readers = (0..2).map(|_| self.clone().read(dice.split(), Arc::clone(stop)));
+        let readers = (0..READERS).map(|_| self.clone().read(dice.split(), Arc::clone(stop)));
         readers.map(tokio::spawn).collect()
     }
 }
@@ -141,7 +145,7 @@ async fn finish(readers: Vec<JoinHandle<Tally>>, stop: &AtomicBool) -> Tally {
         sum.broken += tally.broken;
     }
     eprintln!("batches: {sum:?}");
-    assert!(sum.items > 1000, "hardly any load: {sum:?}");
+    assert!(sum.items > ENOUGH_ITEMS, "hardly any load: {sum:?}");
     sum
 }
 

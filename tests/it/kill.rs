@@ -34,8 +34,9 @@ async fn nothing_acknowledged_is_lost() {
     let started = Instant::now();
     let mut kills = 0;
     while soak.map_or(kills < KILLS, |time| started.elapsed() < time) {
-        workers = one_round(&mut cluster, workers, &mut dice).await;
         kills += 1;
+        let enough_load = pace.exceed(kills * 10, kills);
+        workers = one_round(&mut cluster, workers, &mut dice, enough_load).await;
         let client = support::client(&cluster);
         for worker in &mut workers {
             worker.settle(&client).await;
@@ -79,11 +80,17 @@ async fn nothing_acknowledged_is_lost() {
     );
 }
 
-async fn one_round(cluster: &mut Cluster, workers: Vec<Worker>, dice: &mut Dice) -> Vec<Worker> {
+async fn one_round(
+    cluster: &mut Cluster,
+    workers: Vec<Worker>,
+    dice: &mut Dice,
+    enough_load: impl Future<Output = ()>,
+) -> Vec<Worker> {
     let stop = Arc::new(AtomicBool::new(false));
     let tasks = load::start(workers, cluster, &stop);
-    // The kill must come at a random moment. This waits for nothing.
+    // The kill must come at a random moment. A busy machine needs longer for the same load.
     tokio::time::sleep(Duration::from_millis(30 + dice.below(1_800))).await;
+    enough_load.await;
     cluster.kill().unwrap();
     stop.store(true, Ordering::Relaxed);
     let mut workers = Vec::new();

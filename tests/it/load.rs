@@ -6,6 +6,7 @@
 
 use crate::scheme::Scheme;
 use crate::support::{self, KIB, MIB};
+use crate::survive::until;
 use aws_sdk_s3::Client;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,12 +52,14 @@ impl Tally {
     }
 }
 
-/// Limits the write rate, because the space of overwritten data is not always freed.
+/// Limits the write rate, because the space of overwritten data is not always freed. Counts what all workers have done.
 #[derive(Debug)]
 pub(crate) struct Pace {
     started: Instant,
     bytes_per_second: u64,
     written: AtomicU64,
+    acknowledged: AtomicU64,
+    read: AtomicU64,
 }
 
 impl Pace {
@@ -65,12 +68,23 @@ impl Pace {
             started: Instant::now(),
             bytes_per_second,
             written: AtomicU64::new(0),
+            acknowledged: AtomicU64::new(0),
+            read: AtomicU64::new(0),
         })
     }
 
     fn allows(&self) -> bool {
         let due = self.started.elapsed().as_secs_f64() * self.bytes_per_second as f64;
         (self.written.load(Ordering::Relaxed) as f64) < due
+    }
+
+    /// Waits until the workers have had more than so many changes acknowledged, and have read more than so many objects.
+    pub(crate) async fn exceed(&self, acknowledged: u64, read: u64) {
+        until("there was enough load", || {
+            self.acknowledged.load(Ordering::Relaxed) > acknowledged
+                && self.read.load(Ordering::Relaxed) > read
+        })
+        .await;
     }
 
     pub(crate) fn written(&self) -> u64 {
@@ -148,6 +162,7 @@ impl Worker {
             Ok(()) => {
                 entry.settled = wanted;
                 self.tally.acknowledged += 1;
+                self.pace.acknowledged.fetch_add(1, Ordering::Relaxed);
             }
             Err(status) => {
                 entry.doubt = Some(wanted);
@@ -163,7 +178,10 @@ impl Worker {
     async fn read(&mut self, client: &Client, key: &str) {
         let settled = self.keys[key].settled;
         match observe(client, &self.bucket, key, &[settled]).await {
-            Seen::State(_) => self.tally.read += 1,
+            Seen::State(_) => {
+                self.tally.read += 1;
+                self.pace.read.fetch_add(1, Ordering::Relaxed);
+            }
             Seen::Unreachable(_) => self.tally.unanswered += 1,
             Seen::Wrong(what) => self.broken.push(format!("under load: {what}")),
         }

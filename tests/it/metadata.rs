@@ -194,8 +194,9 @@ async fn three_servers_survive_kills() {
     for _ in 0..4 {
         let stop = Arc::new(AtomicBool::new(false));
         let tasks = load::start(workers, &cluster, &stop);
-        // The kill must come at a random moment. This waits for nothing.
+        // The kill must come at a random moment. A busy machine needs longer for the same load.
         tokio::time::sleep(Duration::from_millis(200 + dice.below(1_500))).await;
+        pace.exceed(5 * (kills + 1), 0).await;
         cluster.kill().unwrap();
         kills += 1;
         stop.store(true, Ordering::Relaxed);

@@ -79,8 +79,12 @@ async fn a_role_opens_what_its_user_may_not(reach: Reach) {
     ];
     let began = Instant::now();
     // The administrator's new policy counts within a second.
-    while call(at, &keys[0], "iam", &create).await.status != 200 {
-        assert!(began.elapsed() < Duration::from_secs(5));
+    loop {
+        let sent = began.elapsed();
+        if call(at, &keys[0], "iam", &create).await.status == 200 {
+            break;
+        }
+        assert!(sent < Duration::from_secs(5));
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let allow = [

@@ -24,7 +24,8 @@ use std::io::{BufRead, BufReader, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -479,13 +480,18 @@ impl Drop for Processes {
     }
 }
 
-/// The first of so many consecutive free ports, below those that the kernel assigns.
+/// The first of so many consecutive free ports, below those that the kernel assigns. A process hands out all ports in
+/// turn: a port also looks free while the server of another test has not started yet, or is down.
 pub(crate) fn free_ports(count: u16) -> Result<SocketAddr> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
-    let mut seed = u64::from(now.subsec_nanos()) ^ (u64::from(std::process::id()) << 20);
+    static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| {
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        AtomicU64::new(now.subsec_nanos().into())
+    });
     for _ in 0..1000 {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        let first = 15_000 + u16::try_from((seed >> 40) % 15_000)?;
+        let next = NEXT.fetch_add(count.into(), Ordering::Relaxed);
+        let first = 15_000 + u16::try_from(next % 15_000)?;
         let at = |up| SocketAddr::from((Ipv4Addr::LOCALHOST, first + up));
         let taken: std::io::Result<Vec<TcpListener>> =
             (0..count).map(|up| TcpListener::bind(at(up))).collect();

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use strongroom_register::namespace::Value;
-use strongroom_tests::{Dice, Joined, Machines};
+use strongroom_tests::{Dice, Joined, Machines, wait_until};
 use tokio::task::block_in_place;
 
 /// Duration of the load before the last faults of a round end.
@@ -157,6 +157,13 @@ async fn judge(name: &str, servers: usize, rounds: u64) {
             std::thread::sleep(LOAD);
             trouble.heal(&mut cluster);
             std::thread::sleep(if soak { WELL } else { LOAD / 4 });
+            let answered = |shared: &Arc<Shared>| {
+                let seen = shared.seen.lock().unwrap();
+                seen.iter().filter(|one| one.answered.is_some()).count()
+            };
+            wait_until("there was enough load", super::SOON, || {
+                shared.iter().map(answered).sum::<usize>() > 50
+            });
         });
         for shared in &shared {
             shared.stop.store(true, Ordering::Relaxed);

@@ -91,6 +91,8 @@ async fn disks_come_and_go_under_load() {
         lost.back();
         until(&format!("{context}: it is back"), || serving(&cluster) == 6).await;
         tokio::time::sleep(Duration::from_millis(dice.below(500))).await;
+        let share = 50 * (round + 1) / LOSSES.len();
+        pace.exceed(share as u64, share as u64).await;
         stop.store(true, Ordering::Relaxed);
         workers = Vec::new();
         for task in tasks {

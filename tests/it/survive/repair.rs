@@ -65,6 +65,10 @@ async fn a_lost_disk_is_repaired() {
     let during = readers.while_repairing(&cluster).await;
     let beside = Made::until_whole(&cluster, began, 0).await;
     let after = readers.windows(&cluster, windows).await;
+    until("there was enough reading", || {
+        readers.read.load(Ordering::Relaxed) > 100
+    })
+    .await;
     let read = readers.stop().await;
     assert!(beside.bytes > objects() * 10 * MIB);
     assert!(read > 100, "hardly any reading: {read}");
