@@ -2,13 +2,12 @@
 
 use super::metadata::client_of;
 use super::{SOON, content};
+use crate::mock::{Mock, response};
 use crate::support::{self, MIB, make_bucket};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use strongroom_tests::{Joined, wait_until};
 
@@ -17,38 +16,17 @@ type Spans = Arc<Mutex<Vec<(String, Span)>>>;
 
 /// Takes spans as a collector does. Returns its address.
 fn collect(spans: &Spans) -> String {
-    let socket = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("http://{}", socket.local_addr().unwrap());
     let spans = Arc::clone(spans);
-    std::thread::spawn(move || {
-        for stream in socket.incoming() {
-            let spans = Arc::clone(&spans);
-            std::thread::spawn(move || while take(stream.as_ref().unwrap(), &spans).is_some() {});
-        }
+    let collector = Mock::start(move |request| {
+        take(&request.body, &spans);
+        response(200, "content-type: application/x-protobuf\r\n", "")
     });
-    address
+    collector.url
 }
 
-/// Takes one request. `None`: the connection has ended.
-fn take(stream: &TcpStream, spans: &Spans) -> Option<()> {
-    let mut stream = BufReader::new(stream);
-    let mut length = 0;
-    loop {
-        let mut line = String::new();
-        if stream.read_line(&mut line).ok()? == 0 {
-            return None;
-        }
-        let line = line.trim().to_lowercase();
-        if let Some(value) = line.strip_prefix("content-length:") {
-            length = value.trim().parse().unwrap();
-        }
-        if line.is_empty() {
-            break;
-        }
-    }
-    let mut body = vec![0; length];
-    stream.read_exact(&mut body).ok()?;
-    let sent = ExportTraceServiceRequest::decode(&body[..]).unwrap();
+/// Takes the spans of one request.
+fn take(body: &[u8], spans: &Spans) {
+    let sent = ExportTraceServiceRequest::decode(body).unwrap();
     for of_service in sent.resource_spans {
         let attributes = of_service.resource.unwrap().attributes;
         let name = attributes.into_iter().find(|one| one.key == "service.name");
@@ -60,9 +38,6 @@ fn take(stream: &TcpStream, spans: &Spans) -> Option<()> {
         let found = found.map(|span| (service.clone(), span));
         spans.lock().unwrap().extend(found);
     }
-    let answer =
-        "HTTP/1.1 200 OK\r\ncontent-type: application/x-protobuf\r\ncontent-length: 0\r\n\r\n";
-    stream.into_inner().write_all(answer.as_bytes()).ok()
 }
 
 /// A GET is one trace through the gateway, a metadata server and storage servers, and no span has the name of the object.
