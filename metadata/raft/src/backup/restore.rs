@@ -14,7 +14,7 @@ use crate::type_config::{AppliedMark, Membership, StoredMembership, Vote};
 use disk::Disk;
 use futures::future::LocalBoxFuture;
 use metadata_state::feature_level;
-use metadata_state::queries::ring_seals::is_clear_before;
+use metadata_state::queries::ring_seals::{is_clear_before, open_destruction};
 use metadata_state::restore::access_list::{AccessList, OpenAccessListError};
 use metadata_state::restore::archived_group_table::ArchivedGroupTable;
 use metadata_state::restore::restored_rows::{RecoveryNotes, RestoredServer, restore_rows};
@@ -110,7 +110,8 @@ impl<'a> Restore<'a> {
         feature_level::check_known(&*store)?;
         // A backup from the middle of a destruction opens under the new ring key, and still has rows under erased ones.
         let oldest = self.rings.iter().map(RingKey::version).min().unwrap_or(0);
-        if oldest > RingRow::default().used && !is_clear_before(&*store, oldest)? {
+        let is_begun = open_destruction(&*store)?.is_some_and(|(_, row)| row.begun.is_some());
+        if is_begun && oldest > RingRow::default().used && !is_clear_before(&*store, oldest)? {
             return Err(BackupError::ErasedRingKeys(oldest));
         }
 

@@ -11,11 +11,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use strongroom_metadata::command::{ApprovalCommand, ClusterCommand, NamespaceCommand, RaiseLevel};
+use strongroom_metadata::command::{
+    ApprovalCommand, ClusterCommand, DestructionCommand, NamespaceCommand, RaiseLevel,
+};
 use strongroom_metadata::feature_level::KNOWN;
 use strongroom_metadata::raft::{
     BackupDescription, BackupError, Network, NodeConfig, RaftNode, Restore,
 };
+use strongroom_metadata::ring_seals::open_destruction;
 use strongroom_metadata::server_secrets::{SecretsFile, ServerSecrets};
 use strongroom_metadata::tables::{
     ACCESS_KEYS, APPROVALS, AccessKeyRow, DELETION_HOLD, DISKS, GROUP_EPOCHS, GROUP_TABLE_VERSION,
@@ -719,6 +722,46 @@ async fn a_backup_takes_its_time() {
     let node = place.start(own).await;
     assert!(kept(&node, 100).await.unwrap());
     node.shutdown().await;
+}
+
+/// A backup from the middle of a destruction is refused with the keys from after it, instead of restoring buckets that do
+/// not open. With the earlier keys, too, it is restored.
+#[tokio::test]
+async fn a_backup_that_needs_erased_keys_is_refused() {
+    let folder = TempDir::new().unwrap();
+    let belongings = Belongings::new(1, &Network::new(), 1);
+    let (node, _) = worked(&belongings).await;
+    propose(&node, Command::Raise(RaiseLevel { level: KNOWN })).await;
+    let step =
+        async |step| propose(&node, Command::Cluster(ClusterCommand::Destruction(step))).await;
+    for by in [1, 2] {
+        let (reason, targets) = ("ended".to_owned(), Vec::new());
+        step(DestructionCommand::Ask {
+            by,
+            reason,
+            after_ms: 0,
+            targets,
+        })
+        .await;
+    }
+    let (number, _) = open_destruction(&*node.unconfirmed_rows())
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        step(DestructionCommand::Begin { number }).await,
+        Reply::Done
+    );
+    backup(&node, folder.path(), "monday").await.unwrap();
+    node.shutdown().await;
+
+    let monday = folder.path().join("monday");
+    let refused = Place::new().restore(&monday, &[ring()]).await;
+    assert!(
+        matches!(refused, Err(BackupError::ErasedRingKeys(3))),
+        "{refused:?}"
+    );
+    let all = [RingKey::new(1, [1; 32]), ring()];
+    Place::new().restore(&monday, &all).await.unwrap();
 }
 
 /// An operator's connection to a server that writes backups into this folder.
