@@ -1,0 +1,1 @@
+“«unconfirmed§current¨outdated

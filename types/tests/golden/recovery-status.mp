@@ -1,0 +1,1 @@
+ƒ¤keysƒ¬recovery_key°aedd66c1bd5c2d30©key_filesªnot_needed¤ring§backups„¦server¦newest„¤name¦monday§writtenÍĞ¤ring¬recovery_key°aedd66c1bd5c2d30§failure°the disk is full¦copiesƒ¦newestÍè§waiting§failure©no answer®deletions_heldÃ
