@@ -95,8 +95,13 @@ fn backups_take_their_own_proxy() {
     set_all(server, &[BACKUPS, KEYS].concat());
     server.set("STRONGROOM_BACKUP_PROXY", &proxy.url);
     server.set("AWS_ENDPOINT_URL", &endpoint.url);
-    assert!(server.start().is_err());
-    server.kill().unwrap();
+    server.start().unwrap();
+    wait_until("the endpoint is refused", SOON, || {
+        cluster.log_lines("use an https endpoint").unwrap() > 0
+    });
+    assert!(proxy.lines().is_empty() && endpoint.lines().is_empty());
+    let server = &mut cluster.metadata[0].1;
+    server.stop().unwrap();
     server.set("AWS_ENDPOINT_URL", &endpoint.url.replace("http:", "https:"));
     server.start().unwrap();
     wait_until("the proxy is asked", SOON, || !proxy.lines().is_empty());
@@ -104,7 +109,6 @@ fn backups_take_their_own_proxy() {
         proxy.lines()[0],
         endpoint.url.replace("http://", "CONNECT ")
     );
-    assert_eq!(cluster.log_lines("use an https endpoint").unwrap(), 1);
 }
 
 /// A user's command follows no redirect. It uses the user's proxy for a tunnel to an https endpoint only.
