@@ -107,6 +107,12 @@ def test_a_transform_cannot_end_the_epoch() -> None:
         list(torch.utils.data.DataLoader(MapDataset(Numbers(), transform), 4))
 
 
+def test_stop_iteration_in_collate_fn_ends_no_epoch() -> None:
+    loader = DataLoader(StreamingDataset(Numbers(), 4), collate_fn=lambda _: next(iter(())))
+    with pytest.raises(RuntimeError, match="collate_fn raised StopIteration"):
+        list(loader)
+
+
 def test_our_loader_names_the_loader_for_other_data_sets() -> None:
     with pytest.raises(TypeError, match=r"not a MapDataset: use torch\.utils\.data\.DataLoader"):
         DataLoader(MapDataset(Numbers()))

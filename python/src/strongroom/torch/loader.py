@@ -9,7 +9,7 @@ from typing import Any
 
 import torch
 import torch.utils.data
-from torch.utils.data import default_collate
+from torch.utils.data import default_collate, default_convert
 
 from strongroom.cursor import Loop
 from strongroom.torch import with_accelerate, with_lightning
@@ -53,7 +53,7 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
         self._seeds_workers = options.get("generator") is None
         if self._seeds_workers:
             options["generator"] = torch.Generator()
-        super().__init__(dataset, batch_size=None, collate_fn=collate_fn, **options)
+        super().__init__(dataset, batch_size=None, collate_fn=_Collate(collate_fn), **options)
         # PyTorch takes no sampler with an iterable data set, and refuses to set one later.
         object.__setattr__(self, "sampler", _EpochSampler(dataset))
 
@@ -98,6 +98,19 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
             return batches
         finally:
             self.dataset._has_plan = False
+
+
+class _Collate:
+    """Calls `collate_fn`. PyTorch would take a `StopIteration` from it for the end of the epoch."""
+
+    def __init__(self, collate_fn: Callable[[list[Any]], Any] | None) -> None:
+        self._collate_fn = collate_fn or default_convert
+
+    def __call__(self, samples: list[Any]) -> Any:
+        try:
+            return self._collate_fn(samples)
+        except StopIteration as error:
+            raise RuntimeError("collate_fn raised StopIteration") from error
 
 
 class _EpochSampler(torch.utils.data.Sampler[None]):
