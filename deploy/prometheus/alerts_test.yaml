@@ -42,7 +42,7 @@ tests:
         values: 0x290
       # The other site is away for twenty minutes.
       - series: strongroom_metadata_backup_copy_failing{job="strongroom", instance="a"}
-        values: 0x8 1x3 0x277
+        values: 0x2 1x3 0x283
       - series: strongroom_metadata_kept_keys_outdated{job="strongroom", instance="a"}
         values: 0x290
     promql_expr_test:
