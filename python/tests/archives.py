@@ -150,7 +150,9 @@ def _read(body: bytes) -> Archive:
             if member.issym():
                 path.symlink_to(member.linkname)
             elif member.islnk():
-                os.link(root / member.linkname, path, follow_symlinks=False)
+                # bsdtar cuts off some names of sparse files, and links to those lead nowhere.
+                if os.path.lexists(root / member.linkname):
+                    os.link(root / member.linkname, path, follow_symlinks=False)
             else:
                 tar.makefile(member, str(path))
                 if member.issparse():
