@@ -213,8 +213,10 @@ def spoilt_archives(draw: st.DrawFn, writers: Sequence[Writer]) -> bytes:
         body + body,
         gzip.compress(body, mtime=0),
         body[:header] + bytes([body[header] ^ 1]) + body[header + 1 :],
-        body[:header] + bytes(512) + body[header + 512 :],
     ]
+    # With only zeros after it, a header of zeros would make a whole tar with a member less.
+    if any(body[header + 512 :]):
+        spoilt.append(body[:header] + bytes(512) + body[header + 512 :])
     chosen: bytes = draw(st.sampled_from(spoilt))
     return chosen
 
