@@ -400,7 +400,12 @@ async fn a_kept_checkpoint_finds_a_rewritten_trail() {
         let copied = Command::new("cp").arg("-a").args([&home, &copy]).status();
         assert!(copied.unwrap().success());
         cluster.metadata[0].1.start().unwrap();
-        cluster.command(&["user", "add", "intruder"]).unwrap();
+        // The gateway may learn of the new term during the call, and then does not know its outcome.
+        wait_until("the user is added", SOON, || {
+            cluster.attempt(&["user", "add", "intruder"]).unwrap();
+            let users = cluster.attempt(&["user", "ls"]).unwrap();
+            String::from_utf8_lossy(&users.stdout).contains("intruder")
+        });
         let checkpoint = cluster.command(&["audit", "verify", "--json"]).unwrap();
         let checkpoint = String::from_utf8(checkpoint.stdout).unwrap();
         let verify_by = |cluster: &Joined, text: &str| {
