@@ -79,8 +79,8 @@ impl<'a> Restore<'a> {
         })
     }
 
-    /// The same on the calling thread, from a backup on a disk (see [`RaftNode::backup_onto`]), so that a simulation
-    /// can repeat it. The `backup` folder is not used.
+    /// The same on the calling thread, from a backup on a disk (see [`crate::RaftNode::backup_onto`]), so that a
+    /// simulation can repeat it. The `backup` folder is not used.
     ///
     /// # Errors
     /// As [`Restore::run`].
