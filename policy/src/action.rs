@@ -47,6 +47,20 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     ACTIONS.split(' ')
 }
 
+/// Whether one of [`names`] is about an object, and not about a bucket or an account.
+pub(crate) fn is_on_object(name: &str) -> bool {
+    const OTHERS: [&str; 6] = [
+        "abortmultipartupload",
+        "bypassgovernanceretention",
+        "initiatereplication",
+        "listmultipartuploadparts",
+        "replicatedelete",
+        "replicatetags",
+    ];
+    let is_setting = name.contains("objectlambda") || name.contains("bucketobject");
+    (name.contains("object") && !is_setting) || OTHERS.contains(&name)
+}
+
 /// The actions of STS that a trust policy may name, in lower case.
 pub(crate) const OF_TRUST: [&str; 6] = [
     "assumerole",

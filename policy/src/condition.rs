@@ -70,7 +70,10 @@ impl Condition {
                 };
         }
         let mut values = values.iter();
-        let matches = |value: &Value| self.operands.any_matches(value, lookup);
+        let matches = |value: &Value| {
+            let mut spellings = value.spellings();
+            spellings.any(|value| self.operands.any_matches(value, lookup))
+        };
         match quantifier {
             Quantifier::One => values.any(matches) != negated,
             Quantifier::All => values.all(|value| matches(value) != negated),

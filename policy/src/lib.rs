@@ -10,17 +10,20 @@
 //! conditions all match. A statement that denies beats every one that allows, in the same policy and, with
 //! [`Decision::combine`], in others.
 //!
-//! The documents mean what AWS's reference says. Three choices concern only Strongroom:
+//! The documents mean what AWS's reference says. These choices concern only Strongroom:
 //!
 //! - An account is a tenant, and has no root user. So an account in `NotPrincipal` excepts nobody: on AWS, it excepts
 //!   the account's root user, but not its other users.
 //! - Only AWS's own names of operators, elements and S3 actions are accepted. A misspelt `Deny` would close nothing.
+//!   The same holds for the condition keys of a new policy ([`Policy::parse_new`]).
+//! - An ARN of IAM may leave out its account, and a data set version has two names ([`Policy::decide_as`]).
 //! - Errors say where the mistake is. They never repeat the text, because errors may be logged.
 //!
 //! This crate does no I/O and knows nothing about buckets. The values of condition keys come from the caller's
 //! [`Context`], which is asked at most once for each key and decision.
 
 mod action;
+mod catalogue;
 mod condition;
 mod document;
 mod error;
@@ -31,25 +34,35 @@ mod pattern_lists;
 mod principal;
 mod public;
 mod request;
+mod resource;
+mod review;
 mod statement;
 mod text;
 mod value;
 
 pub use error::PolicyError;
-pub use request::{Context, Decision, NoKeys, Principal, Request};
+pub use request::{ANONYMOUS, Context, Decision, NoKeys, Principal, Request};
+pub use review::{Finding, FindingKind};
 
 use document::Node;
-use lookup::Lookup;
+use lookup::{Keys, Lookup};
 use pattern_lists::Compared;
+use resource::ResourceNames;
 use statement::{Asked, Effect, Shared, Statement};
 
 /// The longest document, in bytes.
 pub const MAX_POLICY_BYTES: usize = 20 * 1024;
 
+/// Whether AWS knows a condition key, which is given in lower case.
+pub fn is_condition_key(name: &str) -> bool {
+    !matches!(catalogue::kind_of(name), catalogue::KeyKind::Unknown)
+}
+
 /// What a policy belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PolicyKind<'b> {
-    /// A bucket. Each statement names principals, and its resources are this bucket and its objects.
+    /// A bucket. Each statement names principals, and its resources are this bucket, its data set versions and
+    /// their objects.
     Bucket {
         /// The name of the bucket.
         name: &'b str,
@@ -68,15 +81,30 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Reads a document.
+    /// Reads a stored document. It may use any condition key.
     ///
     /// # Errors
     /// If it is not a valid policy of this kind.
     pub fn parse(text: &str, kind: PolicyKind<'_>) -> Result<Self, PolicyError> {
+        Self::parse_with(text, kind, Keys::default())
+    }
+
+    /// Reads a document that is about to be stored.
+    ///
+    /// # Errors
+    /// If it is not a valid policy of this kind, or uses a condition key that AWS does not know.
+    pub fn parse_new(text: &str, kind: PolicyKind<'_>) -> Result<Self, PolicyError> {
+        Self::parse_with(text, kind, Keys::refusing_unknown())
+    }
+
+    fn parse_with(text: &str, kind: PolicyKind<'_>, keys: Keys) -> Result<Self, PolicyError> {
         if text.len() > MAX_POLICY_BYTES {
             return Err(PolicyError::too_large());
         }
-        let mut shared = Shared::default();
+        let mut shared = Shared {
+            keys,
+            ..Shared::default()
+        };
         let statements = statement::parse_all(Node::parse(text)?, kind, &mut shared)?;
         Ok(Self { statements, shared })
     }
@@ -89,28 +117,56 @@ impl Policy {
         statements.any(|statement| public::is_public(statement, &self.shared.keys))
     }
 
+    /// Whether it is a bucket's policy with a resource such as `corpus--v1/*`. Builds that do not know feature level 8
+    /// cannot read it.
+    pub fn names_version_alone(&self) -> bool {
+        self.shared.names_version_alone
+    }
+
     /// What it says about a request.
     pub fn decide(&self, request: &Request<'_>) -> Decision {
-        self.decide_for(request, false)
+        self.decide_for(request, None, false)
+    }
+
+    /// What it says about a request to a data set version, whose resource has two names, such as
+    /// `arn:aws:s3:::corpus/key` and `arn:aws:s3:::corpus--v1/key`. The request has either, and `other_name` is the other.
+    ///
+    /// `Resource` includes it, and `NotResource` excepts it, if either name is listed. But only a pattern that names
+    /// versions, as `corpus--v1/*` and `corpus--v*` do, can make a version more open than its bucket. `corpus-*` cannot.
+    pub fn decide_as(&self, request: &Request<'_>, other_name: &str) -> Decision {
+        let (resource, version) = match request.resource.len() <= other_name.len() {
+            true => (request.resource, other_name),
+            false => (other_name, request.resource),
+        };
+        self.decide_for(
+            &Request {
+                resource,
+                ..*request
+            },
+            Some(version),
+            false,
+        )
     }
 
     /// As [`Self::decide`], but an account in `Principal` allows nothing to its users and roles. In the trust policy of
     /// a role, AWS leaves that to their own policies.
     pub fn decide_by_name(&self, request: &Request<'_>) -> Decision {
-        self.decide_for(request, true)
+        self.decide_for(request, None, true)
     }
 
-    fn decide_for(&self, request: &Request<'_>, by_name: bool) -> Decision {
+    fn decide_for(&self, request: &Request<'_>, version: Option<&str>, by_name: bool) -> Decision {
         let Shared {
             keys,
             actions,
             resources,
+            ..
         } = &self.shared;
         let action = request.action.to_ascii_lowercase();
+        let short = resource::without_account(request.resource);
         let asked = Asked {
             principal: request.principal,
             action: Compared::new(&action, actions),
-            resource: Compared::new(request.resource, resources),
+            resource: ResourceNames::new(request.resource, short.as_deref(), version, resources),
             lookup: Lookup::new(keys, request.context),
         };
         let mut decision = Decision::Neither;
@@ -128,6 +184,12 @@ impl Policy {
             }
         }
         decision
+    }
+
+    /// The statements that can never apply, and those whose effect differs between the releases of feature levels 7 and
+    /// 8. `account` is that of the policy's bucket, user, group or role.
+    pub fn review(&self, account: &str) -> Vec<Finding> {
+        review::findings(self, account)
     }
 
     /// Whether a condition or a variable uses a key that begins with `prefix`, in any letter case. So a caller can

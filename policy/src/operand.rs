@@ -3,6 +3,7 @@
 use crate::error::PolicyError;
 use crate::lookup::{Keys, Lookup};
 use crate::pattern::{Pattern, Syntax};
+use crate::resource::omits_account;
 use crate::text::Text;
 use crate::value::{Value, arn_fields, binary, date, number, truth};
 use std::cmp::Ordering;
@@ -127,6 +128,17 @@ impl Operands {
             }
             _ => Self::Absent(all(texts, truth, "true or false")?),
         })
+    }
+
+    /// Whether any of them is an ARN of IAM without an account.
+    pub(crate) fn any_omits_account(&self) -> bool {
+        match self {
+            Self::Text(patterns) | Self::TextInAnyCase(patterns) => {
+                patterns.iter().any(omits_account)
+            }
+            Self::Arn(patterns) => patterns.iter().any(|one| one.0[4].fixed() == Some("")),
+            _ => false,
+        }
     }
 
     /// Whether any of them matches a value of the request.

@@ -157,8 +157,29 @@ impl Pattern {
     pub(crate) fn may_match_in(&self, bucket: &str) -> bool {
         let open = |part: &Part| matches!(part, Part::Many | Part::Variable { .. });
         let ends = |&(part, _): &(usize, usize)| self.parts[part..].iter().all(open);
-        self.places_after(bucket).iter().any(ends)
-            || !self.places_after(&format!("{bucket}/")).is_empty()
+        self.places_after(bucket).iter().any(ends) || self.may_begin_with(&format!("{bucket}/"))
+    }
+
+    /// Whether it may match a text that begins so, whatever the variables stand for.
+    pub(crate) fn may_begin_with(&self, start: &str) -> bool {
+        !self.places_after(start).is_empty()
+    }
+
+    /// Its text, with `*` in place of each wildcard and variable.
+    pub(crate) fn outline(&self) -> String {
+        let parts = self.parts.iter().map(|part| match part {
+            Part::Text(text) => &**text,
+            Part::One | Part::Many | Part::Variable { .. } => "*",
+        });
+        parts.collect()
+    }
+
+    /// The keys of its variables that have no default.
+    pub(crate) fn required_keys(&self) -> impl Iterator<Item = Key> {
+        self.parts.iter().filter_map(|part| match part {
+            Part::Variable { key, default: None } => Some(*key),
+            _ => None,
+        })
     }
 
     /// The places in the pattern that a text can lead to: a part, and the offset in its text.

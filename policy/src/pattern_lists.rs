@@ -21,7 +21,7 @@ pub(crate) struct PatternList {
 pub(crate) struct PatternLists(Vec<PatternList>);
 
 /// The position of a list in [`PatternLists`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ListIndex(usize);
 
 impl PatternLists {
@@ -32,13 +32,17 @@ impl PatternLists {
             self.0.len() - 1
         }))
     }
+
+    pub(crate) fn get(&self, list: ListIndex) -> &PatternList {
+        &self.0[list.0]
+    }
 }
 
-/// The action or the resource of a request, and which lists include it, as far as a statement has asked.
+/// The action or a name of the resource of a request, and which lists name it, as far as a statement has asked.
 pub(crate) struct Compared<'r> {
     text: Text<'r>,
     lists: &'r [PatternList],
-    included: Vec<OnceCell<bool>>,
+    listed: Vec<OnceCell<bool>>,
 }
 
 impl<'r> Compared<'r> {
@@ -46,14 +50,27 @@ impl<'r> Compared<'r> {
         Self {
             text: Text::new(text),
             lists: &lists.0,
-            included: vec![OnceCell::new(); lists.0.len()],
+            listed: vec![OnceCell::new(); lists.0.len()],
         }
     }
 
+    /// Whether an element includes it: it is listed, or with `Not…` it is not.
     pub(crate) fn is_in(&self, list: ListIndex, lookup: &Lookup<'_>) -> bool {
-        *self.included[list.0].get_or_init(|| {
-            let PatternList { negated, any_of } = &self.lists[list.0];
-            any_of.iter().any(|one| one.matches(&self.text, lookup)) != *negated
-        })
+        self.is_listed(list, lookup) != self.lists[list.0].negated
+    }
+
+    pub(crate) fn is_listed(&self, list: ListIndex, lookup: &Lookup<'_>) -> bool {
+        *self.listed[list.0].get_or_init(|| self.is_listed_by(list, lookup, |_| true))
+    }
+
+    /// Whether a pattern that `counts` matches it.
+    pub(crate) fn is_listed_by(
+        &self,
+        list: ListIndex,
+        lookup: &Lookup<'_>,
+        counts: impl Fn(&Pattern) -> bool,
+    ) -> bool {
+        let mut patterns = self.lists[list.0].any_of.iter();
+        patterns.any(|one| one.matches(&self.text, lookup) && counts(one))
     }
 }

@@ -8,15 +8,16 @@
 //! | `{"AWS": "arn:aws:iam::ACCOUNT:role/NAME"}` | all sessions of a role, likewise |
 //! | `{"AWS": "arn:aws:sts::ACCOUNT:assumed-role/NAME/SESSION"}` | one session of a role |
 //! | `{"CanonicalUser": "ID"}` | the user or role with this id |
-//! | `{"Federated": "arn:aws:iam::ACCOUNT:oidc-provider/HOST"}` | everybody whom this provider of identities knows |
+//! | `{"Federated": "arn:aws:iam::ACCOUNT:oidc-provider/HOST"}` | everybody whom this provider of identities knows, likewise |
 //! | `Service` | nobody who sends requests here |
 
 use crate::document::Node;
 use crate::error::{PolicyError, Within};
 use crate::request::Principal;
+use crate::resource::without_account;
 
 /// `Principal` or `NotPrincipal` of a statement.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Principals {
     /// The policy belongs to its principal.
     Owner,
@@ -77,7 +78,9 @@ impl Named {
             Principal::Federated { provider } => {
                 return match self {
                     Self::Everybody => true,
-                    Self::Provider(named) => named == provider,
+                    Self::Provider(named) => {
+                        named == provider || without_account(provider).as_ref() == Some(named)
+                    }
                     _ => false,
                 };
             }

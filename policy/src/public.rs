@@ -7,6 +7,7 @@ use crate::condition::{Condition, Quantifier};
 use crate::lookup::Keys;
 use crate::operand::{ArnPattern, Network, Operands};
 use crate::pattern::Pattern;
+use crate::request::ANONYMOUS;
 use crate::statement::{Effect, Statement};
 
 /// The condition keys that can limit a statement to somebody.
@@ -46,7 +47,10 @@ fn limits(condition: &Condition, keys: &Keys) -> bool {
     let key = keys.name(condition.key);
     match &condition.operands {
         Operands::Text(patterns) | Operands::TextInAnyCase(patterns) => {
-            LIMITING_KEYS.contains(&key) && patterns.iter().all(Pattern::is_fixed)
+            // Requests without a signature have this account and id.
+            let is_somebody = |text: &str| !text.eq_ignore_ascii_case(ANONYMOUS);
+            let names_somebody = |one: &Pattern| one.fixed().is_some_and(is_somebody);
+            LIMITING_KEYS.contains(&key) && patterns.iter().all(names_somebody)
         }
         Operands::Arn(patterns) => {
             let fixed = |one: &ArnPattern| {

@@ -1,5 +1,8 @@
 //! What a policy decides about, and its answer.
 
+/// `aws:userid` and `aws:PrincipalAccount` of a request without a signature.
+pub const ANONYMOUS: &str = "anonymous";
+
 /// A request.
 #[derive(Clone, Copy)]
 pub struct Request<'r> {

@@ -5,11 +5,12 @@ use crate::action;
 use crate::condition::{self, Condition};
 use crate::document::Node;
 use crate::error::{PolicyError, Within};
-use crate::lookup::{Keys, Lookup};
+use crate::lookup::{Key, Keys, Lookup};
 use crate::pattern::{Pattern, Syntax};
 use crate::pattern_lists::{Compared, ListIndex, PatternList, PatternLists};
 use crate::principal::{self, Principals};
 use crate::request::{NoKeys, Principal};
+use crate::resource::{self, ResourceNames};
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -25,9 +26,11 @@ pub(crate) enum Effect {
 pub(crate) struct Statement {
     pub(crate) effect: Effect,
     pub(crate) principals: Principals,
-    actions: ListIndex,
-    resources: ListIndex,
+    pub(crate) actions: ListIndex,
+    pub(crate) resources: ListIndex,
     pub(crate) conditions: Vec<Condition>,
+    /// The keys in its conditions and variables.
+    pub(crate) keys: Vec<Key>,
 }
 
 /// What several statements of a policy may have in common.
@@ -36,6 +39,8 @@ pub(crate) struct Shared {
     pub(crate) keys: Keys,
     pub(crate) actions: PatternLists,
     pub(crate) resources: PatternLists,
+    /// Whether a bucket's policy has a resource that is in a data set version, and not in the bucket.
+    pub(crate) names_version_alone: bool,
 }
 
 /// A request, as statements see it.
@@ -43,7 +48,7 @@ pub(crate) struct Asked<'r> {
     pub(crate) principal: Principal<'r>,
     /// In lower case.
     pub(crate) action: Compared<'r>,
-    pub(crate) resource: Compared<'r>,
+    pub(crate) resource: ResourceNames<'r>,
     pub(crate) lookup: Lookup<'r>,
 }
 
@@ -53,7 +58,7 @@ impl Statement {
         let lookup = &asked.lookup;
         asked.action.is_in(self.actions, lookup)
             && self.principals.include(asked.principal, by_name)
-            && asked.resource.is_in(self.resources, lookup)
+            && asked.resource.is_in(self.resources, self.effect, lookup)
             && self.conditions.iter().all(|one| one.holds(lookup))
     }
 }
@@ -142,6 +147,10 @@ fn parse(
             "Resource" | "NotResource" => {
                 let negated = element == "NotResource";
                 let any_of = parse_resources(node, kind, variables, keys).within(element)?;
+                if let PolicyKind::Bucket { name } = kind {
+                    let is_outside = |one| !resource::may_match_bucket(one, name);
+                    shared.names_version_alone |= any_of.iter().any(is_outside);
+                }
                 let list = PatternList { negated, any_of };
                 set(&mut resources, list, "Resource and NotResource")?;
             }
@@ -190,6 +199,7 @@ fn parse(
         actions: shared.actions.add(actions),
         resources: shared.resources.add(resources),
         conditions,
+        keys: shared.keys.take_used(),
     };
     Ok((name, statement))
 }
@@ -298,9 +308,10 @@ fn parse_resources(
         }
         let pattern = Pattern::parse(&text, syntax, keys).within(place())?;
         if let PolicyKind::Bucket { name } = kind
-            && !pattern.may_match_in(&format!("arn:aws:s3:::{name}"))
+            && !resource::may_match_bucket(&pattern, name)
+            && !resource::may_match_version(&pattern, name)
         {
-            let problem = "this is neither the policy's bucket nor an object in it";
+            let problem = "this is neither the policy's bucket, a data set version of it, nor an object in them";
             return Err(PolicyError::new(problem).within(place()));
         }
         resources.push(pattern);

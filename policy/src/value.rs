@@ -1,5 +1,6 @@
 //! A value of the request, as the types that conditions compare.
 
+use crate::resource::without_account;
 use crate::text::Text;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -17,6 +18,8 @@ pub(crate) struct Value {
     date: OnceCell<Option<OffsetDateTime>>,
     address: OnceCell<Option<IpAddr>>,
     arn: OnceCell<Option<Box<[Text<'static>; 6]>>>,
+    /// Of an ARN of IAM: the same without its account, as a policy may write it.
+    short: Option<Box<Value>>,
 }
 
 impl Value {
@@ -28,7 +31,20 @@ impl Value {
             date: OnceCell::new(),
             address: OnceCell::new(),
             arn: OnceCell::new(),
+            short: None,
         }
+    }
+
+    pub(crate) fn of_iam_arn(text: String) -> Self {
+        Self {
+            short: without_account(&text).map(|short| Box::new(Self::new(short))),
+            ..Self::new(text)
+        }
+    }
+
+    /// The ways in which a policy can write it.
+    pub(crate) fn spellings(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.short.as_deref())
     }
 
     pub(crate) fn text(&self) -> &Text<'static> {

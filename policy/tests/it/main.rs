@@ -1,9 +1,12 @@
 //! Tests of the policy language.
 
 mod documents;
+mod keys;
 mod naive;
 mod property;
 mod public;
+mod resources;
+mod review;
 mod trust;
 
 use strongroom_policy::{Context, Decision, Policy, PolicyKind, Principal, Request};
