@@ -119,6 +119,7 @@ impl Gateway {
                     limits.clone(),
                     identity_keys,
                     refusals,
+                    region.clone(),
                 ),
                 cors,
                 region,

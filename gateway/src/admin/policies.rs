@@ -93,7 +93,7 @@ async fn set_policy(
     body: Result<Json<String>, JsonRejection>,
 ) -> AdminResult<StatusCode> {
     let Json(document) = body?;
-    if let Err(error) = Policy::parse(&document, PolicyKind::User) {
+    if let Err(error) = Policy::parse_new(&document, PolicyKind::User) {
         return Err(MetadataError::Malformed(format!("not a policy: {error}")).into());
     }
     let change = PolicyChange::SetPolicy {

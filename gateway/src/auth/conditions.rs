@@ -160,6 +160,7 @@ impl Conditions<'_> {
         match key {
             "aws:sourceip" => Some(facts.connection?.address?.to_string()),
             "aws:securetransport" => Some(facts.connection?.is_secure.to_string()),
+            "s3:tlsversion" => facts.connection?.tls_version.map(str::to_owned),
             "aws:useragent" => facts.header("user-agent"),
             "aws:referer" => facts.header("referer"),
             "s3:prefix" if self.listed.is_some() => self.listed.map(str::to_owned),
@@ -262,6 +263,7 @@ mod tests {
             .extension(ClientConnection {
                 address: Some([127, 0, 0, 1].into()),
                 is_secure: false,
+                tls_version: None,
             })
             .body(())
             .expect("a request");

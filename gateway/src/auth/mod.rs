@@ -8,6 +8,7 @@ pub(crate) mod caller;
 pub(crate) mod chunk_signatures;
 pub(crate) mod conditions;
 pub(crate) mod decision;
+pub(crate) mod global_keys;
 pub(crate) mod identity_keys;
 pub(crate) mod label_names;
 pub(crate) mod presigned_url;

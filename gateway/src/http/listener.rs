@@ -26,6 +26,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use rpc::{MinThroughput, StallGuard, WaitingSince};
+use rustls::ProtocolVersion;
 use s3s::host::DomainError;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -88,6 +89,8 @@ pub(crate) struct ClientConnection {
     pub(crate) address: Option<IpAddr>,
     /// Whether the connection uses TLS.
     pub(crate) is_secure: bool,
+    /// The version of TLS, as `s3:TlsVersion` has it: `1.2` or `1.3`. `None`: the connection does not use TLS.
+    pub(crate) tls_version: Option<&'static str>,
 }
 
 /// Listeners that serve until they are shut down. Dropping them closes every connection.
@@ -332,9 +335,10 @@ impl Connection {
         B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin + 'static,
     {
         let peer = stream.peer_addr().ok();
-        let client = ClientConnection {
+        let mut client = ClientConnection {
             address: peer.map(|peer| peer.ip().to_canonical()),
             is_secure: self.tls.is_some(),
+            tls_version: None,
         };
         let Some(tls) = &self.tls else {
             return self.serve_http(stream, client, services(None)).await;
@@ -347,6 +351,13 @@ impl Connection {
             // There is no request yet, and a silent client must not delay a shutdown.
             _ = stopped.wait_for(|stop| *stop) => return,
         };
+        if let Ok(Ok(stream)) = &accepted {
+            client.tls_version = match stream.get_ref().1.protocol_version() {
+                Some(ProtocolVersion::TLSv1_2) => Some("1.2"),
+                Some(ProtocolVersion::TLSv1_3) => Some("1.3"),
+                _ => None,
+            };
+        }
         match accepted {
             Ok(Ok(stream)) => match self.admission.clone() {
                 None => self.serve_http(stream, client, services(None)).await,

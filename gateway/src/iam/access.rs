@@ -3,25 +3,55 @@
 use super::IamResult;
 use super::answer::IamError;
 use crate::auth::caller::{Caller, Requester};
-use crate::auth::conditions::{Conditions, RequestFacts};
+use crate::auth::global_keys::GlobalKeys;
+use crate::http::listener::ClientConnection;
+use http::HeaderMap;
 use http::request::Parts;
 use policy::{Context, Decision, Policy, Request};
 use std::sync::Arc;
 use types::TenantId;
 
+/// What conditions can ask about a request, whoever makes it.
+pub(super) struct RequestHead {
+    connection: Option<ClientConnection>,
+    headers: HeaderMap,
+    region: String,
+}
+
+impl RequestHead {
+    pub(super) fn new(parts: &Parts, region: &str) -> Self {
+        Self {
+            connection: parts.extensions.get().copied(),
+            headers: parts.headers.clone(),
+            region: region.to_owned(),
+        }
+    }
+
+    /// The global keys of the request, if it is about something of this tenant.
+    pub(super) fn keys<'r>(&'r self, requester: &'r Requester, tenant: TenantId) -> GlobalKeys<'r> {
+        GlobalKeys {
+            requester,
+            connection: self.connection,
+            headers: &self.headers,
+            region: &self.region,
+            resource_tenant: tenant,
+        }
+    }
+}
+
 /// A caller with what conditions can ask about its request.
 pub(super) struct Permissions {
     requester: Requester,
     tenant: TenantId,
-    facts: RequestFacts,
+    request: RequestHead,
 }
 
 impl Permissions {
-    pub(super) fn new(parts: &Parts, caller: Arc<Caller>) -> Self {
+    pub(super) fn new(request: RequestHead, caller: Arc<Caller>) -> Self {
         Self {
             tenant: caller.tenant(),
             requester: Requester::User(caller),
-            facts: RequestFacts::of(parts),
+            request,
         }
     }
 
@@ -66,16 +96,7 @@ impl Permissions {
         decide: impl Fn(&Request<'_>) -> Decision,
     ) -> Decision {
         let context = IamConditions {
-            shared: Conditions {
-                facts: Some(&self.facts),
-                requester: &self.requester,
-                tenant: self.tenant,
-                has_key: false,
-                listed: None,
-                version: None,
-                tags: None,
-                new_tags: None,
-            },
+            shared: self.request.keys(&self.requester, self.tenant),
             own,
         };
         decide(&Request {
@@ -120,7 +141,7 @@ impl Permissions {
 
 /// The condition keys of one action of IAM or STS, and those that all services share.
 struct IamConditions<'c> {
-    shared: Conditions<'c>,
+    shared: GlobalKeys<'c>,
     own: &'c [(&'c str, &'c str)],
 }
 

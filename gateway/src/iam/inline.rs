@@ -165,7 +165,7 @@ impl Session {
 /// The document in a request.
 pub(super) fn checked_document(form: &mut Form) -> IamResult<String> {
     let document = form.required("PolicyDocument")?;
-    match Policy::parse(&document, PolicyKind::User) {
+    match Policy::parse_new(&document, PolicyKind::User) {
         Ok(_) => Ok(document),
         Err(error) => Err(IamError::malformed_policy(&error.to_string())),
     }

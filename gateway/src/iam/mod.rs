@@ -35,11 +35,11 @@ use crate::auth::authenticator::Authenticator;
 use crate::auth::caller::Caller;
 use crate::auth::identity_keys::IdentityKeys;
 use crate::auth::refusal_log::RefusalLog;
-use crate::auth::region::signing_key;
+use crate::auth::region::{DEFAULT_REGION, signing_key};
 use crate::http::limits::Limits;
 use crate::http::listener::ClientConnection;
 use crate::http::request_body::RequestBody;
-use access::Permissions;
+use access::{Permissions, RequestHead};
 use answer::{Element, IamError, Listing};
 use form::Form;
 use http::request::Parts;
@@ -104,6 +104,8 @@ pub(crate) struct Iam {
     limits: Limits,
     identity_keys: IdentityKeys,
     refusals: RefusalLog,
+    /// The region of the gateway, if it has one.
+    region: Option<String>,
 }
 
 type IamResult<T = Vec<Element>> = Result<T, IamError>;
@@ -123,12 +125,14 @@ impl Iam {
         limits: Limits,
         identity_keys: IdentityKeys,
         refusals: RefusalLog,
+        region: Option<String>,
     ) -> Self {
         Self {
             authenticator,
             limits,
             identity_keys,
             refusals,
+            region,
         }
     }
 
@@ -204,7 +208,7 @@ impl Iam {
         let mut form = Form::parse(&signed.body)?;
         let session = Session {
             accounts: self.authenticator.accounts(),
-            permissions: Permissions::new(parts, Arc::clone(&signed.caller)),
+            permissions: Permissions::new(self.head(api, parts), Arc::clone(&signed.caller)),
             origin: self.origin(&signed.caller)?,
             caller: signed.caller,
         };
@@ -244,7 +248,14 @@ impl Iam {
         }
         *operation = web_identity::OPERATION.to_owned();
         let accounts = self.authenticator.accounts();
-        web_identity::assume_role(parts, &mut form, &self.identity_keys, &*accounts).await
+        let head = self.head(Api::Sts, parts);
+        web_identity::assume_role(&head, &mut form, &self.identity_keys, &*accounts).await
+    }
+
+    fn head(&self, api: Api, parts: &Parts) -> RequestHead {
+        // AWS has one endpoint for IAM, in its first region.
+        let region = self.region.as_deref().filter(|_| api == Api::Sts);
+        RequestHead::new(parts, region.unwrap_or(DEFAULT_REGION))
     }
 
     fn origin(&self, caller: &Caller) -> IamResult<SessionOrigin> {

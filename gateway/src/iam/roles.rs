@@ -166,7 +166,7 @@ fn trust_policy(form: &mut Form, name: &str) -> IamResult<String> {
         let text = format!("A trust policy has at most {MAX_TRUST_POLICY_BYTES} bytes.");
         return Err(IamError::limit(&text));
     }
-    match Policy::parse(&document, PolicyKind::Trust) {
+    match Policy::parse_new(&document, PolicyKind::Trust) {
         Ok(_) => Ok(document),
         Err(error) => Err(IamError::malformed_policy(&error.to_string())),
     }

@@ -144,7 +144,7 @@ pub(super) fn session_policy(form: &mut Form) -> IamResult<Option<PolicyDocument
     if document.len() > MAX_SESSION_POLICY_BYTES {
         return Err(IamError::too_large_policy());
     }
-    match Policy::parse(&document, PolicyKind::User) {
+    match Policy::parse_new(&document, PolicyKind::User) {
         Ok(_) => Ok(Some(PolicyDocument(document))),
         Err(error) => Err(IamError::malformed_policy(&error.to_string())),
     }

@@ -8,6 +8,7 @@
 //!
 //! Nothing is asked of the metadata servers before the signature was checked.
 
+use super::access::RequestHead;
 use super::answer::{Element, IamError, text};
 use super::form::Form;
 use super::sts::{
@@ -15,21 +16,24 @@ use super::sts::{
 };
 use super::{IamResult, providers};
 use crate::auth::caller::{Requester, account_id};
-use crate::auth::conditions::{Conditions, RequestFacts};
+use crate::auth::global_keys::GlobalKeys;
 use crate::auth::identity_keys::IdentityKeys;
 use crate::auth::web_identity::{TokenError, WebIdentity, verify};
-use http::request::Parts;
+use jsonwebtoken::dangerous;
 use policy::{Context, Decision, Policy, Principal, Request};
+use serde_json::{Map, Value};
 use types::TenantId;
 use types::wire::AccountService;
 use types::wire::policies::PolicyHolder;
 use types::wire::roles::{AssumedRole, MAX_ROLE_SESSION_SECONDS, NewSession, Role, SessionOrigin};
 
 pub(super) const OPERATION: &str = "AssumeRoleWithWebIdentity";
+/// The claim in which a provider lists the ARNs of the only roles that a token may assume.
+const ROLES_CLAIM: &str = "https://aws.amazon.com/roles";
 
 /// Answers a request whose `Action` was taken from the form.
 pub(super) async fn assume_role(
-    parts: &Parts,
+    request: &RequestHead,
     form: &mut Form,
     keys: &IdentityKeys,
     accounts: &dyn AccountService,
@@ -42,29 +46,33 @@ pub(super) async fn assume_role(
     form.finish()?;
 
     let identity = verify(&token, keys).await.map_err(refusal)?;
+    // The signature of this token was just verified.
+    let claims = dangerous::insecure_decode_claims::<Map<String, Value>>(&token);
+    let claims = claims.map_err(|_| refusal(TokenError::Invalid))?;
+    let is_role_listed = lists_role(&claims, &arn);
+    if is_role_listed == Some(false) {
+        return Err(IamError::identity(
+            "The token lists the roles that it may assume, and this one is not among them",
+        ));
+    }
     let (tenant, name) = parse_arn(&arn).ok_or_else(denied)?;
     let (provider, audience) = find_provider(accounts, tenant, &identity).await?;
     let found = accounts.roles(Some(name.to_owned())).await?;
     let role = found.into_iter().find(|role| role.tenant == tenant);
     let role = role.ok_or_else(denied)?;
-    let facts = RequestFacts::of(parts);
+    let account = account_id(tenant);
+    let provider_arn = format!("arn:aws:iam::{account}:oidc-provider/{provider}");
     let context = IdentityConditions {
-        shared: Conditions {
-            facts: Some(&facts),
-            requester: &Requester::Anonymous,
-            tenant,
-            has_key: false,
-            listed: None,
-            version: None,
-            tags: None,
-            new_tags: None,
-        },
+        shared: request.keys(&Requester::Anonymous, tenant),
         provider: provider.to_lowercase(),
+        provider_arn: &provider_arn,
         identity: &identity,
+        claims: &claims,
+        is_role_listed: is_role_listed.is_some(),
         audience: &audience,
         session: &session,
     };
-    if !is_trusted(&role, &arn, &provider, &context) {
+    if !is_trusted(&role, &arn, &context) {
         return Err(denied());
     }
     let new = NewSession {
@@ -78,26 +86,41 @@ pub(super) async fn assume_role(
         seconds,
     };
     let issued = accounts.issue_session(new).await?;
-    let mut answer: Vec<Element> = describe_assumed(&issued, &account_id(tenant));
+    let mut answer: Vec<Element> = describe_assumed(&issued, &account);
     answer.push(text("SubjectFromWebIdentityToken", &*identity.subject));
     answer.push(text("Provider", &*identity.issuer));
     answer.push(text("Audience", audience));
     Ok(answer)
 }
 
-fn is_trusted(role: &Role, arn: &str, provider: &str, context: &IdentityConditions<'_>) -> bool {
+fn is_trusted(role: &Role, arn: &str, context: &IdentityConditions<'_>) -> bool {
     let trust: Option<Policy> = role.trust.as_deref().and_then(read_trust);
-    let account = account_id(role.tenant);
-    let provider = format!("arn:aws:iam::{account}:oidc-provider/{provider}");
     let request = Request {
         principal: Principal::Federated {
-            provider: &provider,
+            provider: context.provider_arn,
         },
         action: "sts:AssumeRoleWithWebIdentity",
         resource: arn,
         context,
     };
     trust.is_some_and(|trust| trust.decide(&request) == Decision::Allow)
+}
+
+/// Whether a token lists a role, in a list or separated by semicolons. `None`: it does not limit its roles.
+fn lists_role(claims: &Map<String, Value>, arn: &str) -> Option<bool> {
+    let listed = texts_of(claims.get(ROLES_CLAIM).filter(|claim| !claim.is_null())?);
+    let mut roles = listed.iter().flat_map(|text| text.split(';'));
+    Some(roles.any(|role| role.trim() == arn))
+}
+
+/// The values of a claim, as conditions compare them.
+fn texts_of(claim: &Value) -> Vec<String> {
+    match claim {
+        Value::String(text) => vec![text.clone()],
+        Value::Bool(_) | Value::Number(_) => vec![claim.to_string()],
+        Value::Array(values) => values.iter().flat_map(texts_of).collect(),
+        Value::Null | Value::Object(_) => Vec::new(),
+    }
 }
 
 /// The provider of a tenant that has issued a token, and the client id that the token is for.
@@ -139,29 +162,44 @@ fn refusal(error: TokenError) -> IamError {
     }
 }
 
-/// The condition keys of a web identity: `PROVIDER:aud`, `PROVIDER:sub` and `PROVIDER:amr`.
+/// The condition keys of a web identity. `PROVIDER:NAME` is the claim of its token with that name.
 struct IdentityConditions<'c> {
-    shared: Conditions<'c>,
+    shared: GlobalKeys<'c>,
     /// In lower case.
     provider: String,
+    provider_arn: &'c str,
     identity: &'c WebIdentity,
+    claims: &'c Map<String, Value>,
+    is_role_listed: bool,
     audience: &'c str,
     session: &'c str,
 }
 
 impl Context for IdentityConditions<'_> {
     fn values(&self, key: &str) -> Vec<String> {
-        if key.starts_with("aws:") {
-            return self.shared.values(key);
+        match key {
+            "aws:federatedprovider" => return vec![self.provider_arn.to_owned()],
+            "sts:rolesessionname" => return vec![self.session.to_owned()],
+            "sts:roleauthorizedbyidp" => return vec![self.is_role_listed.to_string()],
+            // The request is not signed, but it is not anonymous either.
+            "aws:principalaccount" | "aws:userid" => return Vec::new(),
+            _ if key.starts_with("aws:") => return self.shared.values(key),
+            _ => {}
         }
-        if key == "sts:rolesessionname" {
-            return vec![self.session.to_owned()];
-        }
-        match key.strip_prefix(&*self.provider) {
-            Some(":aud") => vec![self.audience.to_owned()],
-            Some(":sub") => vec![self.identity.subject.clone()],
-            Some(":amr") => self.identity.methods.clone(),
-            _ => Vec::new(),
-        }
+        let claim = key.strip_prefix(&*self.provider);
+        let claim = match claim.and_then(|claim| claim.strip_prefix(':')) {
+            Some("aud") => return vec![self.audience.to_owned()],
+            Some("sub") => return vec![self.identity.subject.clone()],
+            Some("amr") => return self.identity.methods.clone(),
+            // `aud` above is the authorized party, if the token has one.
+            Some("oaud") => self.claims.get("aud"),
+            Some("google/organization_number") => self
+                .claims
+                .get("google")
+                .and_then(|google| google.get("organization_number")),
+            Some(name) if policy::is_condition_key(key) => self.claims.get(name),
+            _ => None,
+        };
+        claim.map(texts_of).unwrap_or_default()
     }
 }
