@@ -4,7 +4,7 @@ use crate::query::percent_decode;
 use crate::xml;
 use bytes::Bytes;
 use http::{Extensions, HeaderMap, HeaderValue, Uri, header};
-use s3s::xml::{Deserialize, Deserializer, Serialize, Serializer};
+use s3s::xml::{Deserialize, Serialize, Serializer};
 use s3s::{Body, S3Error, S3ErrorCode, S3Response, S3Result};
 use types::wire::metadata::Bucket;
 
@@ -71,13 +71,7 @@ pub(in crate::s3) fn parse_document<T>(bytes: &[u8]) -> S3Result<T>
 where
     T: for<'xml> Deserialize<'xml>,
 {
-    if !xml::is_acceptable(bytes) {
-        return Err(S3ErrorCode::MalformedXML.into());
-    }
-    let mut xml = Deserializer::new(bytes);
-    let parsed = T::deserialize(&mut xml);
-    let parsed = parsed.and_then(|parsed| xml.expect_eof().map(|()| parsed));
-    parsed.map_err(|_| S3ErrorCode::MalformedXML.into())
+    xml::parse(bytes)
 }
 
 /// A document with this root element. `content` is XML.

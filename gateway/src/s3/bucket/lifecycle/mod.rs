@@ -61,12 +61,11 @@ mod tests {
     use super::writer::date_text;
     use super::*;
     use crate::xml;
-    use s3s::xml::{Deserialize, Deserializer};
     use types::lifecycle::{DAY_MS, MAX_RULES};
 
     fn check(document: &str) -> Result<LifecycleRules, String> {
-        let mut xml = Deserializer::new(document.as_bytes());
-        let drafts = RuleDrafts::deserialize(&mut xml).map_err(|_| "MalformedXML".to_owned())?;
+        let drafts: RuleDrafts =
+            xml::parse(document.as_bytes()).map_err(|error| error.code().as_str().to_owned())?;
         drafts
             .check()
             .map_err(|error| error.code().as_str().to_owned())
@@ -128,6 +127,16 @@ mod tests {
         let all = "<Prefix></Prefix>";
         for (content, code) in [
             (days.to_owned(), "MalformedXML"),
+            (format!("<Filter>tmp/</Filter>{days}"), "MalformedXML"),
+            (
+                format!("<Filter><And>tmp/</And></Filter>{days}"),
+                "MalformedXML",
+            ),
+            (
+                format!("<Filter><![CDATA[tmp/]]></Filter>{days}"),
+                "MalformedXML",
+            ),
+            (format!("<Filter/>tmp/{days}"), "MalformedXML"),
             (format!("{all}<Filter></Filter>{days}"), "MalformedXML"),
             (format!("{all}{days}{days}"), "MalformedXML"),
             (format!("{all}{days}<Unknown></Unknown>"), "MalformedXML"),

@@ -1,4 +1,4 @@
-//! Corrects the XML that s3s writes.
+//! Checks the XML that s3s reads ([`parse`]), and corrects the XML that it writes.
 //!
 //! XML cannot contain most control characters, and a parser reads a carriage return as a line feed, which would change
 //! a key. S3 sends them as character references, such as `&#13;`. s3s can write neither: it refuses a control
@@ -7,22 +7,13 @@
 //!
 //! Error documents also get elements that s3s does not write, such as the id of the request.
 
+mod read;
+mod schema;
+
+pub(crate) use read::parse;
+
 use bytes::Bytes;
 use std::sync::LazyLock;
-
-/// Enough for ten thousand parts with two checksums each. An empty element takes forty times as much memory when it is
-/// parsed as in the document.
-const MAX_TAGS: usize = 1 << 17;
-
-/// Checks what the parser of s3s does not: the document ends with an element, and has no NUL and at most [`MAX_TAGS`]
-/// tags. Other control characters are accepted although XML does not allow them, because SDKs send them in the keys
-/// that they delete.
-pub(crate) fn is_acceptable(document: &[u8]) -> bool {
-    let is_space = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
-    let last = document.iter().rfind(|byte| !is_space(byte));
-    let tags = document.iter().filter(|byte| **byte == b'<').count();
-    last == Some(&b'>') && !document.contains(&0) && tags <= MAX_TAGS
-}
 
 /// Masks a control character, together with its code in two hexadecimal digits.
 static TOKEN: LazyLock<String> = LazyLock::new(|| {
@@ -120,26 +111,6 @@ mod tests {
                 Bytes::from(escaped)
             );
         }
-    }
-
-    /// Text after the root element, NULs and too many tags are refused.
-    /// Method: a table of documents; the highest number of tags, and one more.
-    #[test]
-    fn bad_documents_are_refused() {
-        for (document, accepted) in [
-            ("<a>b</a>", true),
-            ("<a>\tb\r\n</a> \r\n\t", true),
-            ("<a>&#13;</a>", true),
-            ("<a>b</a>c", false),
-            ("<a>\0</a>", false),
-            ("<a>\u{1b}</a>", true),
-            ("", false),
-        ] {
-            assert_eq!(is_acceptable(document.as_bytes()), accepted, "{document:?}");
-        }
-        let most = "<a/>".repeat(MAX_TAGS);
-        assert!(is_acceptable(most.as_bytes()));
-        assert!(!is_acceptable((most + "<a/>").as_bytes()));
     }
 
     /// Elements are added to an error document, whatever their text. Other documents do not change.
