@@ -55,28 +55,9 @@ pub(crate) fn write_new(path: &Path, contents: &[u8]) -> Result<()> {
 }
 
 /// The text of a file in UTF-8, or in UTF-16 with a byte order mark.
-pub(crate) fn decode_text(bytes: &[u8]) -> Result<String> {
-    let units = |pair: fn([u8; 2]) -> u16| {
-        let pairs = bytes[2..].chunks(2).map(|two| match two {
-            [first, second] => pair([*first, *second]),
-            _ => 0xD800,
-        });
-        String::from_utf16(&pairs.collect::<Vec<u16>>())
-    };
-    match bytes {
-        [0xFF, 0xFE, ..] => units(u16::from_le_bytes).context("the file is cut off"),
-        [0xFE, 0xFF, ..] => units(u16::from_be_bytes).context("the file is cut off"),
-        _ => {
-            let text = std::str::from_utf8(bytes).map_err(|error| {
-                let before = &bytes[..error.valid_up_to()];
-                let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-                anyhow::anyhow!(
-                    "line {line}: the file is not in UTF-8; save it as `CSV UTF-8` or with the encoding UTF-8"
-                )
-            })?;
-            Ok(text.trim_start_matches('\u{feff}').to_owned())
-        }
-    }
+pub(crate) fn read_text(path: &Path) -> Result<String> {
+    let read = || -> Result<String> { Ok(gateway::decode_text(&std::fs::read(path)?)?) };
+    read().with_context(|| format!("reading {}", path.display()))
 }
 
 /// Writes a private key and its certificate into one PEM file, for the owner alone.

@@ -8,7 +8,7 @@
 //! Both end in a checksum (`typed_secret.rs`). A share names its key, because too few or foreign shares combine to a
 //! wrong key without any error. Empty lines and lines that begin with `#` are ignored.
 
-use crate::{files, typed_secret};
+use crate::typed_secret;
 use anyhow::{Context, Result, bail, ensure};
 use blahaj::Sharks;
 use seal::recovery::RecoveryKey;
@@ -75,7 +75,7 @@ impl KeyReader {
     fn add_file(&mut self, file: &Path) -> Result<()> {
         let bytes = Zeroizing::new(std::fs::read(file)?);
         // Whatever is not UTF-8 can only be in a comment.
-        let text = files::decode_text(&bytes)
+        let text = gateway::decode_text(&bytes)
             .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
         let text = Zeroizing::new(text);
         for (number, line) in (1..).zip(text.lines()) {

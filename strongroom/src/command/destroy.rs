@@ -235,8 +235,7 @@ fn servers_text(servers: impl Iterator<Item = NodeId>) -> String {
 fn verify(path: &Path, ca: &Path, as_json: bool) -> Result<()> {
     let ca = CertificateDer::from_pem_file(ca)
         .with_context(|| format!("reading the certificate {}", ca.display()))?;
-    let text = std::fs::read_to_string(path);
-    let text = text.with_context(|| format!("reading {}", path.display()))?;
+    let text = crate::files::read_text(path)?;
     let read = read(&text, &ca).with_context(|| format!("verifying {}", path.display()));
     let (receipt, signer) = read?;
     match as_json {

@@ -1,26 +1,60 @@
 //! Bucket policies: which ones are stored, and whether a bucket is public.
 //!
-//! The text is stored as it was sent, so that a client that compares it finds no difference.
+//! The text is stored as it was sent, in UTF-8 without a byte order mark, so that a client that compares it finds no difference.
 
 use crate::s3::Adapter;
+use crate::s3::error::ToS3;
 use crate::s3::request::document::{Document, write_document, xml_response};
+use crate::text::decode_text;
 use http::{HeaderMap, HeaderValue, header};
 use policy::{Policy, PolicyError, PolicyKind};
 use s3s::{Body, S3Error, S3ErrorCode, S3Response, S3Result, s3_error};
 use types::acl::Acl;
 use types::wire::metadata::Bucket;
 
+/// The feature level from which every gateway reads a policy that names a data set version.
+const VERSION_NAMES_LEVEL: u32 = 8;
+
 /// Checks a policy, and returns its text.
 ///
 /// # Errors
 /// `MalformedPolicy`, with the place of the mistake.
 pub(in crate::s3) fn check(document: &Document) -> S3Result<String> {
-    let text = std::str::from_utf8(&document.bytes)
-        .map_err(|_| s3_error!(MalformedPolicy, "The policy is not text in UTF-8."))?;
-    // JSON parsers refuse a byte order mark.
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    parse(&document.bucket, text).map_err(malformed)?;
-    Ok(text.to_owned())
+    let text = decode_text(&document.bytes).map_err(|_| {
+        s3_error!(
+            MalformedPolicy,
+            "The policy is not text in UTF-8 or UTF-16."
+        )
+    })?;
+    let name = document.bucket.name.as_str();
+    Policy::parse_new(&text, PolicyKind::Bucket { name }).map_err(malformed)?;
+    Ok(text)
+}
+
+/// Refuses a policy that gateways of the earlier build could not read, while they may still run. They would fail every
+/// request to the bucket.
+///
+/// # Errors
+/// `NotImplemented`.
+pub(in crate::s3) async fn check_level(
+    adapter: &Adapter,
+    bucket: &Bucket,
+    text: &str,
+) -> S3Result<()> {
+    if !parse(bucket, text)
+        .map_err(malformed)?
+        .names_version_alone()
+    {
+        return Ok(());
+    }
+    let has_level = adapter.client.has_feature_level(VERSION_NAMES_LEVEL).await;
+    match has_level.map_err(ToS3::to_s3)? {
+        true => Ok(()),
+        false => Err(s3_error!(
+            NotImplemented,
+            "A bucket's policy can name a data set version from feature level {VERSION_NAMES_LEVEL} on. Ask the operator to finish the upgrade."
+        )),
+    }
 }
 
 /// Refuses a policy that allows anything to everybody, if that is not possible in this bucket.

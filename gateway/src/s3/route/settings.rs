@@ -151,6 +151,7 @@ impl Setting {
         match kind {
             BucketSetting::Notification => adapter.notifications.check_targets(&checked)?,
             BucketSetting::Policy => {
+                policy::check_level(adapter, &document.bucket, &checked).await?;
                 policy::check_public(adapter, &document.bucket, &checked).await?;
             }
             BucketSetting::Ownership => {

@@ -26,7 +26,7 @@ struct VerifiedTrail {
 pub(super) fn read(file: &Path, ca: &Path) -> Result<Checkpoints> {
     let authority = CertificateDer::from_pem_file(ca);
     let authority = authority.with_context(|| format!("reading {}", ca.display()))?;
-    let read = || parse(&fs::read_to_string(file)?, &authority);
+    let read = || parse(&gateway::decode_text(&fs::read(file)?)?, &authority);
     read().with_context(|| format!("reading {}", file.display()))
 }
 

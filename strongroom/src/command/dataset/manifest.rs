@@ -9,6 +9,7 @@ use crate::command::client::s3_client::S3Client;
 use crate::command::output::display::{date, size};
 use anyhow::{Context, Result, bail, ensure};
 use ca::Identity;
+use gateway::TextReader;
 use reqwest::Method;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -93,7 +94,8 @@ struct OpenPage {
     bytes: u64,
 }
 
-fn read(lines: impl BufRead, ca: &CertificateDer<'_>) -> Result<VerifiedManifest> {
+fn read(file: impl BufRead, ca: &CertificateDer<'_>) -> Result<VerifiedManifest> {
+    let lines = BufReader::new(TextReader::new(file)?);
     let mut verified: Option<VerifiedManifest> = None;
     let mut until = None;
     let mut page = OpenPage::default();
@@ -251,6 +253,11 @@ mod tests {
         assert_eq!((found.objects, found.bytes), (3, 15));
         let saved = format!("\u{feff}{}\r\n", whole.replace('\n', "\r\n"));
         assert_eq!(check(&saved).unwrap().objects, 3);
+        let utf16: Vec<u8> = saved.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(
+            read(&utf16[..], authority.certificate()).unwrap().objects,
+            3
+        );
 
         let gateway = page(&signer(&authority, Role::Gateway), None, &["a"], false);
         let foreign = page(

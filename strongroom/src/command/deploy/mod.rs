@@ -147,8 +147,7 @@ fn make_plan(file: &Path, target: &Target) -> Result<(ClusterDescription, plan::
 
 /// Reads a file. All its mistakes are in the error.
 pub(super) fn read(file: &Path) -> Result<ClusterDescription> {
-    let text = std::fs::read_to_string(file);
-    let text = text.with_context(|| format!("reading {}", file.display()))?;
+    let text = crate::files::read_text(file)?;
     let folder = file.parent().unwrap_or(Path::new("."));
     ClusterDescription::parse(&text, folder).map_err(|mistakes| {
         let lines = mistakes.iter().map(|mistake| format!("\n  {mistake}"));

@@ -8,8 +8,8 @@
 //! is clear is read. What is not is refused, with the line and the reason.
 
 use crate::command::client::label_names::composed;
-use crate::files::decode_text;
 use anyhow::{Context, Result, bail, ensure};
+use gateway::decode_text;
 use std::collections::BTreeMap;
 use std::path::Path;
 use toml::Spanned;

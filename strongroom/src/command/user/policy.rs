@@ -92,11 +92,14 @@ pub(crate) fn run(api: &AdminClient, target: &Target, action: Action) -> Result<
 
 fn read(file: &Path) -> Result<String> {
     if file == Path::new("-") {
-        let mut text = String::new();
-        let read = std::io::stdin().read_to_string(&mut text);
-        return read.map(|_| text).context("reading the standard input");
+        let mut bytes = Vec::new();
+        let mut read = || -> Result<String> {
+            std::io::stdin().read_to_end(&mut bytes)?;
+            Ok(gateway::decode_text(&bytes)?)
+        };
+        return read().context("reading the standard input");
     }
-    std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))
+    crate::files::read_text(file)
 }
 
 fn done(target: &Target, what: &str, name: &str) -> Result<()> {
