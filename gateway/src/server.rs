@@ -8,10 +8,10 @@ use crate::admin::health::DrainSignal;
 use crate::auth::authenticator::Authenticator;
 use crate::auth::identity_keys::IdentityKeys;
 use crate::auth::refusal_log::RefusalLog;
-use crate::auth::region::is_region;
+use crate::auth::region::{DEFAULT_REGION, is_region};
 use crate::auth::signing_date;
 use crate::config::GatewayConfig;
-use crate::events::EventTargets;
+use crate::events::object_events::Notifications;
 use crate::http::limits::Limits;
 use crate::http::listener::{ClientConnection, HttpListener, RunningListeners, StartError};
 use crate::http::request_body::RequestBody;
@@ -22,7 +22,6 @@ use crate::s3::bucket::label::LabelRoute;
 use crate::s3::cors::Cors;
 use crate::s3::dataset::DatasetRoute;
 use crate::s3::encryption::customer_key::EncryptedConnection;
-use crate::s3::object_events::Notifications;
 use crate::s3::post::FormUploads;
 use crate::s3::request::request_guard::{RequestGuard, S3S_DOCUMENT_BYTES};
 use crate::s3::request::virtual_host::Domains;
@@ -98,10 +97,10 @@ impl Gateway {
                 region.clone(),
                 config.signature_v2_forms,
             );
-            let targets = config.events.take().map(EventTargets::start);
+            let of_events = region.as_deref().unwrap_or(DEFAULT_REGION);
             let datasets = Arc::clone(&client);
-            let notifications =
-                Notifications::new(targets.transpose().map_err(StartError::Events)?);
+            let notifications = Notifications::start(config.events.take(), &client, of_events)
+                .map_err(StartError::Events)?;
             let s3 = build_s3_service(
                 &config,
                 client,

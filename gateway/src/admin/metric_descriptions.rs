@@ -165,6 +165,14 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "Events that wait for a notification target",
     ),
     (
+        "strongroom_gateway_events_withheld",
+        "Events that wait because the label of their target does not cover their bucket",
+    ),
+    (
+        "strongroom_gateway_events_dropped_total",
+        "Withheld events that were dropped because their queue was full or could not be written",
+    ),
+    (
         "strongroom_gateway_events_delivered_total",
         "Events that a notification target has accepted",
     ),

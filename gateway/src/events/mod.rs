@@ -2,7 +2,9 @@
 //!
 //! ```text
 //! a request --> record --> queue on disk, synced --> its answer
-//!                               `--> delivery, in order, until the target accepts --> removed
+//!                  |            `--> label checked again --> delivery, in order, until the target accepts --> removed
+//!                  |                       |
+//!                  `-----------------------`--> above the target's label: the queue of withheld events
 //! ```
 //!
 //! Each target has its own queue and tasks, so one that is away delays no other. The operator configures the targets:
@@ -12,25 +14,41 @@
 //!
 //! - An event is durable before the request that caused it is answered.
 //! - An event is removed only after its target has accepted it. After a crash it may be delivered again.
-//! - A full queue refuses requests before they change anything. Nothing is dropped.
+//! - A full queue refuses requests before they change anything. No event that its target may get is dropped.
+//! - A target gets no event about a bucket that its label does not dominate. Withheld events delay no other event, and
+//!   refuse no request.
 
+mod delivery;
 mod nats;
+pub(crate) mod object_events;
 mod queue;
+pub(crate) mod rules;
+mod source;
 mod target;
 mod webhook;
+mod withheld;
 
 pub use nats::{Nats, NatsError};
 pub use webhook::{Webhook, WebhookError};
+pub use withheld::{EventStatus, WithheldEvents};
 
+use client::Client;
+use delivery::Delivery;
 use queue::{EventQueue, QueueKey};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use target::TargetQueue;
+use tokio::sync::Notify;
+use types::Label;
+use withheld::WithheldQueue;
 
 /// The default of [`EventConfig::max_waiting`]. An event takes about a kilobyte.
 pub const DEFAULT_MAX_WAITING: usize = 100_000;
+/// Ends the name of the folder with the withheld events of a target. The name of a target has no dot.
+const WITHHELD: &str = "withheld";
 
 /// The targets of a gateway, and where events wait for them.
 pub struct EventConfig {
@@ -38,8 +56,13 @@ pub struct EventConfig {
     pub folder: PathBuf,
     /// By name.
     pub targets: BTreeMap<String, EventTarget>,
-    /// When so many events wait for a target, requests that would add to them are answered `SlowDown`.
+    /// The labels of targets, by name. A target without one has the default label.
+    pub labels: BTreeMap<String, Label>,
+    /// When so many events wait for a target, requests that would add to them are answered `SlowDown`. As many can be
+    /// withheld from it.
     pub max_waiting: usize,
+    /// Reports the withheld events once the gateway runs.
+    pub status: EventStatus,
 }
 
 /// Where events are delivered.
@@ -69,14 +92,14 @@ impl EventTarget {
 }
 
 /// The running targets, by name and kind, such as `indexer:webhook`. Dropping it ends the deliveries; what was not delivered waits for the next start.
-pub(crate) struct EventTargets(BTreeMap<String, TargetQueue>);
+struct EventTargets(BTreeMap<String, TargetQueue>);
 
 impl EventTargets {
     /// Continues with the events that the folder holds.
     ///
     /// # Errors
     /// The folder cannot be read or written.
-    pub(crate) fn start(config: EventConfig) -> io::Result<Self> {
+    fn start(config: EventConfig, client: &Arc<Client>) -> io::Result<Self> {
         queue::make_private_folder(&config.folder)?;
         let key = QueueKey::load(&config.folder)?;
         let mut running = BTreeMap::new();
@@ -84,15 +107,26 @@ impl EventTargets {
             let folder = config.folder.join(&name);
             let queue = EventQueue::open(&folder, key.clone())?;
             let id = format!("{name}:{}", target.kind());
-            let target = TargetQueue::start(&name, queue, target, config.max_waiting);
-            running.insert(id, target);
+            let withheld = EventQueue::open(&folder.with_extension(WITHHELD), key.clone())?;
+            let withheld = Arc::new(WithheldQueue::new(&name, withheld, config.max_waiting));
+            config.status.watch(Arc::clone(&withheld));
+            let delivery = Delivery {
+                label: config.labels.get(&name).cloned().unwrap_or_default(),
+                name,
+                target,
+                queue: Arc::new(queue),
+                withheld,
+                added: Notify::new(),
+                client: Arc::clone(client),
+            };
+            running.insert(id, TargetQueue::start(delivery, config.max_waiting));
         }
         warn_about_others(&config.folder, &running)?;
         Ok(Self(running))
     }
 
     /// The target with this name and kind.
-    pub(crate) fn get(&self, name: &str) -> Option<&TargetQueue> {
+    fn get(&self, name: &str) -> Option<&TargetQueue> {
         self.0.get(name)
     }
 }
@@ -104,7 +138,8 @@ fn warn_about_others(folder: &Path, running: &BTreeMap<String, TargetQueue>) -> 
         let name = entry.file_name().to_string_lossy().into_owned();
         let has_events =
             || std::fs::read_dir(entry.path()).is_ok_and(|mut held| held.next().is_some());
-        let is_known = running.keys().any(|id| id.split(':').next() == Some(&name));
+        let target = name.split('.').next();
+        let is_known = running.keys().any(|id| id.split(':').next() == target);
         if entry.file_type()?.is_dir() && !is_known && has_events() {
             tracing::warn!(
                 target_name = name,

@@ -3,6 +3,7 @@
 //! ```text
 //! events.key                  in the folder of all targets: the key of their files
 //! TARGET/0000000000000007-3   three events that were recorded together: nonce, ciphertext, tag
+//! TARGET.withheld/…           the same, for events that the target may not get
 //! TARGET/….new                not finished; removed at the next start
 //! ```
 //!
@@ -11,7 +12,7 @@
 //! name and in the folder of its target. The key protects files that are copied elsewhere, such as backups without it.
 
 use seal::provider::{Provider, RawKey};
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -40,7 +41,9 @@ pub(super) struct EventQueue {
 
 struct QueueState {
     /// The oldest first.
-    files: VecDeque<QueuedFile>,
+    files: BTreeSet<QueuedFile>,
+    /// The events in all of them.
+    waiting: usize,
     next: u64,
 }
 
@@ -76,23 +79,23 @@ impl EventQueue {
     /// Opens the queue in a folder, which is made if it is missing.
     pub(super) fn open(folder: &Path, key: QueueKey) -> io::Result<Self> {
         make_private_folder(folder)?;
-        let mut files = Vec::new();
+        let mut files = BTreeSet::new();
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             if let Some(file) = QueuedFile::parse(&name) {
-                files.push(file);
+                files.insert(file);
             } else if path.extension().is_some_and(|end| end == UNFINISHED) {
                 fs::remove_file(&path)?;
             }
         }
-        files.sort();
         let next = files.last().map_or(0, |last| last.number + 1);
         Ok(Self {
             folder: folder.to_owned(),
             key,
             state: Mutex::new(QueueState {
-                files: files.into(),
+                waiting: files.iter().map(|file| file.events).sum(),
+                files,
                 next,
             }),
         })
@@ -110,13 +113,19 @@ impl EventQueue {
         // A failed write may have left its file. Another number never meets it.
         state.next += 1;
         written?;
-        state.files.push_back(file);
+        state.files.insert(file);
+        state.waiting += events;
         Ok(())
     }
 
     /// The oldest file.
     pub(super) fn oldest(&self) -> Option<QueuedFile> {
-        self.lock().files.front().copied()
+        self.lock().files.first().copied()
+    }
+
+    /// All files, the oldest first.
+    pub(super) fn files(&self) -> Vec<QueuedFile> {
+        self.lock().files.iter().copied().collect()
     }
 
     /// The contents of a file. `None`: it is damaged.
@@ -126,14 +135,14 @@ impl EventQueue {
         Ok(provider.open(key, &self.associated(file), &sealed).ok())
     }
 
-    /// Removes the oldest file.
+    /// Removes a file.
     pub(super) fn remove(&self, file: QueuedFile) -> io::Result<()> {
         fs::remove_file(self.path(file))?;
         self.forget(file);
         Ok(())
     }
 
-    /// Puts the oldest file aside.
+    /// Puts a file aside.
     pub(super) fn put_aside(&self, file: QueuedFile) -> io::Result<()> {
         let path = self.path(file);
         fs::rename(&path, path.with_extension(DAMAGED))?;
@@ -143,11 +152,14 @@ impl EventQueue {
 
     /// The number of waiting events.
     pub(super) fn waiting(&self) -> usize {
-        self.lock().files.iter().map(|file| file.events).sum()
+        self.lock().waiting
     }
 
     fn forget(&self, file: QueuedFile) {
-        self.lock().files.retain(|known| *known != file);
+        let mut state = self.lock();
+        if state.files.remove(&file) {
+            state.waiting -= file.events;
+        }
     }
 
     fn path(&self, file: QueuedFile) -> PathBuf {

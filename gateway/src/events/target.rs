@@ -1,115 +1,118 @@
-//! One target: a task that writes its events to disk, and one that delivers them.
+//! One target: takes the events of requests, and writes them to the queue that their label chooses.
 
-use super::EventTarget;
-use super::queue::{EventQueue, QueuedFile};
-use metrics::{counter, gauge};
-use rpc::error_with_causes;
-use std::error::Error;
+use super::delivery::Delivery;
+use super::source::EventSource;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
+use types::Label;
 
 /// Requests whose events are written together share one sync. So many events also fit into one message of NATS.
 const MAX_BATCH: usize = 100;
-/// After a failed delivery. It doubles up to [`MAX_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// Takes events for one target.
-pub(crate) struct TargetQueue {
-    queue: Arc<EventQueue>,
-    submissions: mpsc::Sender<Submission>,
+pub(super) struct TargetQueue {
+    delivery: Arc<Delivery>,
+    ordinary: mpsc::Sender<Submission>,
+    /// Has a writer of its own, so that other events never wait for these.
+    withheld: mpsc::Sender<Submission>,
     max_waiting: usize,
     _tasks: JoinSet<()>,
 }
 
 /// Events of one request, each as JSON.
 struct Submission {
+    source: EventSource,
     records: Vec<String>,
     written: oneshot::Sender<bool>,
 }
 
+/// Adds a file with so many events to a queue. Blocks.
+type Append = fn(&Delivery, usize, &[u8]) -> io::Result<()>;
+
 impl TargetQueue {
     /// Starts the tasks, which end when this is dropped.
-    pub(super) fn start(
-        name: &str,
-        queue: EventQueue,
-        target: EventTarget,
-        max_waiting: usize,
-    ) -> Self {
-        let queue = Arc::new(queue);
-        let added = Arc::new(Notify::new());
-        let (submissions, received) = mpsc::channel(MAX_BATCH);
+    pub(super) fn start(delivery: Delivery, max_waiting: usize) -> Self {
+        let delivery = Arc::new(delivery);
         let mut tasks = JoinSet::new();
-        let writer = write_events(
-            name.to_owned(),
-            Arc::clone(&queue),
-            received,
-            Arc::clone(&added),
-        );
-        tasks.spawn(writer);
-        let delivery = Delivery {
-            name: name.to_owned(),
-            queue: Arc::clone(&queue),
-            target,
+        let withheld_before = delivery.withheld.queue.files();
+        tasks.spawn(Arc::clone(&delivery).release(withheld_before));
+        tasks.spawn(Arc::clone(&delivery).run());
+        let mut start_writer = |append: Append| {
+            let (submissions, received) = mpsc::channel(MAX_BATCH);
+            tasks.spawn(write_events(Arc::clone(&delivery), received, append));
+            submissions
         };
-        tasks.spawn(delivery.run(added));
+        let ordinary = start_writer(|delivery, events, contents| {
+            delivery.queue.append(events, contents)?;
+            delivery.show_waiting();
+            delivery.added.notify_one();
+            Ok(())
+        });
+        let withheld = start_writer(|delivery, events, contents| {
+            delivery.withheld.add(events, contents);
+            Ok(())
+        });
         Self {
-            queue,
-            submissions,
+            delivery,
+            ordinary,
+            withheld,
             max_waiting,
             _tasks: tasks,
         }
     }
 
-    /// Whether a request may cause another event. Requests that are already under way can still exceed the limit.
-    pub(crate) fn has_room(&self) -> bool {
-        self.queue.waiting() < self.max_waiting
+    /// Whether a request to a bucket with this label may cause another event. Requests that are already under way can
+    /// still exceed the limit.
+    pub(super) fn has_room(&self, label: &Label) -> bool {
+        self.withholds(label) || self.delivery.queue.waiting() < self.max_waiting
     }
 
-    /// Returns when the events are durable.
+    /// Returns when the events are durable, or were withheld and dropped.
     ///
     /// # Errors
     /// They could not be written. The cause is logged.
-    pub(crate) async fn submit(&self, records: Vec<String>) -> io::Result<()> {
+    pub(super) async fn submit(&self, source: EventSource, records: Vec<String>) -> io::Result<()> {
+        let writer = match self.withholds(&source.label) {
+            true => &self.withheld,
+            false => &self.ordinary,
+        };
         let (written, outcome) = oneshot::channel();
-        let submission = Submission { records, written };
-        let sent = self.submissions.send(submission).await;
+        let submission = Submission {
+            source,
+            records,
+            written,
+        };
+        let sent = writer.send(submission).await;
         match sent.is_ok() && outcome.await.unwrap_or(false) {
             true => Ok(()),
             false => Err(io::Error::other("an event could not be written")),
         }
     }
+
+    fn withholds(&self, label: &Label) -> bool {
+        !self.delivery.label.dominates(label)
+    }
 }
 
 async fn write_events(
-    name: String,
-    queue: Arc<EventQueue>,
+    delivery: Arc<Delivery>,
     mut received: mpsc::Receiver<Submission>,
-    added: Arc<Notify>,
+    append: Append,
 ) {
     let mut batch = Vec::new();
     while received.recv_many(&mut batch, MAX_BATCH).await > 0 {
-        let records = batch.iter().flat_map(|submission| &submission.records);
-        let records: Vec<&str> = records.map(String::as_str).collect();
-        let document = |records: &[&str]| {
-            let contents = format!("{{\"Records\":[{}]}}", records.join(","));
-            (records.len(), contents)
-        };
-        let documents: Vec<_> = records.chunks(MAX_BATCH).map(document).collect();
-        let into = Arc::clone(&queue);
+        let files = files_of(&batch);
+        let into = Arc::clone(&delivery);
         let written = tokio::task::spawn_blocking(move || {
-            let mut documents = documents.iter();
-            documents.try_for_each(|(events, contents)| into.append(*events, contents.as_bytes()))
+            let mut files = files.iter();
+            files.try_for_each(|(events, contents)| append(&into, *events, contents.as_bytes()))
         });
         let written = written.await.map_err(io::Error::other).flatten();
         if let Err(error) = &written {
             tracing::error!(%error, "events cannot be written to disk; requests that cause them fail");
         }
-        show_waiting(&name, &queue);
-        added.notify_one();
         for submission in batch.drain(..) {
             // Its request may have been given up.
             let _ = submission.written.send(written.is_ok());
@@ -117,66 +120,23 @@ async fn write_events(
     }
 }
 
-struct Delivery {
-    name: String,
-    queue: Arc<EventQueue>,
-    target: EventTarget,
-}
-
-impl Delivery {
-    async fn run(self, added: Arc<Notify>) {
-        let mut pause = FIRST_PAUSE;
-        loop {
-            let waiting = show_waiting(&self.name, &self.queue);
-            let Some(file) = self.queue.oldest() else {
-                added.notified().await;
-                continue;
-            };
-            match self.deliver(file).await {
-                Ok(()) => pause = FIRST_PAUSE,
-                Err(error) => {
-                    let target = self.name.clone();
-                    counter!("strongroom_gateway_event_failures_total", "target" => target)
-                        .increment(1);
-                    let error = error_with_causes(&*error);
-                    tracing::warn!(
-                        target_name = self.name,
-                        waiting,
-                        error,
-                        "events could not be delivered; trying again"
-                    );
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(MAX_PAUSE);
-                }
-            }
+/// The files for a batch, each with the number of its events. A file has one source, so it is sent or withheld whole.
+/// None of the batch's requests was answered yet, so their order across buckets means nothing.
+fn files_of(batch: &[Submission]) -> Vec<(usize, String)> {
+    let mut by_source: Vec<(&EventSource, Vec<&str>)> = Vec::new();
+    for Submission {
+        source, records, ..
+    } in batch
+    {
+        let records = records.iter().map(String::as_str);
+        match by_source.iter_mut().find(|(known, _)| *known == source) {
+            Some((_, all)) => all.extend(records),
+            None => by_source.push((source, records.collect())),
         }
     }
-
-    /// Sends the events of a file, and removes it.
-    async fn deliver(&self, file: QueuedFile) -> Result<(), Box<dyn Error + Send + Sync>> {
-        let queue = Arc::clone(&self.queue);
-        let Some(events) = tokio::task::spawn_blocking(move || queue.read(file)).await?? else {
-            tracing::error!(
-                target_name = self.name,
-                events = file.events,
-                "a file of events is damaged; it was put aside"
-            );
-            self.queue.put_aside(file)?;
-            return Ok(());
-        };
-        self.target.send(events).await?;
-        counter!("strongroom_gateway_events_delivered_total", "target" => self.name.clone())
-            .increment(file.events as u64);
-        let queue = Arc::clone(&self.queue);
-        tokio::task::spawn_blocking(move || queue.remove(file)).await??;
-        Ok(())
-    }
-}
-
-/// Updates the metric, and returns the number of waiting events.
-fn show_waiting(target: &str, queue: &EventQueue) -> usize {
-    let waiting = queue.waiting();
-    let shown = u32::try_from(waiting).unwrap_or(u32::MAX);
-    gauge!("strongroom_gateway_events_waiting", "target" => target.to_owned()).set(shown);
-    waiting
+    let files = by_source.iter().flat_map(|(source, records)| {
+        let files = records.chunks(MAX_BATCH);
+        files.map(|records| (records.len(), source.file_with(records)))
+    });
+    files.collect()
 }

@@ -30,7 +30,7 @@ mod headers;
 pub(crate) mod label_header;
 mod multipart;
 mod object;
-pub(crate) mod object_events;
+mod object_events;
 mod paging;
 mod part_number;
 pub(crate) mod post;
@@ -44,10 +44,11 @@ use crate::auth::authenticator::Authenticator;
 use crate::auth::caller::{Caller, Requester};
 use crate::auth::region::{DEFAULT_REGION, SignedRegion};
 use crate::config::SharingConfig;
+use crate::events::object_events::Notifications;
+use crate::events::rules::NotificationRules;
 use crate::s3::access::AccessCaches;
 use crate::s3::batch::Batches;
 use crate::s3::encryption::bucket_default::EncryptionDefaults;
-use crate::s3::object_events::Notifications;
 use crate::s3::request::virtual_host::{Domains, parse_target};
 use crate::s3::setting_cache::SettingCache;
 use client::Client;
@@ -82,6 +83,7 @@ pub(crate) struct Adapter {
     /// to write it.
     copies: Arc<Semaphore>,
     notifications: Arc<Notifications>,
+    notification_rules: Arc<SettingCache<NotificationRules>>,
     lifecycles: Arc<SettingCache<LifecycleRules>>,
     encryption_defaults: EncryptionDefaults,
     batches: Arc<Batches>,
@@ -123,6 +125,10 @@ impl Adapter {
             completions: Arc::new(Semaphore::new(MAX_COMPLETIONS)),
             copies: Arc::new(Semaphore::new(MAX_COPIES)),
             notifications: Arc::new(notifications),
+            notification_rules: Arc::new(SettingCache::new(
+                BucketSetting::Notification,
+                |text, _| NotificationRules::parse(text),
+            )),
             lifecycles: Arc::new(SettingCache::new(BucketSetting::Lifecycle, |text, _| {
                 bucket::lifecycle::parse_stored(text)
             })),

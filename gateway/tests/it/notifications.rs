@@ -6,21 +6,22 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::post;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use strongroom_gateway::{EventConfig, EventTarget, Nats, Webhook};
+use strongroom_gateway::{EventConfig, EventStatus, EventTarget, Nats, Webhook};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 const SECRET: &str = "secret of the target";
 
 /// Accepts events, unless it is away.
-struct Target {
+pub(crate) struct Target {
     address: SocketAddr,
     received: Arc<Mutex<Vec<Value>>>,
     refused: Arc<AtomicUsize>,
@@ -29,7 +30,7 @@ struct Target {
 }
 
 impl Target {
-    async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("listens");
         let address = listener.local_addr().expect("an address");
         let received: Arc<Mutex<Vec<Value>>> = Arc::default();
@@ -59,12 +60,25 @@ impl Target {
         }
     }
 
-    fn set_away(&self, away: bool) {
+    /// With this target as `indexer`, at the default label.
+    pub(crate) fn config(&self, folder: &Path, max_waiting: usize) -> EventConfig {
+        let address = format!("http://{}/events", self.address);
+        let webhook = Webhook::new(&address, Some(SECRET)).expect("a webhook");
+        EventConfig {
+            folder: folder.join("events"),
+            targets: [("indexer".to_owned(), EventTarget::Webhook(webhook))].into(),
+            labels: BTreeMap::new(),
+            max_waiting,
+            status: EventStatus::default(),
+        }
+    }
+
+    pub(crate) fn set_away(&self, away: bool) {
         self.is_away.store(away, Ordering::SeqCst);
     }
 
     /// Names and keys of the events, once there are so many.
-    async fn events(&self, count: usize) -> Vec<String> {
+    pub(crate) async fn events(&self, count: usize) -> Vec<String> {
         let began = Instant::now();
         loop {
             let received = self.received.lock().expect("whole").clone();
@@ -81,13 +95,7 @@ impl Target {
 }
 
 async fn world(target: &Target, folder: &Path, max_waiting: usize) -> World {
-    let address = format!("http://{}/events", target.address);
-    let webhook = Webhook::new(&address, Some(SECRET)).expect("a webhook");
-    let events = EventConfig {
-        folder: folder.join("events"),
-        targets: [("indexer".to_owned(), EventTarget::Webhook(webhook))].into(),
-        max_waiting,
-    };
+    let events = target.config(folder, max_waiting);
     let world = World::with(|config| config.events = Some(events)).await;
     ask("PUT", "/bucket").send(world.address).await;
     world
@@ -162,13 +170,13 @@ async fn changes_are_reported_in_order() {
     let marker = hidden.header("x-amz-version-id").expect("a version");
 
     let expected = [
-        "ObjectCreated:Put a%20b/1.x",
-        "ObjectCreated:Copy a%20b/2.x",
-        "ObjectTagging:Put a%20b/2.x",
-        "ObjectCreated:CompleteMultipartUpload a%20b/3.x",
-        "ObjectRemoved:Delete a%20b/1.x",
-        "ObjectRemoved:Delete a%20b/2.x",
-        "ObjectRemoved:DeleteMarkerCreated a%20b/3.x",
+        "ObjectCreated:Put a+b/1.x",
+        "ObjectCreated:Copy a+b/2.x",
+        "ObjectTagging:Put a+b/2.x",
+        "ObjectCreated:CompleteMultipartUpload a+b/3.x",
+        "ObjectRemoved:Delete a+b/1.x",
+        "ObjectRemoved:Delete a+b/2.x",
+        "ObjectRemoved:DeleteMarkerCreated a+b/3.x",
     ];
     assert_eq!(target.events(expected.len()).await, expected);
     let received = target.received.lock().expect("whole").clone();
@@ -189,6 +197,31 @@ async fn changes_are_reported_in_order() {
         .iter()
         .map(|event| event["s3"]["object"]["sequencer"].as_str());
     assert!(sequence.is_sorted_by(|one, next| one < next));
+}
+
+/// An event names the request that caused it, and encodes its key as a form does.
+#[tokio::test]
+async fn events_name_their_request() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let target = Target::start().await;
+    let world = world(&target, folder.path(), 100).await;
+    configure(world.address, &["s3:ObjectCreated:*"], "").await;
+    let reply = ask("PUT", "/bucket/a%20b%2Bc/%C3%A4")
+        .send(world.address)
+        .await;
+    assert_eq!(target.events(1).await, ["ObjectCreated:Put a+b%2Bc/%C3%A4"]);
+    let event = target.received.lock().expect("whole")[0].clone();
+    assert_eq!(event["requestParameters"]["sourceIPAddress"], "127.0.0.1");
+    assert_eq!(
+        event["userIdentity"]["principalId"],
+        world.user_id("tester").await
+    );
+    for name in ["x-amz-request-id", "x-amz-id-2"] {
+        assert_eq!(
+            event["responseElements"][name],
+            reply.header(name).expect("a header")
+        );
+    }
 }
 
 /// A repeated completion of an upload reports the same event as the first.
@@ -383,7 +416,9 @@ impl Stream {
         let events = EventConfig {
             folder: folder.join("events"),
             targets: [("pipeline".to_owned(), EventTarget::Nats(Box::new(nats)))].into(),
+            labels: BTreeMap::new(),
             max_waiting: 10,
+            status: EventStatus::default(),
         };
         let world = World::with(|config| config.events = Some(events)).await;
         ask("PUT", "/bucket").send(world.address).await;

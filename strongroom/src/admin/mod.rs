@@ -12,3 +12,4 @@ use ca::Role;
 
 /// The roles that admin addresses admit.
 pub(crate) const OPERATORS: &[Role] = &[Role::Operator, Role::Monitor];
+pub(crate) mod withheld_events;

@@ -6,11 +6,12 @@
 use crate::admin::availability::{ensure_readable, upload_refusal};
 use crate::admin::cluster_metrics::{ClusterMetrics, METADATA_TIMEOUT};
 use crate::admin::status::{ClusterStatus, MetadataStatus, UpkeepStatus};
+use crate::admin::withheld_events::WithheldAt;
 use crate::listen_address::optional_listen_address;
 use anyhow::{Context, Result, ensure};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join, join3};
-use gateway::{DrainSignal, HealthServer, MetricsRecorder, StatusReporter};
+use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusReporter};
 use metadata::raft::RaftNode;
 use std::sync::{Arc, Mutex, PoisonError};
 use storage_node::upkeep::UpkeepWorker;
@@ -43,6 +44,8 @@ pub(crate) struct Report {
     pub(crate) drain: DrainSignal,
     /// The library with which this process encrypts object data, if it does.
     pub(crate) encryption: Option<&'static str>,
+    /// None in a process without notification targets.
+    pub(crate) events: Option<EventStatus>,
 }
 
 /// Where the state of the disks comes from.
@@ -84,6 +87,7 @@ impl Report {
             upkeep: UpkeepStatus::default(),
             encryption: self.encryption.map(str::to_owned),
             refused: None,
+            withheld_events: self.withheld(),
         };
         let Some(sources) = &self.disks else {
             return status;
@@ -104,6 +108,14 @@ impl Report {
             status.upkeep = keeper.totals().into();
         }
         status
+    }
+
+    fn withheld(&self) -> Vec<WithheldAt> {
+        let gateway = self.node;
+        let withheld = self.events.iter().flat_map(EventStatus::withheld);
+        withheld
+            .map(|events| WithheldAt { gateway, events })
+            .collect()
     }
 
     /// The cluster's profile as in this group table, else as last known.
@@ -257,6 +269,10 @@ impl StatusReporter for Report {
     fn cluster_metrics(&self) -> BoxFuture<'_, String> {
         self.collect_metrics().boxed()
     }
+
+    fn withheld_events(&self) -> serde_json::Value {
+        serde_json::json!(self.withheld())
+    }
 }
 
 /// The address at which anybody can ask whether a process is ready, if one is configured.
@@ -372,6 +388,7 @@ mod tests {
             ready,
             drain: DrainSignal::default(),
             encryption: None,
+            events: None,
         }
     }
 

@@ -1,6 +1,7 @@
 //! The status of a cluster, for people and for programs.
 
 use super::recovery;
+use super::withheld_events::WithheldAt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
@@ -30,6 +31,9 @@ pub(crate) struct ClusterStatus {
     /// Why uploads are refused. None if they are accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) refused: Option<String>,
+    /// The events that may not be sent to their targets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) withheld_events: Vec<WithheldAt>,
 }
 
 /// The work of the upkeep since the process started.
@@ -241,6 +245,9 @@ impl fmt::Display for ClusterStatus {
                 writeln!(f, "uploads  REFUSED: {why}")?;
             }
         }
+        for withheld in &self.withheld_events {
+            writeln!(f, "events   {withheld}")?;
+        }
         for line in self.recovery().map(recovery::lines).unwrap_or_default() {
             writeln!(f, "{line}")?;
         }
@@ -315,6 +322,7 @@ mod tests {
             upkeep: UpkeepStatus::default(),
             encryption: None,
             refused: None,
+            withheld_events: Vec::new(),
         };
         let changed = |change: &dyn Fn(&mut ClusterStatus)| {
             let mut changed = status();

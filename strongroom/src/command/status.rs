@@ -2,9 +2,12 @@
 
 use super::{write_json, write_line};
 use crate::admin::status::ClusterStatus;
+use crate::admin::withheld_events::WithheldAt;
 use crate::command::client::admin_client::Target;
 use anyhow::{Context, Result};
 use std::process::ExitCode;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -14,13 +17,16 @@ pub(crate) struct Options {
 
 /// The exit code if the cluster answers, but something is missing.
 const INCOMPLETE: u8 = 3;
+/// How long the other processes in the profile may take to report their withheld events.
+const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Prints the status. Scripts see from the exit code whether everything serves.
 pub(crate) fn run(options: Options) -> Result<ExitCode> {
     let api = options.target.api()?;
-    let status: ClusterStatus = api
+    let mut status: ClusterStatus = api
         .get("/status")
         .context("asking the cluster for its status")?;
+    add_withheld_events(&options.target, &mut status.withheld_events)?;
     if options.target.json {
         write_json(&status.json())?;
     } else {
@@ -30,4 +36,25 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         true => ExitCode::SUCCESS,
         false => INCOMPLETE.into(),
     })
+}
+
+/// Adds the withheld events of every gateway in the profile that answers in time. Each knows only its own.
+fn add_withheld_events(target: &Target, known: &mut Vec<WithheldAt>) -> Result<()> {
+    let (sender, answers) = mpsc::channel();
+    for (_, api) in target.apis()? {
+        let sender = sender.clone();
+        // The thread of a silent server ends with the command.
+        std::thread::spawn(move || drop(sender.send(api.get::<Vec<WithheldAt>>("/events"))));
+    }
+    drop(sender);
+    let deadline = Instant::now() + OTHERS_TIMEOUT;
+    while let Ok(answer) = answers.recv_timeout(deadline.saturating_duration_since(Instant::now()))
+    {
+        // Earlier builds lack this route, and withhold nothing.
+        known.extend(answer.unwrap_or_default());
+    }
+    let place = |withheld: &WithheldAt| (withheld.gateway, withheld.events.target.clone());
+    known.sort_by_key(place);
+    known.dedup_by_key(|withheld| place(withheld));
+    Ok(())
 }

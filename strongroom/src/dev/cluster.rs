@@ -49,6 +49,8 @@ pub(crate) struct DevConfig {
     pub(crate) sharing: SharingConfig,
     /// Targets of event notifications, each as `NAME=ADDRESS`.
     pub(crate) webhooks: Vec<String>,
+    /// Their labels, each as `NAME=LABEL`.
+    pub(crate) webhook_labels: Vec<String>,
     pub(crate) admin: SocketAddr,
     pub(crate) disks: Option<u16>,
     pub(crate) profile: Option<Profile>,
@@ -84,7 +86,7 @@ impl DevCluster {
         let settings =
             ClusterSettings::load_or_make(&data, config.disks, config.profile, config.metadata)?;
         let authority = DevAuthority::load_or_make(&data, settings.cluster)?;
-        let events = dev_webhooks(&config.webhooks, &data)?;
+        let events = dev_webhooks(&config.webhooks, &config.webhook_labels, &data)?;
         let mut names = local_names(config.s3_tls);
         for domain in &config.domains {
             names.extend([domain.clone(), format!("*.{domain}")]);
@@ -139,6 +141,7 @@ impl DevCluster {
             },
             drain: drain.clone(),
             encryption: has_disks.then(|| seal::provider::fastest().name()),
+            events: events.as_ref().map(|events| events.status.clone()),
         });
         let operators = authority
             .gateway_credentials(&local_names(config.admin))?

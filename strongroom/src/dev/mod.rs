@@ -116,6 +116,9 @@ pub(crate) struct Options {
     /// A webhook that buckets can choose for their event notifications; can be repeated
     #[arg(long, value_name = "NAME=ADDRESS", env = "STRONGROOM_WEBHOOK")]
     webhook: Vec<String>,
+    /// The label of a webhook, such as "indexer=level 2"; can be repeated [default: level 0]
+    #[arg(long, value_name = "NAME=LABEL", env = "STRONGROOM_WEBHOOK_LABEL")]
+    webhook_label: Vec<String>,
     /// Address of the operator's API, over mutual TLS
     #[arg(
         long,
@@ -179,6 +182,7 @@ async fn serve(options: Options) -> Result<()> {
             acls: options.s3_acls,
         },
         webhooks: options.webhook,
+        webhook_labels: options.webhook_label,
         s3: options.s3,
         s3_tls: options.s3_tls,
         admin: options.admin,

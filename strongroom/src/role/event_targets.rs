@@ -4,6 +4,7 @@
 //! [webhooks.indexer]
 //! address = "https://indexer.example.org/events"
 //! secret = "/etc/strongroom/indexer.secret"
+//! label = "level 2 compartments 3"
 //!
 //! [nats.pipeline]
 //! address = "nats://10.0.0.20:4222"
@@ -11,10 +12,11 @@
 //! ```
 
 use anyhow::{Context, Result, bail};
-use gateway::{DEFAULT_MAX_WAITING, EventConfig, EventTarget, Nats, Webhook};
+use gateway::{DEFAULT_MAX_WAITING, EventConfig, EventStatus, EventTarget, Nats, Webhook};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use types::Label;
 
 const MAX_NAME_BYTES: usize = 64;
 
@@ -25,6 +27,7 @@ pub(super) struct WebhookKeys {
     address: String,
     /// The file with the secret that the gateway sends.
     secret: Option<PathBuf>,
+    label: Option<String>,
 }
 
 /// The keys of one subject of NATS.
@@ -35,6 +38,7 @@ pub(super) struct NatsKeys {
     subject: String,
     /// The file with the token that the gateway sends.
     secret: Option<PathBuf>,
+    label: Option<String>,
 }
 
 /// Checks the targets. Their events wait in a folder beside the certificate: its folder may hold the certificates of
@@ -44,15 +48,17 @@ pub(super) fn event_targets(
     nats: BTreeMap<String, NatsKeys>,
     certificate: &Path,
 ) -> Result<Option<EventConfig>> {
-    let mut targets = BTreeMap::new();
+    let (mut targets, mut labels) = (BTreeMap::new(), BTreeMap::new());
     for (name, keys) in webhooks {
         check_name(&name)?;
+        labels.insert(name.clone(), parse_label(&name, keys.label)?);
         let webhook = Webhook::new(&keys.address, read_secret(keys.secret)?.as_deref());
         let webhook = webhook.with_context(|| format!("in the webhook {name}"))?;
         targets.insert(name, EventTarget::Webhook(webhook));
     }
     for (name, keys) in nats {
         check_name(&name)?;
+        labels.insert(name.clone(), parse_label(&name, keys.label)?);
         let secret = read_secret(keys.secret)?;
         let nats = Nats::new(&keys.address, &keys.subject, secret.as_deref());
         let nats = nats.with_context(|| format!("in the NATS target {name}"))?;
@@ -66,12 +72,19 @@ pub(super) fn event_targets(
     Ok((!targets.is_empty()).then(|| EventConfig {
         folder: certificate.with_extension("events"),
         targets,
+        labels,
         max_waiting: DEFAULT_MAX_WAITING,
+        status: EventStatus::default(),
     }))
 }
 
-/// The webhooks of `strongroom dev`, each written as `NAME=ADDRESS`. Their events wait in its data folder.
-pub(crate) fn dev_webhooks(written: &[String], data: &Path) -> Result<Option<EventConfig>> {
+/// The webhooks of `strongroom dev`, each written as `NAME=ADDRESS`, and their labels as `NAME=LABEL`. Their events
+/// wait in its data folder.
+pub(crate) fn dev_webhooks(
+    written: &[String],
+    labels: &[String],
+    data: &Path,
+) -> Result<Option<EventConfig>> {
     let mut webhooks = BTreeMap::new();
     for webhook in written {
         let (name, address) = webhook
@@ -80,12 +93,32 @@ pub(crate) fn dev_webhooks(written: &[String], data: &Path) -> Result<Option<Eve
         let keys = WebhookKeys {
             address: address.to_owned(),
             secret: None,
+            label: None,
         };
         if webhooks.insert(name.to_owned(), keys).is_some() {
             bail!("two webhooks are called {name}; rename one");
         }
     }
+    for written in labels {
+        let found = written.split_once('=');
+        let found = found.and_then(|(name, label)| Some((name, webhooks.get_mut(name)?, label)));
+        let (name, keys, label) = found.with_context(|| {
+            format!("the label {written:?} must look like NAME=LABEL, with the name of a webhook")
+        })?;
+        if keys.label.replace(label.to_owned()).is_some() {
+            bail!("the webhook {name} has two labels; remove one");
+        }
+    }
     event_targets(webhooks, BTreeMap::new(), &data.join("gateway"))
+}
+
+/// A label is written in numbers. So no change of the catalogue of names can widen what a target gets.
+fn parse_label(target: &str, written: Option<String>) -> Result<Label> {
+    let label = written.map(|text| text.parse::<Label>()).transpose();
+    let label = label.with_context(|| {
+        format!("in the label of the notification target {target}; `strongroom label show` gives the numbers of a name")
+    })?;
+    Ok(label.unwrap_or_default())
 }
 
 fn check_name(name: &str) -> Result<()> {
@@ -135,10 +168,41 @@ mod tests {
             (&["a=ftp://127.0.0.1:1"], None),
         ] {
             let written: Vec<_> = written.iter().map(|&text| text.to_owned()).collect();
-            let config = dev_webhooks(&written, Path::new("/srv")).ok();
+            let config = dev_webhooks(&written, &[], Path::new("/srv")).ok();
             let targets = config.map(|config| config.map_or(0, |config| config.targets.len()));
             assert_eq!(targets, count, "{written:?}");
         }
+    }
+
+    /// A target has the label that is written for it, or level 0. A label that cannot be read is refused at start.
+    #[test]
+    fn targets_have_labels() {
+        let hooks = ["a=http://127.0.0.1:1".to_owned()];
+        for (labels, expected) in [
+            (&[][..], Some("level 0")),
+            (
+                &["a=level 2 compartments 3,5"],
+                Some("level 2 compartments 3,5"),
+            ),
+            (&["a=SECRET"], None),
+            (&["b=level 2"], None),
+            (&["a=level 2", "a=level 3"], None),
+        ] {
+            let labels: Vec<_> = labels.iter().map(|&text| text.to_owned()).collect();
+            let config = dev_webhooks(&hooks, &labels, Path::new("/srv"))
+                .ok()
+                .flatten();
+            let label = config.map(|config| config.labels["a"].to_string());
+            assert_eq!(label.as_deref(), expected, "{labels:?}");
+        }
+        let text =
+            "[nats.a]\naddress = \"nats://127.0.0.1:1\"\nsubject = \"a\"\nlabel = \"level 4\"";
+        let file: File = toml::from_str(text).expect("keys");
+        let config = event_targets(file.webhooks, file.nats, Path::new("/srv/server.pem"));
+        assert_eq!(
+            config.expect("valid").expect("a target").labels["a"].level,
+            4
+        );
     }
 
     /// Wrong names, addresses, subjects and secrets are refused at start.

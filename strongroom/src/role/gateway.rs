@@ -323,6 +323,7 @@ impl RunningGateway {
             ready: ReadyWhen::MostGroupsReadable,
             drain: drain.clone(),
             encryption: Some(seal::provider::fastest().name()),
+            events: config.events.as_ref().map(|events| events.status.clone()),
         });
         let s3 = optional_listen_address("s3", config.s3.as_ref()).await?;
         let s3_tls = optional_listen_address("s3_tls", config.s3_tls.as_ref()).await?;

@@ -208,6 +208,7 @@ impl RunningMetadataServer {
             ready: ReadyWhen::Member(Arc::clone(node)),
             drain,
             encryption: None,
+            events: None,
         }
     }
 

@@ -273,6 +273,7 @@ impl RunningStorageServer {
             ready: ReadyWhen::DisksComplete,
             drain: drain.clone(),
             encryption: None,
+            events: None,
         });
         let operations = Arc::clone(&storage.operations) as Arc<dyn AdminOperations>;
         let api = AdminApi::new(Arc::clone(&report) as _, Arc::clone(&operations));

@@ -14,6 +14,7 @@
 use super::copy_source::{CopySourceObject, check_copy_length, copy_stream};
 use crate::auth::action::PUT_OBJECT;
 use crate::checksum;
+use crate::events::object_events::{ObjectChange, ObjectState};
 use crate::s3::access::InDocument;
 use crate::s3::checksum_fields::fill_checksums;
 use crate::s3::encryption::new_object::{NewEncryption, is_named};
@@ -22,7 +23,6 @@ use crate::s3::headers::timestamp;
 use crate::s3::object::lock::{self, LockHeaders};
 use crate::s3::object::tagging::read_tags;
 use crate::s3::object::{condition, tagging};
-use crate::s3::object_events::{ObjectChange, ObjectState};
 use crate::s3::version::version_text;
 use crate::s3::{Adapter, MAX_ATTEMPTS, acquire_permit, headers, object_key};
 use client::{ObjectHead, PutError, StoredObject};

@@ -14,12 +14,12 @@ use super::part_selection::{CompletionClaims, are_all_parts, select_parts, singl
 use super::uploads::upload_id;
 use crate::checksum::kind_name;
 use crate::checksum::multipart::DEFAULT_CHOICE;
+use crate::events::object_events::{ObjectChange, ObjectEvents, ObjectState};
 use crate::s3::checksum_fields::fill_checksums;
 use crate::s3::encryption::answer::insert_headers;
 use crate::s3::encryption::customer_key::{CustomerKey, EncryptedConnection, OBJECT_KEY};
 use crate::s3::error::{ToS3, invalid_argument};
 use crate::s3::object::condition;
-use crate::s3::object_events::{ObjectChange, ObjectEvents, ObjectState};
 use crate::s3::part_number::MAX_PART_NUMBER;
 use crate::s3::request::document::{Document, serialized_response};
 use crate::s3::version::insert_version;

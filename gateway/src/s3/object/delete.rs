@@ -9,9 +9,9 @@
 use super::condition;
 use super::lock::{asks_for_bypass, bypasses_governance};
 use crate::auth::action::{DELETE_OBJECT, DELETE_OBJECT_VERSION, versioned};
+use crate::events::object_events::ObjectChange;
 use crate::s3::access::InDocument;
 use crate::s3::error::ToS3;
-use crate::s3::object_events::ObjectChange;
 use crate::s3::request::document::{Document, serialized_response};
 use crate::s3::version::{parse_version, version_text};
 use crate::s3::{Adapter, object_key};

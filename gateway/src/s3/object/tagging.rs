@@ -8,10 +8,10 @@ use crate::auth::action::{
     GET_OBJECT_VERSION_TAGGING, PUT_BUCKET_TAGGING, PUT_OBJECT_TAGGING, PUT_OBJECT_VERSION_TAGGING,
     versioned,
 };
+use crate::events::object_events::ObjectChange;
 use crate::query::{percent_decode_bytes, percent_encode};
 use crate::s3::access::InDocument;
 use crate::s3::error::{ToS3, invalid_argument};
-use crate::s3::object_events::ObjectChange;
 use crate::s3::request::document::{self, Document};
 use crate::s3::version::{parse_version, version_in, version_text};
 use crate::s3::{Adapter, object_key};

@@ -3,7 +3,7 @@
 pub(crate) mod batch_route;
 pub(crate) mod document_reader;
 pub(crate) mod document_route;
-mod error_document;
+pub(super) mod error_document;
 mod operations;
 pub(crate) mod rewritten_reads;
 pub(crate) mod routes;
