@@ -38,9 +38,11 @@ mod iso_date;
 mod query;
 mod s3;
 mod server;
+mod text;
 mod xml;
 
 pub use admin::health::{DrainSignal, HealthServer};
+pub use admin::policy_check::{PolicyCheck, PolicyFinding, has_own_policy};
 pub use admin::{
     AddedNode, AdminApi, AdminError, AdminOperations, CheckRequest, GroupCount, IssuedKey,
     MetricsRecorder, NO_METADATA_SERVERS, RemoveOrphansRequest, ReplaceRequest, ReplacementDisk,
@@ -51,12 +53,15 @@ pub use auth::identity_keys::{IdentityProvider, IdentityProviderError};
 pub use config::{AdminConfig, GatewayConfig, SharingConfig};
 pub use direct_client::direct_client;
 pub use events::{
-    DEFAULT_MAX_WAITING, EventConfig, EventTarget, Nats, NatsError, Webhook, WebhookError,
+    DEFAULT_MAX_WAITING, EventConfig, EventStatus, EventTarget, Nats, NatsError, Webhook,
+    WebhookError, WithheldEvents,
 };
 pub use http::limits::Limits;
 pub use http::listener::StartError;
 pub use http::tls_endpoint::TlsEndpoint;
+pub use policy::{Finding, FindingKind};
 pub use server::{AdminServer, Gateway, GatewayAddresses};
+pub use text::{TextError, TextReader, decode_text};
 
 /// Whether a log message may be written. Messages of s3s may not: it logs object names at every level, and documents
 /// that it cannot parse. Every process with a gateway must use this as a filter of its log layer. A directive would not

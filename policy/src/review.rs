@@ -186,7 +186,7 @@ impl Review<'_> {
         }
     }
 
-    /// Whether a key is named after a header of S3. Stored policies could ask for any of them.
+    /// Whether a key is named after a header of S3. The release of level 7 gave a value to any of them.
     fn is_header(&self, key: Key) -> bool {
         self.policy.shared.keys.name(key).starts_with("s3:x-amz-")
     }
@@ -194,7 +194,13 @@ impl Review<'_> {
     fn changed_keys(&self) -> Vec<String> {
         let change = |key: &Key| {
             let KeyKind::Given(given) = self.kind(*key) else {
-                return None;
+                let lost = || {
+                    format!(
+                        "{} was the header of that name, and can be absent now",
+                        self.shown(*key)
+                    )
+                };
+                return self.is_header(*key).then(lost);
             };
             let shown = self.shown(*key);
             if !self.covers_any(given.actions) {

@@ -138,6 +138,8 @@ enum Command {
     Tenant(command::tenant::Options),
     /// Add, list and remove users
     User(command::user::Options),
+    /// Find stored policy statements that never apply, or whose effect changes with the upgrade
+    Policy(command::policy::Options),
     /// Add, approve, list, rotate, disable and remove access keys
     Key(command::key::Options),
     /// Add, list, disable and remove the keys that clients name to encrypt objects (SSE-KMS)
@@ -195,6 +197,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Dataset(options) => command::dataset::run(options),
         Command::Tenant(options) => command::tenant::run(options),
         Command::User(options) => command::user::run(options),
+        Command::Policy(options) => return command::policy::run(options),
         Command::Key(options) => command::key::run(options),
         Command::KmsKey(options) => command::kms_key::run(options),
         Command::Label(options) => command::label::run(options),

@@ -51,12 +51,22 @@ async fn a_role_opens_what_its_user_may_not(reach: Reach) {
     });
     let name = format!("strongroom-policy-{suffix}-{}.json", std::process::id());
     let file = std::env::temp_dir().join(name);
-    let document = r#"{"Statement":{"Effect":"Allow","Action":"iam:*","Resource":"*"}}"#;
-    std::fs::write(&file, document).unwrap();
+    let document = r#"{"Statement":[{"Effect":"Allow","Action":"iam:*","Resource":"*"},
+        {"Effect":"Deny","Action":"*","Resource":"*","Condition":{"StringEquals":{"aws:SourceVpc":"a"}}}]}"#;
+    // As Windows PowerShell saves it.
+    let units: Vec<u16> = format!("\u{feff}{document}").encode_utf16().collect();
+    let saved: Vec<u8> = units.into_iter().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(&file, saved).unwrap();
     let path = file.to_str().unwrap();
     let set = cluster.run(&["user", "policy", "set", &administrator, "all", path]);
     std::fs::remove_file(&file).unwrap();
     assert!(set.unwrap().status.success());
+    let check = cluster.run(&["policy", "check"]).unwrap();
+    let listed = String::from_utf8(check.stdout).unwrap();
+    let own = format!("user {administrator}, policy all");
+    let line = listed.lines().find(|line| line.starts_with(&own));
+    let is_found = line.is_some_and(|line| line.contains("never applies"));
+    assert!(is_found && check.status.code() == Some(3), "{listed}");
 
     let who = [("Action", "GetCallerIdentity")];
     let account = call(at, &keys[1], "sts", &who)

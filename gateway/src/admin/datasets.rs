@@ -29,9 +29,13 @@ async fn datasets(
     Path(id): Path<u64>,
 ) -> Result<Json<Vec<Dataset>>, AdminFailure> {
     let listed = client.datasets(BucketId::new(id)).await;
-    listed.map(Json).map_err(|error| match error {
+    listed.map(Json).map_err(bucket_failure)
+}
+
+pub(super) fn bucket_failure(error: BucketError) -> AdminFailure {
+    match error {
         BucketError::NoSuchBucket => MetadataError::NoSuchBucket.into(),
         BucketError::Refused(error) => error.into(),
         error => AdminFailure::Request(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
-    })
+    }
 }

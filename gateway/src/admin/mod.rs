@@ -5,10 +5,11 @@
 //! GET /readyz    200 if the process can do its work, otherwise 503 and the reason
 //! GET /metrics   Prometheus text
 //! GET /status    JSON
+//! GET /events    the part of the status about withheld events
 //! /users, /keys                               users and access keys (see `accounts`)
 //! /kms-keys                                   named keys (see `named_keys`)
 //! /labels                                     names of labels (see `labels`)
-//! /policies, /user-groups                     policies, groups of users (see `policies`)
+//! /policies, /user-groups                     policies, groups of users (see `policies`, `policy_check`)
 //! /buckets, /tenants                          usage and quotas (see `usage`)
 //! /buckets/ID/datasets                        data set versions of a bucket (see `datasets`)
 //! /disks, /check, /scrub, /nodes, /groups     operations (see `operations`)
@@ -25,6 +26,7 @@ mod metric_descriptions;
 mod named_keys;
 mod operations;
 mod policies;
+pub(crate) mod policy_check;
 mod process_metrics;
 mod usage;
 
@@ -64,6 +66,10 @@ pub trait StatusReporter: Send + Sync + 'static {
     /// Metrics that come from other processes. They must be ready after a short time, complete or not.
     fn cluster_metrics(&self) -> BoxFuture<'_, String> {
         Box::pin(std::future::ready(String::new()))
+    }
+    /// The part of the status that only this process knows if it is a gateway: the events that it withholds.
+    fn withheld_events(&self) -> serde_json::Value {
+        serde_json::Value::Array(Vec::new())
     }
 }
 
@@ -165,6 +171,10 @@ pub(crate) fn router(
             .merge(labels)
             .merge(named_keys::router(Arc::clone(&accounts), tenant))
             .merge(accounts::router(Arc::clone(&accounts), tenant))
+            .merge(policy_check::router(
+                Arc::clone(&accounts),
+                Arc::clone(&client),
+            ))
             .merge(policies::router(accounts, tenant))
             .merge(usage::router(usages))
             .merge(datasets::router(client)),
@@ -234,6 +244,7 @@ fn status_router(report: Arc<dyn StatusReporter>) -> Router {
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
         .route("/status", get(status))
+        .route("/events", get(withheld_events))
         .with_state(report)
 }
 
@@ -252,6 +263,10 @@ async fn metrics(State(report): State<Arc<dyn StatusReporter>>) -> Response {
 
 async fn status(State(report): State<Arc<dyn StatusReporter>>) -> Json<serde_json::Value> {
     Json(report.status().await)
+}
+
+async fn withheld_events(State(report): State<Arc<dyn StatusReporter>>) -> Json<serde_json::Value> {
+    Json(report.withheld_events())
 }
 
 #[cfg(test)]

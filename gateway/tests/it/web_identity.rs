@@ -234,6 +234,35 @@ async fn identities_of_a_provider_assume_roles() {
         let reply = assume(&world, role, &token).await;
         assert_eq!(reply.code(), code, "{what}: {}", reply.text());
     }
+    // Further claims, and the roles that a token lists.
+    let trust = r#"{"Statement":{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity",
+        "Principal":{"Federated":"arn:aws:iam:::oidc-provider/idp.example.org/realm"},
+        "Condition":{"Bool":{"sts:RoleAuthorizedByIdp":"true"},"StringEquals":{"idp.example.org/realm:oaud":"other",
+        "idp.example.org/realm:email":"a@example.org","aws:FederatedProvider":"PROVIDER"}}}}"#;
+    let trust = trust.replace("PROVIDER", PROVIDER);
+    let update = [
+        ("Action", "UpdateAssumeRolePolicy"),
+        ("RoleName", "job"),
+        ("PolicyDocument", &trust),
+    ];
+    assert_eq!(iam(&world, &update).await.status, 200);
+    let job = "arn:aws:iam::000000000001:role/job";
+    for (email, roles, code) in [
+        ("a@example.org", json!([job]), ""),
+        ("a@example.org", json!(format!("{job}2; {job}")), ""),
+        ("b@example.org", json!([job]), "AccessDenied"),
+        ("a@example.org", Value::Null, "AccessDenied"),
+        (
+            "a@example.org",
+            json!([format!("{job}2")]),
+            "InvalidIdentityToken",
+        ),
+    ] {
+        let mut claims = with("email", email);
+        claims["https://aws.amazon.com/roles"] = roles;
+        let reply = assume(&world, "job", &key.sign(&claims)).await;
+        assert_eq!(reply.code(), code, "{claims}: {}", reply.text());
+    }
     let who = ask("POST", "/")
         .header("content-type", "application/x-www-form-urlencoded")
         .body(form("2011-06-15", &[("Action", "GetCallerIdentity")]));

@@ -38,7 +38,7 @@ fn conditions_are_reviewed() {
         ("s3:GetObject", r#""StringEqualsIfExists":{"aws:SourceVpc":"a"}"#, &[]),
         ("s3:GetObject", r#""Null":{"aws:PrincipalTag/secret":"false"}"#, &[(NeverApplies, "aws:principaltag")]),
         ("s3:GetObject", r#""Bool":{"aws:Secure":"false"}"#, &[(UnknownKey, "aws:secure"), (NeverApplies, "aws:secure")]),
-        ("s3:PutObject", r#""StringEquals":{"s3:x-amz-tagging":"a"}"#, &[(UnknownKey, "s3:x-amz-tagging")]),
+        ("s3:PutObject", r#""StringEquals":{"s3:x-amz-tagging":"a"}"#, &[(UnknownKey, "s3:x-amz-tagging"), (Changes, "header")]),
         ("s3:GetObject", r#""StringEquals":{"s3:prefix":"a"}"#, &[(NeverApplies, "s3:prefix"), (Changes, "absent")]),
         ("s3:List*", r#""StringEquals":{"s3:prefix":"a"}"#, &[]),
         ("s3:GetObject", r#""Bool":{"aws:ViaAWSService":"false"}"#, &[(Changes, "aws:ViaAWSService")]),

@@ -26,6 +26,7 @@ pub(crate) mod metadata;
 pub(crate) mod metrics;
 pub(crate) mod operator;
 mod output;
+pub(crate) mod policy;
 mod quota;
 pub(crate) mod rebalance;
 pub(crate) mod recovery;

@@ -356,6 +356,11 @@ pub(super) fn server_error(body: &[u8], status: StatusCode) -> String {
     }
 }
 
+/// Whether a request failed because the server has no such route, as one of an earlier build.
+pub(crate) fn is_unknown_route(error: &anyhow::Error) -> bool {
+    error.to_string() == server_error(&[], StatusCode::NOT_FOUND)
+}
+
 /// Decodes an answer.
 pub(super) fn read_answer_json<T: DeserializeOwned>(answer: &[u8]) -> Result<T> {
     serde_json::from_slice(answer)

@@ -33,11 +33,21 @@ pub(in crate::command) fn ask_metadata<T>(
 /// Connects to the metadata servers in the profile. Returns it, and the operator's certificate, too.
 async fn connect(target: &Target) -> Result<(ClusterProfile, Credentials, RemoteMetadata)> {
     let profile = target.profile()?;
+    let credentials = credentials(&profile.operator, &profile.operator, &profile.ca)?;
+    let servers = connect_as(target, &profile, &credentials)?;
+    Ok((profile, credentials, servers))
+}
+
+/// Connects to the metadata servers in the profile with this certificate.
+pub(in crate::command) fn connect_as(
+    target: &Target,
+    profile: &ClusterProfile,
+    credentials: &Credentials,
+) -> Result<RemoteMetadata> {
     ensure!(
         !profile.metadata.is_empty(),
         "the profile names no metadata servers; this command needs a cluster that was made with `strongroom init`"
     );
-    let credentials = credentials(&profile.operator, &profile.operator, &profile.ca)?;
     let cluster = Identity::from_certificate(&credentials.certificate())?.cluster;
     let mut addresses = BTreeMap::new();
     for (id, address) in &profile.metadata {
@@ -45,8 +55,7 @@ async fn connect(target: &Target) -> Result<(ClusterProfile, Credentials, Remote
         addresses.insert(id, address.clone());
     }
     let written_in = format!("[metadata] of {}", target.file().display());
-    let servers = connect_metadata(&credentials, cluster, &addresses, &written_in)?;
-    Ok((profile, credentials, servers))
+    connect_metadata(credentials, cluster, &addresses, &written_in)
 }
 
 /// Renews the operator's certificate if that is due, and updates the profile. A failure is only printed: the command

@@ -1,0 +1,199 @@
+//! Reviews all stored policies, for `strongroom policy check`.
+//!
+//! ```text
+//! POST /policies/check    PolicyCheck
+//! ```
+//!
+//! It changes nothing. The answer has findings and no documents, because a bucket's policy can contain names of objects.
+//! The command fills the same [`PolicyCheck`] by itself if the gateways are of an earlier build.
+
+use super::accounts::{AdminFailure, forbid_caching};
+use super::datasets::bucket_failure;
+use crate::auth::caller::account_id;
+use axum::extract::State;
+use axum::response::Json;
+use axum::routing::post;
+use axum::{Router, middleware};
+use client::Client;
+use policy::{Finding, FindingKind, Policy, PolicyKind};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::sync::Arc;
+use types::TenantId;
+use types::wire::AccountService;
+use types::wire::metadata::{Bucket, BucketSetting, MetadataError};
+use types::wire::policies::{HeldPolicy, PolicyHolder};
+
+/// The feature level of the release whose changes [`FindingKind::Changes`] describes.
+const CHANGED_AT_LEVEL: u32 = 8;
+
+/// What a review of stored policies has found.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct PolicyCheck {
+    /// How many policies were reviewed.
+    pub checked: usize,
+    /// The statements that need attention.
+    pub findings: Vec<PolicyFinding>,
+    /// What could not be reviewed, and why.
+    pub unchecked: Vec<String>,
+    /// Whether the upgrade that changes the effect of statements is finished.
+    pub upgraded: bool,
+}
+
+/// A finding in one policy.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PolicyFinding {
+    /// Such as `bucket corpus`, or `user alice, policy read`.
+    pub policy: String,
+    /// The statement, and what was found.
+    #[serde(flatten)]
+    pub finding: Finding,
+}
+
+impl PolicyCheck {
+    /// Reviews the policy of a bucket, or notes why it could not be read.
+    pub fn add_bucket(&mut self, bucket: &Bucket, read: Result<Option<String>, impl Display>) {
+        let name = bucket.name.as_str();
+        // Buckets at different labels can have the same name.
+        let shown = format!("bucket {name} (id {})", bucket.id.get());
+        match read {
+            Ok(Some(text)) => self.add(shown, &text, PolicyKind::Bucket { name }, bucket.tenant),
+            Ok(None) => {}
+            Err(error) => self.unchecked.push(format!("{shown}: {error}")),
+        }
+    }
+
+    /// Reviews the policies of a holder such as `user alice`. An attached one is reviewed under the name that it has in
+    /// its tenant, and once only if `attached` remembers it.
+    pub fn add_held(
+        &mut self,
+        holder: &str,
+        tenant: TenantId,
+        policies: Vec<HeldPolicy>,
+        attached: &mut BTreeSet<(TenantId, String)>,
+    ) {
+        for policy in policies {
+            let name = &policy.name;
+            let shown = match policy.attached {
+                false => format!("{holder}, policy {name}"),
+                true if attached.insert((tenant, name.clone())) => {
+                    format!("account {}, policy {name}", account_id(tenant))
+                }
+                true => continue,
+            };
+            self.add(shown, &policy.document, PolicyKind::User, tenant);
+        }
+    }
+
+    /// Reviews the policies of all users, groups, roles and tenants.
+    ///
+    /// # Errors
+    /// The metadata servers do not answer, or the caller is limited to a label.
+    pub async fn add_accounts(
+        &mut self,
+        accounts: &dyn AccountService,
+    ) -> Result<(), MetadataError> {
+        let groups = match accounts.groups().await {
+            // Builds without groups have no policies, either.
+            Err(MetadataError::NoSuchCall) => return Ok(()),
+            groups => groups?,
+        };
+        let mut holders = Vec::new();
+        for user in accounts.users().await? {
+            holders.push((
+                format!("user {}", user.name),
+                user.tenant,
+                PolicyHolder::User(user.name),
+            ));
+        }
+        for group in groups {
+            holders.push((
+                format!("group {}", group.name),
+                group.tenant,
+                PolicyHolder::Group(group.name),
+            ));
+        }
+        for role in accounts.roles(None).await? {
+            let shown = format!("role {}", role.name);
+            if let Some(trust) = &role.trust {
+                self.add(
+                    format!("{shown}, trust policy"),
+                    trust,
+                    PolicyKind::Trust,
+                    role.tenant,
+                );
+            }
+            holders.push((shown, role.tenant, PolicyHolder::Role(role.name)));
+        }
+        let tenants: BTreeSet<TenantId> = holders.iter().map(|(_, tenant, _)| *tenant).collect();
+        for tenant in tenants {
+            holders.push((
+                format!("account {}", account_id(tenant)),
+                tenant,
+                PolicyHolder::Tenant(tenant),
+            ));
+        }
+        for (shown, tenant, holder) in holders {
+            match accounts.policies(holder).await {
+                // Attached policies are among those of their tenant.
+                Ok(policies) => {
+                    let own = policies.into_iter().filter(|policy| !policy.attached);
+                    self.add_held(&shown, tenant, own.collect(), &mut BTreeSet::new());
+                }
+                Err(error) => self.unchecked.push(format!("{shown}: {error}")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets the statements that are reported only because their effect changes with the upgrade.
+    pub fn omit_changes(&mut self) {
+        self.findings
+            .retain(|found| found.finding.kind != FindingKind::Changes);
+    }
+
+    fn add(&mut self, shown: String, document: &str, kind: PolicyKind<'_>, tenant: TenantId) {
+        let policy = match Policy::parse(document, kind) {
+            Ok(policy) => policy,
+            Err(error) => return self.unchecked.push(format!("{shown}: {error}")),
+        };
+        self.checked += 1;
+        let findings = policy.review(&account_id(tenant)).into_iter();
+        self.findings.extend(findings.map(|finding| PolicyFinding {
+            policy: shown.clone(),
+            finding,
+        }));
+    }
+}
+
+/// Whether a bucket has a policy of its own. A data set version has that of its bucket.
+pub fn has_own_policy(bucket: &Bucket) -> bool {
+    bucket.dataset.is_none() && bucket.setting(BucketSetting::Policy).is_some()
+}
+
+type Shared = (Arc<dyn AccountService>, Arc<Client>);
+
+pub(super) fn router(accounts: Arc<dyn AccountService>, client: Arc<Client>) -> Router {
+    Router::new()
+        .route("/policies/check", post(check))
+        .layer(middleware::map_response(forbid_caching))
+        .with_state((accounts, client))
+}
+
+async fn check(
+    State((accounts, client)): State<Shared>,
+) -> Result<Json<PolicyCheck>, AdminFailure> {
+    let upgraded = client.has_feature_level(CHANGED_AT_LEVEL).await;
+    let mut check = PolicyCheck {
+        upgraded: upgraded.map_err(bucket_failure)?,
+        ..PolicyCheck::default()
+    };
+    check.add_accounts(&*accounts).await?;
+    let buckets = client.buckets().await.map_err(bucket_failure)?;
+    for bucket in buckets.into_iter().filter(has_own_policy) {
+        let document = client.bucket_setting(&bucket, BucketSetting::Policy);
+        check.add_bucket(&bucket, document.await);
+    }
+    Ok(Json(check))
+}
