@@ -37,6 +37,7 @@ mod context;
 mod dataset;
 mod encryption;
 mod error;
+mod guards;
 mod label;
 mod lock;
 mod nodes;

@@ -38,9 +38,9 @@ use types::wire::metadata::{
     CopyPart, CreateBucket, CreateUpload, Dataset, DeleteBucket, DeleteObject, DeletedObject,
     DropDataset, IssuedBlob, ListObjects, ListPage, ListParts, ListUploads, ListVersions,
     LocatedObject, LocatedVersion, Lookup, MetadataError, MetadataFuture, NameDataset, NamedKey,
-    ObjectVersion, PartPage, Session, SetBucketLock, SetBucketSetting, SetBucketTags, SetObjectAcl,
-    SetObjectLock, SetTags, SetVersioning, Tags, UploadPage, VersionPage, VersionTags, WallTime,
-    WriteLease,
+    ObjectGuards, ObjectVersion, PartPage, Session, SetBucketLock, SetBucketSetting, SetBucketTags,
+    SetObjectAcl, SetObjectLock, SetTags, SetVersioning, Tags, UploadPage, VersionPage,
+    VersionTags, WallTime, WriteLease,
 };
 use types::wire::recovery::ServerBackups;
 use types::wire::usage::QuotaCheck;
@@ -343,6 +343,7 @@ impl MetadataService for MetadataServer {
         list_versions(request: ListVersions) -> VersionPage;
         set_version_tags(request: SetTags, version: Option<ObjectVersion>) -> Option<ObjectVersion>;
         version_tags(bucket: BucketId, key: ObjectKey, version: Option<ObjectVersion>) -> VersionTags;
+        object_guards(bucket: BucketId, key: ObjectKey, version: Option<ObjectVersion>) -> Option<ObjectGuards>;
         create_locked_bucket(request: CreateBucket) -> Bucket;
         set_bucket_lock(request: SetBucketLock) -> ();
         set_object_lock(request: SetObjectLock, version: Option<ObjectVersion>) -> ();

@@ -31,6 +31,7 @@
 //!         what was deleted may be destroyed
 //!         gateways write continuation tokens of version 2
 //! 8       operators confirm a recovery key, or the key files that they keep; backups carry keys and settings
+//!         data set versions keep the last access control list and tags of an object that their bucket loses
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -112,6 +113,8 @@ pub const RACKS: u32 = 7;
 pub const RELABELLING: u32 = 7;
 /// There may be a recovery key, and backups carry keys and settings.
 pub const RECOVERY_KEYS: u32 = 8;
+/// Data set versions keep the last guards of an object that their bucket loses.
+pub const LAST_GUARDS: u32 = 8;
 
 /// The level of the cluster half.
 ///

@@ -29,9 +29,9 @@ use super::metadata::{
     CopyPart, CreateBucket, CreateUpload, Dataset, DeleteBucket, DeleteObject, DeletedObject,
     DropDataset, IssuedBlob, ListObjects, ListPage, ListParts, ListUploads, ListVersions,
     LocatedObject, LocatedVersion, Lookup, MetadataError, MetadataFuture, MetadataService,
-    NameDataset, NamedKey, ObjectVersion, PartPage, Session, SetBucketLock, SetBucketSetting,
-    SetBucketTags, SetObjectAcl, SetObjectLock, SetTags, SetVersioning, Tags, UploadPage,
-    VersionPage, VersionTags, WallTime, WriteLease,
+    NameDataset, NamedKey, ObjectGuards, ObjectVersion, PartPage, Session, SetBucketLock,
+    SetBucketSetting, SetBucketTags, SetObjectAcl, SetObjectLock, SetTags, SetVersioning, Tags,
+    UploadPage, VersionPage, VersionTags, WallTime, WriteLease,
 };
 use super::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyUses, NewNamedKey};
 use super::origin::{Origins, RequestOrigin};
@@ -327,6 +327,7 @@ calls! {
     ReadOnly list_versions(request: ListVersions) -> VersionPage;
     Idempotent set_version_tags(request: SetTags, version: Option<ObjectVersion>) -> Option<ObjectVersion>;
     ReadOnly version_tags(bucket: BucketId, key: ObjectKey, version: Option<ObjectVersion>) -> VersionTags;
+    ReadOnly object_guards(bucket: BucketId, key: ObjectKey, version: Option<ObjectVersion>) -> Option<ObjectGuards>;
     Idempotent set_bucket_setting(request: SetBucketSetting) -> ();
     ReadOnly bucket_setting(bucket: BucketId, kind: BucketSetting) -> Option<String>;
     ReadOnly named_key(bucket: BucketId, name: String) -> NamedKey;

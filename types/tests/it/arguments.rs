@@ -117,6 +117,7 @@ fn version_calls(line: &Line) {
     send(line.list_versions(versions::list_versions()));
     send(line.set_version_tags(stored("set-tags"), version));
     send(line.version_tags(BUCKET, key(), version));
+    send(line.object_guards(BUCKET, key(), version));
     send(line.set_bucket_setting(versions::set_setting()));
     send(line.bucket_setting(BUCKET, BucketSetting::Policy));
     send(line.set_object_acl(versions::set_object_acl(), version));

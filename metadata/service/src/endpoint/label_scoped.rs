@@ -24,9 +24,9 @@ use types::wire::metadata::{
     CopyPart, CreateBucket, CreateUpload, Dataset, DeleteBucket, DeleteObject, DeletedObject,
     DropDataset, IssuedBlob, ListObjects, ListPage, ListParts, ListUploads, ListVersions,
     LocatedObject, LocatedVersion, Lookup, MetadataError, MetadataFuture, NameDataset, NamedKey,
-    ObjectVersion, PartPage, Session, SetBucketLock, SetBucketSetting, SetBucketTags, SetObjectAcl,
-    SetObjectLock, SetTags, SetVersioning, Tags, UploadPage, VersionPage, VersionTags, WallTime,
-    WriteLease,
+    ObjectGuards, ObjectVersion, PartPage, Session, SetBucketLock, SetBucketSetting, SetBucketTags,
+    SetObjectAcl, SetObjectLock, SetTags, SetVersioning, Tags, UploadPage, VersionPage,
+    VersionTags, WallTime, WriteLease,
 };
 use types::wire::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyUses, NewNamedKey};
 use types::wire::policies::{HeldPolicy, PolicyChange, PolicyHolder, UserGroup};
@@ -437,6 +437,19 @@ impl MetadataService for LabelScoped {
         async move {
             let bucket = self.read(bucket).await?;
             self.server.version_tags(bucket, key, version).await
+        }
+        .boxed()
+    }
+
+    fn object_guards(
+        &self,
+        bucket: BucketId,
+        key: ObjectKey,
+        version: Option<ObjectVersion>,
+    ) -> MetadataFuture<'_, Option<ObjectGuards>> {
+        async move {
+            let bucket = self.read(bucket).await?;
+            self.server.object_guards(bucket, key, version).await
         }
         .boxed()
     }

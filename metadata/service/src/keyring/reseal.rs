@@ -3,7 +3,7 @@
 use super::{BucketKey, KeyError};
 use bytes::Bytes;
 use metadata_state::tables::{
-    BucketRow, ExtentRow, HeadRow, KeptHeadRow, KeptVersion, LabelDigests, ManifestRow,
+    BucketRow, ExtentRow, GuardsRow, HeadRow, KeptHeadRow, KeptVersion, LabelDigests, ManifestRow,
     OldVersionRow, PartRow, SealedRow, UploadRow,
 };
 use seal::manifest;
@@ -105,6 +105,18 @@ impl Resealer {
                     row: KeptHeadRow {
                         since: row.since,
                         head: self.head(key, &row.head)?,
+                        tags: row.tags.as_ref().map(reseal_tags).transpose()?,
+                    },
+                }
+            }
+            SealedRow::LastGuards { key, version, row } => {
+                let of = (key, *version);
+                let reseal_tags = |tags: &Bytes| self.value(RowKind::Tags, of, tags);
+                SealedRow::LastGuards {
+                    key: key.clone(),
+                    version: *version,
+                    row: GuardsRow {
+                        attributes: self.value(RowKind::Attributes, of, &row.attributes)?,
                         tags: row.tags.as_ref().map(reseal_tags).transpose()?,
                     },
                 }

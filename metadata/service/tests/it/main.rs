@@ -18,6 +18,7 @@ mod extremes;
 mod fallback;
 mod fixture;
 mod golden;
+mod guards;
 mod joining;
 mod label_names;
 mod lifecycle;

@@ -5,6 +5,7 @@ pub mod copy_source;
 pub mod datasets;
 pub mod deletion_plan;
 pub mod expiry;
+pub mod guards;
 pub mod label_names;
 pub mod listing;
 pub mod manifest;

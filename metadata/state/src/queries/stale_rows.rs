@@ -15,8 +15,8 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, HeadRow, KEPT_HEADS, KeptHeadRow, KeptVersion,
-    MANIFESTS, OldVersionRow, PARTS, ReadKey, SealedRow, TAGS, TableKey, UPLOADS, UploadRow,
-    decode_upload_key, prefix_end, setting_number,
+    LAST_GUARDS, MANIFESTS, OldVersionRow, PARTS, ReadKey, SealedRow, TAGS, TableKey, UPLOADS,
+    UploadRow, decode_upload_key, prefix_end, setting_number,
 };
 use types::codec;
 use types::id::{BucketId, VersionId};
@@ -237,6 +237,11 @@ impl StaleRowWalk {
         if row.head.manifest.is_some() {
             self.parts(rows, &key, row.head.version)?;
             self.manifest(rows, &key, &row.head)?;
+        }
+        let version = row.head.version;
+        if let Some(row) = LAST_GUARDS.get(rows, &version)? {
+            let key = key.clone();
+            self.look_at(SealedRow::LastGuards { key, version, row });
         }
         self.look_at(SealedRow::KeptHead { key, until, row });
         Ok(())

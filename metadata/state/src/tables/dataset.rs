@@ -61,6 +61,16 @@ pub struct KeptHeadRow {
     pub tags: Option<Bytes>,
 }
 
+/// The sealed values of an object version that decide who may read it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GuardsRow {
+    /// As in [`HeadRow::attributes`]. They have the owner and the access control list.
+    pub attributes: Bytes,
+    /// Its tags, if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tags: Option<Bytes>,
+}
+
 impl DatasetRow {
     /// Whether a key belongs to it.
     pub fn covers(&self, key: &ObjectKey) -> bool {

@@ -45,7 +45,7 @@ pub use cluster::{
     LabelWord, LayoutRow, NamedKeyRow, NodeRow, ReplacementRow, RingRow, TokenRow, TokenUse,
     TrailAnchorRow, TrustRow, UserRow,
 };
-pub use dataset::{DatasetRow, KeptHeadRow, NamedRevisionRow};
+pub use dataset::{DatasetRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
 pub use key::{
     ClusterIdKind, Descending, KEY_END, NamespaceIdKind, ReadKey, SweepKind, TableKey,
     decode_object_key, escape, prefix_end,
@@ -259,6 +259,8 @@ pub const KEPT_HEADS: Table<(BucketId, ObjectKey, u64), KeptHeadRow> =
 pub const KEPT_BY: Table<(BucketId, ObjectKey, u64), ()> = Table::new(0x6f, "kept by");
 /// Removed versions of data sets, with the cluster time of that, until nothing is left of them.
 pub const DROPPED_DATASETS: Table<BucketId, u64> = Table::new(0x70, "dropped data sets");
+/// What guarded an object version when its bucket lost it, if a kept head may say otherwise.
+pub const LAST_GUARDS: Table<VersionId, GuardsRow> = Table::new(0x74, "last guards");
 
 /// The key of an upload: bucket, object key, the revision at which it began.
 pub type UploadKey = (BucketId, ObjectKey, u64);

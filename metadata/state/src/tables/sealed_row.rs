@@ -1,9 +1,9 @@
 //! Rows with values that are sealed under their bucket's key. They are sealed again before that key can be destroyed.
 
 use super::{
-    BUCKET_SETTINGS, BUCKET_TAGS, Descending, HEADS, HeadRow, KEPT_HEADS, KeptHeadRow, KeptVersion,
-    LockRow, MANIFESTS, ManifestRow, OLD_VERSIONS, OldVersionRow, PARTS, PartRow, TAGS, UPLOADS,
-    UploadRow, setting_number,
+    BUCKET_SETTINGS, BUCKET_TAGS, Descending, GuardsRow, HEADS, HeadRow, KEPT_HEADS, KeptHeadRow,
+    KeptVersion, LAST_GUARDS, LockRow, MANIFESTS, ManifestRow, OLD_VERSIONS, OldVersionRow, PARTS,
+    PartRow, TAGS, UPLOADS, UploadRow, setting_number,
 };
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -96,6 +96,15 @@ pub enum SealedRow {
         /// The row.
         row: KeptHeadRow,
     },
+    /// What guarded a version last that only versions of data sets have.
+    LastGuards {
+        /// The object's key.
+        key: ObjectKey,
+        /// The version.
+        version: VersionId,
+        /// The row.
+        row: GuardsRow,
+    },
 }
 
 impl SealedRow {
@@ -130,6 +139,7 @@ impl SealedRow {
                     && row.tags.iter().all(sealed)
                     && head.extents.iter().all(|extent| wrapped(&extent.wrap))
             }
+            Self::LastGuards { row, .. } => sealed(&row.attributes) && row.tags.iter().all(sealed),
             // Nothing in a delete marker is sealed.
             Self::OldVersion { .. } => true,
         }
@@ -192,6 +202,7 @@ impl SealedRow {
             Self::KeptHead { key, until, row } => {
                 take(row, KEPT_HEADS.get(rows, &(bucket, key.clone(), *until))?)
             }
+            Self::LastGuards { version, row, .. } => take(row, LAST_GUARDS.get(rows, version)?),
         };
         Ok(there.then_some(now))
     }
@@ -225,6 +236,7 @@ impl SealedRow {
             Self::KeptHead { key, until, row } => {
                 KEPT_HEADS.put(txn, &(bucket, key.clone(), *until), row);
             }
+            Self::LastGuards { version, row, .. } => LAST_GUARDS.put(txn, version, row),
         }
     }
 }

@@ -6,8 +6,8 @@ use super::{Holds, Invariant, Rows};
 use crate::chronicle::Entry;
 use metadata::command::{Command, Commit, NamespaceCommand};
 use metadata::tables::{
-    BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, CLOCK, HEADS, KEKS, KEPT_HEADS, KeptVersion, MANIFESTS,
-    OLD_VERSIONS, PARTS, PAST_VERSIONS, TAGS, UPLOADS,
+    BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, CLOCK, HEADS, KEKS, KEPT_HEADS, KeptVersion,
+    LAST_GUARDS, MANIFESTS, OLD_VERSIONS, PARTS, PAST_VERSIONS, TAGS, UPLOADS,
 };
 use metadata::{Reply, StoreError};
 use seal::{manifest, row, wrap};
@@ -87,6 +87,11 @@ fn versions_in_use(rows: &Rows) -> Result<BTreeSet<u32>, StoreError> {
         sealed.push(kept.head.attributes);
         sealed.extend(kept.tags);
         wraps.extend(kept.head.extents.into_iter().map(|extent| extent.wrap));
+    }
+    for guards in LAST_GUARDS.scan(rows, &[]) {
+        let guards = guards?.1;
+        sealed.push(guards.attributes);
+        sealed.extend(guards.tags);
     }
     for past in PAST_VERSIONS.scan(rows, &[]) {
         let extents = past?.1.extents;

@@ -7,6 +7,7 @@
 mod bucket;
 mod dataset;
 mod error;
+mod guards;
 mod list;
 mod lookup;
 mod named_key;
@@ -30,6 +31,7 @@ pub use bucket::{
 };
 pub use dataset::{Dataset, DatasetObjects, DatasetSource, DropDataset, NameDataset};
 pub use error::{ExceededQuota, MetadataError};
+pub use guards::ObjectGuards;
 pub use list::{ListEntry, ListObjects, ListPage};
 pub use lookup::{LocatedObject, Lookup, LookupRange, MAX_EXTENTS, MAX_LOOKUPS};
 pub use named_key::NamedKey;
@@ -189,6 +191,17 @@ pub trait MetadataService: Send + Sync + 'static {
         key: ObjectKey,
         version: Option<ObjectVersion>,
     ) -> MetadataFuture<'_, VersionTags> {
+        let _ = (bucket, key, version);
+        unknown_call()
+    }
+    /// What guards a version, or the current one. `None`: there is no such object or version, or it is a delete marker.
+    /// A data set version has one version of each object, whatever `version` says. Linearizable.
+    fn object_guards(
+        &self,
+        bucket: BucketId,
+        key: ObjectKey,
+        version: Option<ObjectVersion>,
+    ) -> MetadataFuture<'_, Option<ObjectGuards>> {
         let _ = (bucket, key, version);
         unknown_call()
     }

@@ -46,6 +46,13 @@ fn kept_head() -> KeptHeadRow {
     }
 }
 
+fn last_guards() -> GuardsRow {
+    GuardsRow {
+        attributes: Bytes::from_static(b"sealed attributes"),
+        tags: Some(Bytes::from_static(b"sealed tags")),
+    }
+}
+
 pub(super) fn commands() -> Vec<(&'static str, NamespaceCommand)> {
     use NamespaceCommand as N;
     let clear = N::ClearDataset {
@@ -65,6 +72,18 @@ pub(super) fn commands() -> Vec<(&'static str, NamespaceCommand)> {
         kek_version: 2,
         rows: vec![resealed],
     });
+    let reseal_guards = N::Reseal(ResealRows {
+        bucket: BUCKET,
+        kek_version: 2,
+        rows: vec![ResealedRow {
+            was: [3; 32],
+            now: SealedRow::LastGuards {
+                key: key("a\0key/ä"),
+                version: VersionId::new([0x51; 16]),
+                row: last_guards(),
+            },
+        }],
+    });
     vec![
         ("name dataset", N::NameDataset(name(None))),
         (
@@ -74,6 +93,7 @@ pub(super) fn commands() -> Vec<(&'static str, NamespaceCommand)> {
         ("drop dataset", N::DropDataset(removal())),
         ("clear dataset", clear),
         ("reseal kept head", reseal),
+        ("reseal last guards", reseal_guards),
     ]
 }
 
@@ -147,4 +167,5 @@ pub(super) fn rows(golden: &mut Samples) {
     };
     let id = VersionId::new([0x51; 16]);
     golden.check_row("kept version", &VERSION_IDS, &id, &version);
+    golden.check_row("last guards", &LAST_GUARDS, &id, &last_guards());
 }

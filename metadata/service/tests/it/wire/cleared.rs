@@ -205,6 +205,7 @@ async fn all_about(
         told(remote.lookup_version(lookup.clone(), None).await),
         told(remote.list_versions(versions).await),
         told(remote.version_tags(bucket, key.clone(), None).await),
+        told(remote.object_guards(bucket, key.clone(), None).await),
         told(remote.set_versioning(set_versioning).await),
         told(remote.set_version_tags(tag_version, None).await),
         told(remote.delete_version(delete_version, None, upload).await),

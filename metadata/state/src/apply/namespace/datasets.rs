@@ -17,13 +17,14 @@ use super::{allocate_ids, next_revision, sessions, usage, versions};
 use crate::apply::{ApplyError, ApplyResult, level_checks};
 use crate::feature_level;
 use crate::queries::datasets::newest_dataset;
+use crate::queries::guards::guards_in_bucket;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BUCKET_NAMES, BUCKETS, DATASETS, DROPPED_DATASETS, DatasetRow, Descending, HeadRow, KEPT_BY,
-    KEPT_HEADS, KeptHeadRow, NAMED_REVISIONS, NamedRevisionRow, NamespaceIdKind, TAGS, TableKey,
-    VERSION_IDS, VersionRow,
+    KEPT_HEADS, KeptHeadRow, LAST_GUARDS, NAMED_REVISIONS, NamedRevisionRow, NamespaceIdKind, TAGS,
+    TableKey, VERSION_IDS, VersionRow,
 };
 use types::id::BucketId;
 use types::name::{BucketName, ObjectKey};
@@ -140,6 +141,28 @@ pub(super) fn keep(
     Ok(true)
 }
 
+/// Keeps what guards an object that its bucket loses at `revision`, and that has `kept` kept heads. Its access control
+/// list or its tags may have changed since those were kept.
+pub(super) fn keep_last_guards(
+    txn: &mut Txn<'_>,
+    key: &(BucketId, ObjectKey),
+    head: &HeadRow,
+    kept: u32,
+    revision: u64,
+) -> Result<(), StoreError> {
+    if kept == 0 || feature_level::of_namespace(txn)? < feature_level::LAST_GUARDS {
+        return Ok(());
+    }
+    // Usually the only kept head is from this very moment, and has the same values.
+    let kept_now = KEPT_HEADS.get(txn, &(key.0, key.1.clone(), revision))?;
+    if kept == 1 && kept_now.is_some_and(|row| row.head.version == head.version) {
+        return Ok(());
+    }
+    let guards = guards_in_bucket(txn, head)?;
+    LAST_GUARDS.put(txn, &head.version, &guards);
+    Ok(())
+}
+
 /// Whether versions of data sets will keep an object that its bucket is about to lose.
 pub(super) fn will_be_kept(
     rows: &impl Rows,
@@ -220,6 +243,9 @@ fn pass_on(
         ..version
     };
     if count == 0 && version.superseded.is_some() {
+        if LAST_GUARDS.contains(txn, &kept.head.version)? {
+            LAST_GUARDS.delete(txn, &kept.head.version);
+        }
         usage::release_kept(txn, key.0, kept.head.length)?;
         return versions::release(txn, &kept.head, version, revision);
     }

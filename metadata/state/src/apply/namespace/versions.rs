@@ -77,7 +77,7 @@ pub(in crate::apply) fn end_current(
     {
         check_unlocked(&null.version)?;
         take_out(txn, &null);
-        let_go(txn, null.version, revision)?;
+        let_go(txn, key, null.version, revision)?;
     }
     let Some(head) = head else {
         return match versioning {
@@ -99,7 +99,7 @@ pub(in crate::apply) fn end_current(
     } else {
         let version = KeptVersion::Object(head);
         check_unlocked(&version)?;
-        let_go(txn, version, revision)
+        let_go(txn, key, version, revision)
     }
 }
 
@@ -176,7 +176,7 @@ pub(in crate::apply) fn remove(
             marker => put_old(txn, &next.key, next.born, None, marker),
         }
     }
-    let_go(txn, found.version, revision)
+    let_go(txn, &found.key, found.version, revision)
 }
 
 /// Keeps a version as it is for versions of data sets, before its tags or values change at a revision.
@@ -235,7 +235,12 @@ fn take_out(txn: &mut Txn<'_>, found: &FoundVersion) {
 }
 
 /// Lets go of a version. Unless a version of a data set has it, its data is [released](release).
-fn let_go(txn: &mut Txn<'_>, version: KeptVersion, revision: u64) -> Result<(), StoreError> {
+fn let_go(
+    txn: &mut Txn<'_>,
+    key: &(BucketId, ObjectKey),
+    version: KeptVersion,
+    revision: u64,
+) -> Result<(), StoreError> {
     let now_ms = cluster_time_ms(txn)?;
     let head = match version {
         KeptVersion::Object(head) => head,
@@ -243,8 +248,9 @@ fn let_go(txn: &mut Txn<'_>, version: KeptVersion, revision: u64) -> Result<(), 
             return past_versions::record_past_marker(txn, now_ms, marker.version, revision);
         }
     };
-    tags::drop(txn, &head);
     let version = VERSION_IDS.get(txn, &head.version)?.unwrap_or_default();
+    datasets::keep_last_guards(txn, key, &head, version.kept, revision)?;
+    tags::drop(txn, &head);
     let version = VersionRow {
         superseded: Some(revision),
         ..version

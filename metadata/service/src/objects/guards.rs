@@ -1,0 +1,42 @@
+//! What guards an object: its tags, its owner and its access control list. No data key is opened for it.
+
+use crate::server::{MetadataServer, report_damaged};
+use metadata_state::queries::guards::find_guards;
+use types::Attributes;
+use types::id::BucketId;
+use types::name::ObjectKey;
+use types::wire::metadata::{MetadataError, ObjectGuards, ObjectVersion, Tags};
+
+impl MetadataServer {
+    pub(crate) async fn object_guards(
+        &self,
+        bucket: BucketId,
+        key: ObjectKey,
+        version: Option<ObjectVersion>,
+    ) -> Result<Option<ObjectGuards>, MetadataError> {
+        let asked = (bucket, key.clone());
+        let found = self.read(move |store| find_guards(store, &asked, version));
+        let Some(found) = found.await?? else {
+            return Ok(None);
+        };
+        let (bucket, version, row) = (found.bucket, found.version, found.row);
+        let opener = self.opener(bucket, &row.attributes).await?;
+        let attributes: Attributes = opener
+            .open_attributes(&key, version, &row.attributes)
+            .map_err(|error| report_damaged("the attributes of an object", bucket, error))?;
+        let tags = match row.tags {
+            None => Tags::default(),
+            Some(sealed) => {
+                let opener = self.opener(bucket, &sealed).await?;
+                opener
+                    .open_tags(&key, version, &sealed)
+                    .map_err(|error| report_damaged("an object's tags", bucket, error))?
+            }
+        };
+        Ok(Some(ObjectGuards {
+            tags,
+            owner: attributes.owner,
+            acl: attributes.acl,
+        }))
+    }
+}
