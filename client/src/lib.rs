@@ -43,6 +43,7 @@ mod lock;
 mod nodes;
 mod object_lock;
 mod read;
+mod release;
 mod retry;
 mod session;
 mod task;

@@ -355,6 +355,7 @@ pub(crate) mod tests {
             settings: Vec::new(),
             lock: None,
             dataset: None,
+            owner_only: false,
         }
     }
 

@@ -113,6 +113,7 @@ mod tests {
             settings: Vec::new(),
             lock: None,
             dataset: None,
+            owner_only: false,
         }
     }
 

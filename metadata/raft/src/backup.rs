@@ -12,12 +12,14 @@
 
 mod folder;
 mod restore;
+mod ring_sealer;
 
 pub use folder::{
     BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, StoredBackup,
     stored_backups,
 };
 pub use restore::Restore;
+pub use ring_sealer::RingSealer;
 
 use super::node::RaftNode;
 use super::rebuild::RebuildError;

@@ -36,7 +36,7 @@ mod type_config;
 
 pub use backup::{
     BackupAttachments, BackupDescription, BackupError, DESCRIPTION_FILE, KEYS_FILE, Restore,
-    SETTINGS_FILE, SNAPSHOT_FILE, StoredBackup, stored_backups,
+    RingSealer, SETTINGS_FILE, SNAPSHOT_FILE, StoredBackup, stored_backups,
 };
 pub use config::NodeConfig;
 pub use network::{MessageFaults, Network, PeerChannel, RaftCallHandler};

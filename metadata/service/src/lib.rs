@@ -72,8 +72,10 @@ pub use metadata_state::queries::{
     object_lookup, ring_seals, sharing_rules, stale_rows, upload_queries, version_list, versions,
 };
 pub use metadata_state::reply::{Refusal, Reply};
-pub use metadata_state::restore::access_list::{AccessList, AccessSource, OpenAccessListError};
+pub use metadata_state::restore::access_list::{AccessList, OpenAccessListError};
 pub use metadata_state::restore::archived_group_table::{ArchivedGroupTable, ArchivedTableError};
+pub use metadata_state::restore::bucket_report::{BucketChange, ClosedBecause, RestoredBucket};
+pub use metadata_state::restore::restored_access::{AccessSource, RestoredAccess, UnknownChanges};
 pub use metadata_state::restore::restored_rows::RestoredServer;
 pub use metadata_state::store::txn::{self, Rows, Txn};
 pub use metadata_state::store::{ChangeSet, OpenOutcome, Store, StoreError};

@@ -349,6 +349,7 @@ impl MetadataService for MetadataServer {
         set_object_lock(request: SetObjectLock, version: Option<ObjectVersion>) -> ();
         delete_governed_version(request: DeleteObject, version: ObjectVersion) -> DeletedObject;
         raise_label(bucket: BucketId, from: Label, to: Label) -> ();
+        release_bucket(bucket: BucketId) -> ();
         name_dataset(request: NameDataset) -> Dataset;
         drop_dataset(request: DropDataset) -> ();
         datasets(bucket: BucketId) -> Vec<Dataset>;

@@ -32,6 +32,7 @@
 //!         gateways write continuation tokens of version 2
 //! 8       operators confirm a recovery key, or the key files that they keep; backups carry keys and settings
 //!         data set versions keep the last access control list and tags of an object that their bucket loses
+//!         changes of objects and locks are recorded for a restore, which may leave buckets open to their owners alone
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -115,6 +116,8 @@ pub const RELABELLING: u32 = 7;
 pub const RECOVERY_KEYS: u32 = 8;
 /// Data set versions keep the last guards of an object that their bucket loses.
 pub const LAST_GUARDS: u32 = 8;
+/// Changes of objects and locks are recorded for a restore, and buckets that it has closed may be released.
+pub const CLOSINGS: u32 = 8;
 
 /// The level of the cluster half.
 ///

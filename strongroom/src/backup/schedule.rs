@@ -163,6 +163,7 @@ mod tests {
             let key_files = KeyFilesState::NotNeeded;
             let status = RecoveryStatus {
                 deletions_held: false,
+                owner_only_buckets: 0,
                 keys: KeptKeys {
                     recovery_key,
                     key_files,

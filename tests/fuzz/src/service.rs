@@ -58,6 +58,7 @@ fn bucket() -> Bucket {
         settings: Vec::new(),
         lock: Some(Default::default()),
         dataset: None,
+        owner_only: false,
     }
 }
 

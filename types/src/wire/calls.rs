@@ -337,6 +337,7 @@ calls! {
     Idempotent delete_governed_version(request: DeleteObject, version: ObjectVersion) -> DeletedObject;
     Idempotent set_object_acl(request: SetObjectAcl, version: Option<ObjectVersion>) -> Option<ObjectVersion>;
     Idempotent raise_label(bucket: BucketId, from: Label, to: Label) -> ();
+    Idempotent release_bucket(bucket: BucketId) -> ();
     Idempotent name_dataset(request: NameDataset) -> Dataset;
     Idempotent drop_dataset(request: DropDataset) -> ();
     ReadOnly datasets(bucket: BucketId) -> Vec<Dataset>;
@@ -473,6 +474,7 @@ calls! {
     Idempotent recovery_status() -> RecoveryStatus;
     Idempotent confirm_recovery_key(key: RecoveryPublicKey) -> bool;
     Idempotent confirm_key_files(proof: KeyFilesProof) -> ();
+    Idempotent release_restored_bucket(bucket: BucketId) -> ();
 }
 
 calls! {

@@ -6,7 +6,7 @@
 
 use super::metadata::{MetadataFuture, WallTime};
 use crate::codec::is_default;
-use crate::id::NodeId;
+use crate::id::{BucketId, NodeId};
 use crate::label::LengthPrefixedHasher;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -161,6 +161,9 @@ pub struct RecoveryStatus {
     pub backups: ServerBackups,
     /// Whether the cluster was restored, and nothing is deleted until an operator releases that.
     pub deletions_held: bool,
+    /// How many buckets a restore has left open to their owners alone.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub owner_only_buckets: u64,
 }
 
 /// Records what operators keep for a restore. Servers of older builds answer [`MetadataError::NoSuchCall`].
@@ -176,4 +179,7 @@ pub trait Recovery: Send + Sync + 'static {
 
     /// Records that an operator keeps key files with the ring key in use.
     fn confirm_key_files(&self, proof: KeyFilesProof) -> MetadataFuture<'_, ()>;
+
+    /// Opens a bucket again that a restore has left open to its owner alone.
+    fn release_restored_bucket(&self, bucket: BucketId) -> MetadataFuture<'_, ()>;
 }

@@ -124,6 +124,7 @@ fn version_calls(line: &Line) {
     send(line.name_dataset(datasets::name_dataset()));
     send(line.drop_dataset(datasets::drop_dataset()));
     send(line.raise_label(BUCKET, Label::default(), super::label()));
+    send(line.release_bucket(BUCKET));
     send(line.datasets(BUCKET));
     send(line.signed_list(BUCKET, Some("a".to_owned())));
 }
@@ -296,6 +297,7 @@ fn member_calls(line: &Line) {
     send(line.recovery_status());
     send(line.confirm_recovery_key(super::recovery::key()));
     send(line.confirm_key_files(super::recovery::proof()));
+    send(line.release_restored_bucket(BUCKET));
     send(line.trail(Some(super::trail::position())));
     send(line.trail_anchors());
     send(line.enrol(stored("enrol")));

@@ -57,6 +57,7 @@ fn messages_about_datasets() {
         settings: Vec::new(),
         lock: Some(BucketLock::default()),
         dataset: None,
+        owner_only: false,
     };
     golden("bucket-of-dataset", &datasets[0].as_bucket(bucket));
     let usage = Usage {

@@ -122,6 +122,7 @@ fn attributes_and_buckets() {
             settings: Vec::new(),
             lock: None,
             dataset: None,
+            owner_only: false,
         },
     );
 }

@@ -22,6 +22,7 @@ fn messages_about_recovery_stay_the_same() {
     let (recovery_key, ring) = (Some(key().id()), 2);
     let status = RecoveryStatus {
         deletions_held: true,
+        owner_only_buckets: 0,
         keys: KeptKeys {
             recovery_key,
             key_files: KeyFilesState::NotNeeded,

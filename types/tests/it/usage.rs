@@ -37,6 +37,7 @@ fn messages_stay_the_same() {
         settings: Vec::new(),
         lock: None,
         dataset: None,
+        owner_only: false,
     };
     let counts = [UsageCount::Counting, UsageCount::Counted(usage)];
     let buckets = counts.map(|usage| BucketUsage {

@@ -80,6 +80,7 @@ fn answers_about_versions() {
         settings: Vec::new(),
         lock: None,
         dataset: None,
+        owner_only: false,
     };
     let states = [Versioning::Enabled, Versioning::Suspended];
     golden("buckets-with-versions", &states.map(bucket));

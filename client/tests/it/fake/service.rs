@@ -33,6 +33,7 @@ pub(crate) fn bucket(profile: Profile) -> Bucket {
         settings: Vec::new(),
         lock: None,
         dataset: None,
+        owner_only: false,
     }
 }
 

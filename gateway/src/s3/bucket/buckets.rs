@@ -381,6 +381,7 @@ mod tests {
             settings: Vec::new(),
             lock: None,
             dataset: None,
+            owner_only: false,
         };
         (1..).zip(names).map(bucket).collect()
     }

@@ -3,7 +3,7 @@
 //! A restore begins a new log where the backup ends, with one new server. That server can vote freely, because its id
 //! is new.
 
-use super::{BackupDescription, BackupError, folder_disk, open};
+use super::{BackupDescription, BackupError, RingSealer, folder_disk, open};
 use crate::rebuild;
 use crate::state_machine::ApplyLock;
 use crate::storage::blocking::BlockingMode;
@@ -142,6 +142,10 @@ impl<'a> Restore<'a> {
             access: &access,
             access_as_backed_up: self.access_as_backed_up,
             recovery_key: self.recovery_key.as_ref(),
+            sealer: &RingSealer {
+                provider: &*self.provider,
+                rings: self.rings,
+            },
         };
         let made = restore_rows(&mut txn, self.wall, address, entry, &since)?;
         let node = made.node.get();

@@ -288,6 +288,11 @@ impl CallAudit {
 }
 
 impl MetadataServer {
+    /// Whether this server records calls.
+    pub(crate) fn is_audited(&self) -> bool {
+        (self.audit.get()).is_some_and(|audit| audit.mode == AuditMode::On)
+    }
+
     /// Begins the record of a call, if calls are recorded and this one is among them.
     ///
     /// # Errors

@@ -272,6 +272,15 @@ impl MetadataService for LabelScoped {
         .boxed()
     }
 
+    fn release_bucket(&self, bucket: BucketId) -> MetadataFuture<'_, ()> {
+        async move {
+            self.server
+                .release_bucket(self.written(bucket).await?)
+                .await
+        }
+        .boxed()
+    }
+
     about_two_buckets! {
         copy_object(CopyObject) -> WallTime;
         copy_part(CopyPart) -> WallTime;

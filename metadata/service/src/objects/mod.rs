@@ -9,6 +9,7 @@ mod key_destruction;
 pub(crate) mod object_lock;
 pub(crate) mod read;
 mod relabel;
+mod release;
 mod settings;
 pub(crate) mod signed_list;
 pub(crate) mod tags;

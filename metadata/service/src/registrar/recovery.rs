@@ -7,8 +7,9 @@ use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::DELETION_HOLD;
+use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
 use std::sync::{MutexGuard, PoisonError};
+use types::id::BucketId;
 use types::wire::metadata::{MetadataError, MetadataFuture};
 use types::wire::recovery::{
     KeyFilesProof, KeyFilesState, Recovery, RecoveryPublicKey, RecoveryStatus, ServerBackups,
@@ -25,14 +26,27 @@ impl MetadataServer {
         let Some(backups) = self.own_backups().clone() else {
             return Ok(None);
         };
-        let read = |store: &Store| Ok((kept_keys(store)?, DELETION_HOLD.contains(store, &())?));
-        let (keys, deletions_held) = self.read(read).await?;
-        Ok(Some(RecoveryStatus {
-            keys,
-            backups,
-            deletions_held,
-        }))
+        let read = |store: &Store| {
+            Ok(Some(RecoveryStatus {
+                keys: kept_keys(store)?,
+                backups,
+                deletions_held: DELETION_HOLD.contains(store, &())?,
+                owner_only_buckets: count_owner_only(store)?,
+            }))
+        };
+        self.read(read).await
     }
+}
+
+fn count_owner_only(store: &Store) -> Result<u64, StoreError> {
+    // Only a restore closes buckets.
+    if !INCARNATION.contains(store, &())? {
+        return Ok(0);
+    }
+    let buckets = BUCKETS.scan(store, &[]);
+    buckets
+        .map(|row| Ok(u64::from(row?.1.bucket.owner_only)))
+        .sum()
 }
 
 impl Registrar {
@@ -86,5 +100,9 @@ impl Recovery for DowntimeOperator {
             let confirm = RecoveryCommand::ConfirmKeyFiles { ring: proof.ring };
             self.registrar.propose_recovery(confirm).await.map(drop)
         })
+    }
+
+    fn release_restored_bucket(&self, bucket: BucketId) -> MetadataFuture<'_, ()> {
+        Box::pin(self.server().release_bucket(bucket))
     }
 }

@@ -2,9 +2,11 @@
 
 use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::restore::access_list::{AccessHolders, AccessList};
+use metadata_state::restore::noted_buckets::{SettingDocuments, WantedSetting};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::wire::accounts::PolicyDocument;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::SealedAccess;
 
@@ -16,6 +18,8 @@ const READ_AGAIN_FACTOR: u32 = 20;
 #[derive(Debug)]
 pub(crate) struct CachedAccessList {
     who: AccessHolders,
+    /// Kept so that each document is opened once.
+    documents: Arc<SettingDocuments>,
     version: u64,
     /// The ring key under which it was sealed. A list under an erased one opens nowhere.
     ring: u32,
@@ -41,8 +45,8 @@ impl MetadataServer {
             return Ok(None);
         }
         let read = Instant::now();
-        let wall = self.log.wall_now();
-        let list = self.read(move |rows| AccessList::read(rows, wall)).await?;
+        let opened = held.as_ref().map(|held| Arc::clone(&held.documents));
+        let list = self.read_access_list(opened.unwrap_or_default()).await?;
         let ring = self.keys.used_version();
         let is_same = |held: &&CachedAccessList| held.ring == ring && held.who == *list.who();
         let same = held.as_ref().filter(is_same);
@@ -52,6 +56,7 @@ impl MetadataServer {
         };
         *held = Some(CachedAccessList {
             who: list.who().clone(),
+            documents: Arc::new(list.documents.clone()),
             version,
             ring,
             read,
@@ -62,6 +67,34 @@ impl MetadataServer {
         }
         let sealed = self.keys.seal_list(&list.encode());
         Ok(Some(SealedAccess { version, sealed }))
+    }
+
+    /// The list with its documents. They are in plain text inside its seal, because a backup may lack the version of
+    /// the bucket's key that they are stored under.
+    async fn read_access_list(
+        &self,
+        opened: Arc<SettingDocuments>,
+    ) -> Result<AccessList, MetadataError> {
+        let (wall, audit) = (self.log.wall_now(), self.is_audited());
+        let read = self.read(move |rows| AccessList::read(rows, wall, audit, &opened));
+        let (mut list, wanted) = read.await?;
+        for WantedSetting {
+            bucket,
+            setting,
+            sealed,
+        } in wanted
+        {
+            match self.open_setting(bucket, setting.kind, &sealed).await {
+                Ok(text) => {
+                    list.documents
+                        .insert(setting.revision, PolicyDocument(text));
+                }
+                // The rest of the list must not wait for it. Without the document, a restore closes the bucket.
+                Err(MetadataError::RowDamaged | MetadataError::NoSuchBucket) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(list)
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod approvals;
 mod audit_trails;
+mod closings;
 mod datasets;
 mod destruction;
 mod downtime;
@@ -290,6 +291,7 @@ fn bucket() -> Bucket {
         settings: Vec::new(),
         lock: None,
         dataset: None,
+        owner_only: false,
     }
 }
 
@@ -526,7 +528,7 @@ fn commands_are_readable_for_ever() {
     for (name, command) in later
         .chain(rekey::commands())
         .chain(relabel::commands())
-        .chain([destruction::deletion()])
+        .chain([destruction::deletion(), closings::release()])
     {
         check(name, command);
     }
@@ -956,6 +958,7 @@ fn rows_are_readable_for_ever() {
     lifecycle::rows(&mut golden);
     object_lock::rows(&mut golden);
     datasets::rows(&mut golden);
+    closings::rows(&mut golden);
     golden.finish();
 }
 

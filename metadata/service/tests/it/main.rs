@@ -7,6 +7,7 @@ mod audit_trails;
 mod bootstrap;
 mod bucket_keys;
 mod certificates;
+mod closings;
 mod conditional;
 mod copied_parts;
 mod copies;

@@ -210,6 +210,7 @@ fn bucket(id: BucketId) -> BucketRow {
             settings: Vec::new(),
             lock: None,
             dataset: None,
+            owner_only: false,
         },
         kek_version: 1,
         live_keks: vec![1],

@@ -481,11 +481,16 @@ fn locks_survive_a_restore() {
     committed(&world.commit(&put));
     world.machine.tick(6000);
     let mut txn = world.machine.store.begin();
+    let provider = seal::provider::default();
     let notes = RecoveryNotes {
         noted: &[],
         access: &[],
         access_as_backed_up: true,
         recovery_key: None,
+        sealer: &strongroom_metadata::raft::RingSealer {
+            provider: &*provider,
+            rings: &[],
+        },
     };
     let restored = restore_rows(&mut txn, WallTime(2 * START), "a:1".into(), 9, &notes);
     restored.unwrap();

@@ -557,7 +557,7 @@ async fn who_was_shut_out_since_a_backup_stays_out() {
     let monday = folder.path().join("monday");
     let place = with(Some(noted.sealed.to_vec()));
     let restored = place.restore_for(&monday, &[ring()], false).await.unwrap();
-    assert!(matches!(restored.access, AccessSource::Noted(_)));
+    assert!(matches!(restored.access.source, AccessSource::Noted(_)));
     let node = place.start(restored.node).await;
     let (keys, servers) = admitted(&node);
     assert_eq!(keys, ["KEEPS"]);
@@ -575,7 +575,7 @@ async fn who_was_shut_out_since_a_backup_stays_out() {
     for access in [None, Some(forged)] {
         let place = with(access);
         let restored = place.restore_for(&monday, &[ring()], false).await.unwrap();
-        assert_eq!(restored.access, AccessSource::Nowhere);
+        assert_eq!(restored.access.source, AccessSource::Nowhere);
         let node = place.start(restored.node).await;
         assert_eq!(admitted(&node), (vec![], vec![restored.node]));
         assert_eq!(open_roles(&node), Vec::<String>::new());
@@ -587,7 +587,7 @@ async fn who_was_shut_out_since_a_backup_stays_out() {
     }
     let place = with(None);
     let restored = place.restore_for(&monday, &[ring()], true).await.unwrap();
-    assert_eq!(restored.access, AccessSource::Backup);
+    assert_eq!(restored.access.source, AccessSource::Backup);
     let node = place.start(restored.node).await;
     assert_eq!(admitted(&node).0.len(), 4);
     assert_eq!(open_roles(&node).len(), 3);

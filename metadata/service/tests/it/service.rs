@@ -44,8 +44,15 @@ impl Gateway {
     }
 
     pub(crate) async fn over(machine: Machine, config: ServerConfig) -> Self {
-        let ring = vec![seal::RingKey::random(1)];
-        let keys = Keyring::new(seal::provider::default(), ring);
+        Self::over_ring(machine, config, seal::RingKey::random(1)).await
+    }
+
+    pub(crate) async fn over_ring(
+        machine: Machine,
+        config: ServerConfig,
+        ring: seal::RingKey,
+    ) -> Self {
+        let keys = Keyring::new(seal::provider::default(), vec![ring]);
         let log = MemoryLog(machine, Outage::default());
         let server = MetadataServer::start(log, keys, config);
         let node = server.admit_node().await.unwrap();

@@ -33,6 +33,8 @@ pub(crate) use crate::apply::cluster::roles::forget_role;
 pub use crate::apply::cluster::slot_moves::MAX_MOVES;
 pub(crate) use crate::apply::cluster::slot_moves::{any_group, reopen_group};
 pub use crate::apply::namespace::blobs::MAX_COMMIT_ROWS;
+pub use crate::apply::namespace::closings::MAX_LOCK_CHANGES;
+pub(crate) use crate::apply::namespace::closings::restore_lock;
 pub use crate::apply::namespace::datasets::MAX_DATASETS;
 pub use crate::apply::namespace::key_rotation::MAX_LIVE_KEKS;
 pub use crate::apply::namespace::lifecycle::MAX_EXPIRED;

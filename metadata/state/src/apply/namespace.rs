@@ -4,6 +4,7 @@
 
 mod attributes;
 pub(crate) mod blobs;
+pub(crate) mod closings;
 mod copy;
 pub(crate) mod datasets;
 mod deletion_hold;
@@ -57,6 +58,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceComman
         NamespaceCommand::RetireBucketId { bucket } => retire_bucket_id(txn, *bucket),
         NamespaceCommand::ForgetBucketId { bucket } => forget_bucket_id(txn, *bucket),
         NamespaceCommand::ReleaseDeletions => deletion_hold::release_deletions(txn),
+        NamespaceCommand::ReleaseBucket { bucket } => closings::release(txn, *bucket),
         NamespaceCommand::LearnGroups { groups } => learn_groups(txn, groups),
         NamespaceCommand::RaiseEpoch {
             group,
@@ -281,6 +283,7 @@ fn make_bucket(txn: &mut Txn<'_>, wall: WallTime, make: &MakeBucket) -> ApplyRes
         settings: Vec::new(),
         lock: make.locked.then(BucketLock::default),
         dataset: None,
+        owner_only: false,
     };
     let row = BucketRow {
         bucket: bucket.clone(),
@@ -315,6 +318,7 @@ fn delete_bucket(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
     }
     uploads::mark_bucket_deleted(txn, id)?;
     usage::end_bucket(txn, id)?;
+    closings::note_deletion(txn, &row)?;
     BUCKETS.delete(txn, &id);
     BUCKET_TAGS.delete(txn, &id);
     settings::clear(txn, &row.bucket);

@@ -62,6 +62,11 @@ pub enum NamespaceCommand {
     },
     /// Releases deletions that are held since a restore.
     ReleaseDeletions,
+    /// Opens a bucket again that a restore has left open to its owner alone. Needs level 8.
+    ReleaseBucket {
+        /// The bucket.
+        bucket: BucketId,
+    },
     /// Tells the namespace about groups that commits may name.
     LearnGroups {
         /// The groups. Known ones stay as they are.

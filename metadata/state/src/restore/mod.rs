@@ -2,4 +2,12 @@
 
 pub mod access_list;
 pub mod archived_group_table;
+mod bucket_closings;
+mod bucket_labels;
+pub mod bucket_report;
+pub mod bucket_sealer;
+mod cluster_closings;
+pub mod noted_buckets;
+mod object_locks;
+pub mod restored_access;
 pub mod restored_rows;

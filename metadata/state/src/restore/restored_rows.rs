@@ -9,6 +9,7 @@
 //! sessions       are removed, with leases and tokens; gateways open new ones
 //! approvals      are removed, since they may have been used; the rule that two operators approve stays
 //! access         goes to those who had it last, if storage servers know it (`access_list.rs`); otherwise to nobody
+//! buckets        keep the labels, settings and locks that they got since, or are closed (`bucket_closings.rs`)
 //! certificates   of storage servers and gateways are registered again when they are used; some were renewed since
 //! servers        all earlier metadata servers are out, and one new one is in
 //! recovery key   is the one that has opened the backup, if that is newer than the one in the rows
@@ -22,10 +23,11 @@
 
 use crate::apply::{forget_server_certificates, reopen_group};
 use crate::feature_level;
-use crate::restore::access_list;
-use crate::restore::access_list::{AccessList, AccessSource};
+use crate::restore::access_list::AccessList;
 use crate::restore::archived_group_table;
 use crate::restore::archived_group_table::ArchivedGroupTable;
+use crate::restore::bucket_sealer::BucketSealer;
+use crate::restore::restored_access::{RestoredAccess, restore_access};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
@@ -60,12 +62,12 @@ pub enum RestoreRowsError {
 }
 
 /// A metadata server that was restored from a backup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoredServer {
     /// Its id.
     pub node: NodeId,
-    /// How it is known who has access.
-    pub access: AccessSource,
+    /// Who has access, and what stays closed.
+    pub access: RestoredAccess,
 }
 
 /// What is known besides the backup.
@@ -78,6 +80,8 @@ pub struct RecoveryNotes<'a> {
     pub access_as_backed_up: bool,
     /// The recovery key that has opened the backup. It may be newer than the one in the rows.
     pub recovery_key: Option<&'a RecoveryPublicKey>,
+    /// Seals what the lists change in buckets.
+    pub sealer: &'a dyn BucketSealer,
 }
 
 /// Changes the rows to those of a cluster that goes on from them, with one metadata server at this address.
@@ -93,8 +97,9 @@ pub fn restore_rows(
 ) -> Result<RestoredServer, RestoreRowsError> {
     let noted = since.noted;
     archived_group_table::apply_later_tables(txn, wall, noted)?;
-    // This needs the rows to still have the backup's time.
-    let access = access_list::restore_access(txn, wall, since.access, since.access_as_backed_up)?;
+    // This needs the rows to still have the backup's time and feature level.
+    let as_backed_up = since.access_as_backed_up;
+    let access = restore_access(txn, wall, since.access, as_backed_up, since.sealer)?;
     let before = INCARNATION.get(txn, &())?;
     let before = before.max(NAMESPACE_INCARNATION.get(txn, &())?);
     let seen = noted.iter().map(|noted| noted.table.incarnation());

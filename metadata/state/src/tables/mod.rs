@@ -8,6 +8,7 @@
 //! Tables below 0x40 belong to the cluster half, the others to the namespace half.
 
 mod bucket_label;
+mod closings;
 mod cluster;
 mod dataset;
 mod key;
@@ -40,6 +41,7 @@ use types::wire::policies::PolicyHolder;
 use types::wire::trail::TrailHead;
 
 pub use bucket_label::{EarlierLabel, LabelDigests};
+pub use closings::{BucketChangesRow, ChangeMarks, LockChangeRow};
 pub use cluster::{
     AccessKeyRow, ApprovalRow, CertificateRow, DestructionRow, DrainRow, KekRow, LabelNamesRow,
     LabelWord, LayoutRow, NamedKeyRow, NodeRow, ReplacementRow, RingRow, TokenRow, TokenUse,
@@ -261,6 +263,11 @@ pub const KEPT_BY: Table<(BucketId, ObjectKey, u64), ()> = Table::new(0x6f, "kep
 pub const DROPPED_DATASETS: Table<BucketId, u64> = Table::new(0x70, "dropped data sets");
 /// What guarded an object version when its bucket lost it, if a kept head may say otherwise.
 pub const LAST_GUARDS: Table<VersionId, GuardsRow> = Table::new(0x74, "last guards");
+
+/// What a restore has to know about a bucket's past.
+pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");
+/// The last changes of versions' locks, by number, the newest first.
+pub const LOCK_CHANGES: Table<Descending, LockChangeRow> = Table::new(0x72, "lock changes");
 
 /// The key of an upload: bucket, object key, the revision at which it began.
 pub type UploadKey = (BucketId, ObjectKey, u64);

@@ -37,6 +37,10 @@ pub struct Bucket {
     /// Present if it is a version of a data set, which nobody can change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dataset: Option<DatasetSource>,
+    /// Whether it is open to its owner alone, whatever policies and access control lists grant. A restore sets this if
+    /// it cannot repeat what was closed after the backup. A data set version has the value of its bucket.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub owner_only: bool,
 }
 
 impl Bucket {

@@ -272,6 +272,12 @@ pub trait MetadataService: Send + Sync + 'static {
         unknown_call()
     }
 
+    /// Ends [`Bucket::owner_only`], for the bucket's owner.
+    fn release_bucket(&self, bucket: BucketId) -> MetadataFuture<'_, ()> {
+        let _ = bucket;
+        unknown_call()
+    }
+
     /// Makes a version of a data set.
     fn name_dataset(&self, request: NameDataset) -> MetadataFuture<'_, Dataset> {
         let _ = request;

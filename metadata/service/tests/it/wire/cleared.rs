@@ -207,6 +207,7 @@ async fn all_about(
         told(remote.version_tags(bucket, key.clone(), None).await),
         told(remote.object_guards(bucket, key.clone(), None).await),
         told(remote.set_versioning(set_versioning).await),
+        told(remote.release_bucket(bucket).await),
         told(remote.set_version_tags(tag_version, None).await),
         told(remote.delete_version(delete_version, None, upload).await),
         told(remote.lookup(lookup.clone()).await),

@@ -26,6 +26,7 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetAttributes) -> ApplyResu
     head.attributes = set.attributes.clone();
     let name = head.name();
     versions::update(txn, found);
+    super::closings::note_object_access(txn, set.bucket)?;
     Ok(match bucket.bucket.versioning {
         Versioning::Unversioned => Reply::Done,
         _ => Reply::Version(name),

@@ -48,6 +48,7 @@ pub(super) fn check_removal(
     bypass: bool,
 ) -> Result<RemovableVersion, ApplyError> {
     if let KeptVersion::Object(head) = &found.version {
+        super::closings::check_removal(rows, found.key.0)?;
         if head.lock.legal_hold == Some(LegalHold::On) {
             return Err(Refusal::VersionLocked { left_ms: None }.into());
         }
@@ -142,6 +143,7 @@ pub(super) fn set(txn: &mut Txn<'_>, set: &SetObjectLock) -> ApplyResult {
     }
     next_revision(txn)?;
     super::versions::update(txn, found);
+    super::closings::note_lock(txn, set)?;
     Ok(Reply::Done)
 }
 

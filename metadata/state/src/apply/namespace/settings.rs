@@ -32,6 +32,7 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyR
         note_lifecycle(txn, set.bucket, set.sealed.is_some())?;
     }
     BUCKETS.put(txn, &set.bucket, &row);
+    super::closings::note_setting(txn, set)?;
     Ok(Reply::Done)
 }
 

@@ -31,6 +31,7 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetTags) -> ApplyResult {
     head.tag_count = put(txn, head.version, set.tags.as_ref());
     let name = head.name();
     versions::update(txn, found);
+    super::closings::note_object_access(txn, set.bucket)?;
     Ok(match bucket.bucket.versioning {
         Versioning::Unversioned => Reply::Done,
         _ => Reply::Version(name),

@@ -77,6 +77,7 @@ pub(in crate::apply) fn end_current(
     {
         check_unlocked(&null.version)?;
         take_out(txn, &null);
+        super::closings::note_removal(txn, key.0, revision)?;
         let_go(txn, key, null.version, revision)?;
     }
     let Some(head) = head else {
@@ -86,6 +87,7 @@ pub(in crate::apply) fn end_current(
         };
     };
     datasets::keep(txn, rules.named, key, &head, revision)?;
+    super::closings::note_removal(txn, key.0, revision)?;
     set_head(txn, key, None);
     if is_kept(versioning, &head) {
         put_old(
@@ -157,6 +159,7 @@ pub(in crate::apply) fn remove(
     revision: u64,
 ) -> Result<(), StoreError> {
     let found = removable.into_version();
+    super::closings::note_removal(txn, found.key.0, revision)?;
     if found.is_current()
         && let KeptVersion::Object(head) = &found.version
     {

@@ -1,0 +1,144 @@
+//! Gives restored buckets a label that covers both the one in the backup and the one that they had last.
+//!
+//! A label is never lowered here. The backup may have objects that were deleted before two operators lowered it.
+
+use super::bucket_closings::{BucketInRestore, remove_setting};
+use super::bucket_report::{BucketChange, ClosedBecause};
+use super::bucket_sealer::BucketSealer;
+use crate::store::StoreError;
+use crate::store::txn::Txn;
+use crate::tables::{
+    BUCKET_NAMES, BucketRow, CLOCK, DATASETS, DatasetRow, EarlierLabel, KEKS, KekRow,
+    NAMED_REVISIONS, TableKey,
+};
+use types::id::BucketId;
+use types::wire::metadata::BucketSetting;
+use types::{BucketName, Label};
+
+/// What the lists say about one bucket.
+pub(super) struct LastLabel<'a> {
+    /// `None`: no list knows it.
+    pub(super) label: Option<&'a Label>,
+    pub(super) is_deleted: bool,
+}
+
+/// Relabels each bucket by the entry at its position in `last`.
+pub(super) fn restore_labels(
+    txn: &mut Txn<'_>,
+    buckets: &mut [BucketInRestore],
+    last: &[LastLabel<'_>],
+    sealer: &dyn BucketSealer,
+) -> Result<(), StoreError> {
+    let mut nameless = Vec::new();
+    for (bucket, last) in buckets.iter_mut().zip(last) {
+        let own = bucket.row.bucket.label.clone();
+        let wanted = last.label.unwrap_or(&own);
+        let label = covering_label(&own, wanted).unwrap_or_else(|| {
+            bucket.report.closed.insert(ClosedBecause::NoCommonLabel);
+            wanted.clone()
+        });
+        if label != *wanted {
+            bucket.report.changes.insert(BucketChange::LabelNotLowered);
+        }
+        if label == own && !last.is_deleted {
+            continue;
+        }
+        BUCKET_NAMES.delete(txn, &(bucket.row.bucket.name.clone(), own.digest()));
+        for (_, dataset) in datasets_of(txn, bucket.report.id)? {
+            BUCKET_NAMES.delete(txn, &(dataset.name, own.digest()));
+        }
+        if label != own {
+            relabel(txn, &mut bucket.row, label, sealer)?;
+            bucket.report.changes.insert(BucketChange::LabelRaised);
+        }
+        nameless.push((last.is_deleted, bucket));
+    }
+    // A bucket may have moved to the name and label of one that was deleted. The deleted one gives way.
+    nameless.sort_by_key(|(is_deleted, _)| *is_deleted);
+    for (_, bucket) in nameless {
+        take_names(txn, bucket)?;
+    }
+    Ok(())
+}
+
+/// The lowest label that dominates both. `None`: they are released to different nations only.
+fn covering_label(one: &Label, other: &Label) -> Option<Label> {
+    let releasability = match one.releasability.is_empty() || other.releasability.is_empty() {
+        true => &one.releasability | &other.releasability,
+        false => &one.releasability & &other.releasability,
+    };
+    let label = Label {
+        level: one.level.max(other.level),
+        compartments: &one.compartments | &other.compartments,
+        releasability,
+    };
+    (label.dominates(one) && label.dominates(other)).then_some(label)
+}
+
+/// As the command does it: a new label comes with a new key, and the leader seals the rows again.
+fn relabel(
+    txn: &mut Txn<'_>,
+    row: &mut BucketRow,
+    label: Label,
+    sealer: &dyn BucketSealer,
+) -> Result<(), StoreError> {
+    let id = row.bucket.id;
+    let last = KEKS.entries(txn, &id.bytes()).last().transpose()?;
+    let last = last.map_or(0, |((_, version), _)| version);
+    let version = last.max(row.kek_version) + 1;
+    let wrapped = sealer.fresh_kek(id, version);
+    KEKS.put(txn, &(id, version), &KekRow { wrapped });
+    row.earlier_labels.push(EarlierLabel {
+        last_kek: row.kek_version,
+        digest: row.bucket.label.digest(),
+    });
+    row.bucket.label = label;
+    row.kek_version = version;
+    row.live_keks = vec![version];
+    row.rotated_ms = CLOCK.get(txn, &())?.unwrap_or_default().now_ms;
+    Ok(())
+}
+
+/// Enters the names of a bucket and of its data set versions at its label. If one is taken, all get other names.
+fn take_names(txn: &mut Txn<'_>, bucket: &mut BucketInRestore) -> Result<(), StoreError> {
+    let (id, digest) = (bucket.report.id, bucket.row.bucket.label.digest());
+    let mut datasets = datasets_of(txn, id)?;
+    let mut name = bucket.row.bucket.name.clone();
+    for attempt in 1_u64.. {
+        let mut is_taken = BUCKET_NAMES.contains(txn, &(name.clone(), digest))?;
+        for (_, dataset) in &datasets {
+            is_taken |= BUCKET_NAMES.contains(txn, &(dataset.name.clone(), digest))?;
+        }
+        if !is_taken {
+            break;
+        }
+        name = BucketName::try_from(format!("restored-{}-{attempt}", id.get()))
+            .map_err(|_| StoreError::Damaged)?;
+        for (_, dataset) in &mut datasets {
+            let number = dataset.name.version_number();
+            let renamed = number.and_then(|number| name.of_version(number));
+            dataset.name = renamed.ok_or(StoreError::Damaged)?;
+        }
+    }
+    BUCKET_NAMES.put(txn, &(name.clone(), digest), &id);
+    for (id, dataset) in datasets {
+        DATASETS.put(txn, &id, &dataset);
+        BUCKET_NAMES.put(txn, &(dataset.name, digest), &id);
+    }
+    if name != bucket.row.bucket.name {
+        remove_setting(txn, &mut bucket.row.bucket, BucketSetting::Policy);
+        bucket.report.closed.insert(ClosedBecause::Renamed);
+        bucket.report.renamed_from = Some(std::mem::replace(&mut bucket.report.name, name.clone()));
+        bucket.row.bucket.name = name;
+    }
+    Ok(())
+}
+
+fn datasets_of(txn: &Txn<'_>, bucket: BucketId) -> Result<Vec<(BucketId, DatasetRow)>, StoreError> {
+    let mut datasets = Vec::new();
+    for named in NAMED_REVISIONS.scan(txn, &bucket.bytes()) {
+        let id = named?.1.dataset;
+        datasets.push((id, DATASETS.get(txn, &id)?.ok_or(StoreError::Damaged)?));
+    }
+    Ok(datasets)
+}
