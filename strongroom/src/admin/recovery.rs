@@ -68,6 +68,13 @@ pub(crate) fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
             Some("strongroom recovery new-key --out FILE"),
         ));
     }
+    if let count @ 1.. = status.owner_only_buckets {
+        warnings.push(warning(
+            &format!("Buckets that are open to their owners alone since the restore: {count}"),
+            "`strongroom bucket ls` names them. Repeat what was changed in each after the backup, then:",
+            Some("strongroom bucket release NAME"),
+        ));
+    }
     if status.deletions_held {
         warnings.push(warning(
             "Nothing is deleted since the metadata was restored",

@@ -1,7 +1,7 @@
 //! `strongroom bucket`: usage, quotas, encryption keys and labels of buckets. Buckets are created and deleted over S3.
 
 use super::quota::{self, QuotaArgs, row};
-use super::{relabel, write_json, write_line};
+use super::{bucket_release, relabel, write_json, write_line};
 use crate::command::client::admin_client::{AdminClient, Target, percent_encode};
 use crate::command::client::label_names::{LabelArg, shown_names};
 use crate::command::output::display;
@@ -67,6 +67,18 @@ enum Action {
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
+    /// Let others use a bucket again that a restore has left open to its owner alone
+    Release {
+        /// The name
+        #[arg(value_parser = bucket_name, required_unless_present = "all")]
+        name: Option<BucketName>,
+        /// The id, as `bucket stat` shows it, if buckets at several labels have this name
+        #[arg(long)]
+        id: Option<BucketId>,
+        /// Release all such buckets
+        #[arg(long, conflicts_with_all = ["name", "id"])]
+        all: bool,
+    },
 }
 
 /// Runs the command.
@@ -90,6 +102,14 @@ pub(crate) fn run(options: Options) -> Result<()> {
         } => find_bucket(&api, &name, id)
             .and_then(|of| relabel::run(&target, &of.bucket, &label, reason))
             .with_context(|| format!("changing the label of bucket {name}")),
+        Action::Release { name: None, .. } => bucket_release::run(&target, all_buckets(&api)?),
+        Action::Release {
+            name: Some(name),
+            id,
+            ..
+        } => find_bucket(&api, &name, id)
+            .with_context(|| format!("finding bucket {name}"))
+            .and_then(|of| bucket_release::run(&target, vec![of.bucket])),
     }
 }
 
@@ -123,7 +143,11 @@ fn list(api: &AdminClient, target: &Target) -> Result<()> {
             bucket.id.number(),
         ]);
     }
-    write_line(&display::table(&rows))
+    write_line(&display::table(&rows))?;
+    let closed = buckets.iter().filter(|of| of.bucket.owner_only);
+    closed
+        .map(|of| bucket_release::notice(&of.bucket))
+        .try_for_each(|line| write_line(&line))
 }
 
 fn stat(api: &AdminClient, target: &Target, name: &BucketName) -> Result<()> {
@@ -212,6 +236,9 @@ fn table(of: &BucketUsage, owner: &str, label: &str) -> String {
         row("profile", &bucket.profile.to_string()),
         row("created", &display::date(bucket.created)),
     ];
+    if bucket.owner_only {
+        rows.push(row("open to", "its owner alone, since a restore"));
+    }
     rows.extend(quota::usage_rows(usage));
     rows.push(row("quota", &quota::quota_text(quota)));
     rows.push(row("key", &key_versions_text(key)));

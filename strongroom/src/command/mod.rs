@@ -5,6 +5,7 @@
 mod approval;
 pub(crate) mod audit;
 pub(crate) mod bucket;
+mod bucket_release;
 pub(crate) mod certificate;
 pub(crate) mod check;
 pub(crate) mod client;
@@ -33,6 +34,7 @@ pub(crate) mod recovery;
 mod rehearse;
 mod relabel;
 mod restore;
+mod restore_report;
 mod restore_steps;
 pub(crate) mod root_key;
 pub(crate) mod scrub;

@@ -5,10 +5,10 @@
 //! tokens. Nothing is deleted from any disk until an operator allows it.
 
 use super::first_server::{self, FirstServer};
-use super::write_line;
+use super::{restore_report, write_line};
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::source::{BackupSource, OpenedBackup};
-use crate::date::{date, now};
+use crate::date::now;
 use crate::files::{self, FileAccess};
 use crate::role::metadata::write_server_secrets;
 use crate::role::read_config;
@@ -18,15 +18,12 @@ use ca::Authority;
 use disk::EngineChoice;
 use metadata::raft::Restore;
 use metadata::server_secrets::ServerSecrets;
-use metadata::{AccessSource, ArchivedGroupTable, RestoredServer};
+use metadata::{ArchivedGroupTable, RestoredServer};
 use seal::StorageKey;
 use std::fs;
 use std::path::{Path, PathBuf};
 use types::ClusterId;
 use types::wire::admin::ServerRole;
-
-/// The line that is printed if nobody has access.
-pub(super) const NOBODY: &str = "access   nobody";
 
 #[derive(clap::Args)]
 #[command(mut_group("kept", |group| group.required(true)))]
@@ -67,7 +64,7 @@ async fn restore(options: &Options) -> Result<()> {
     let backup = source
         .open(source.keys(&kept).await?, home.folder())
         .await?;
-    let (settings, keys) = (settings(&kept, &backup)?, &backup.keys);
+    let (mut settings, keys) = (settings(&kept, &backup)?, &backup.keys);
     let authority = Authority::with_key(&keys.ca, keys.authority.expose())?;
     files::make_folder(&home.log())?;
     let storage = StorageKey::random();
@@ -104,15 +101,17 @@ async fn restore(options: &Options) -> Result<()> {
         },
     )?;
     files::write(&home.begun_marker(), b"", FileAccess::Public)?;
+    if access.audit {
+        settings.keys.audit = Some(true);
+    }
+    let is_audited = settings.keys.audit == Some(true);
     first.write_operator_files(settings.install(&home)?)?;
     write_line(&format!("backup   {}", source.address()))?;
     write_line(&format!("server   {}", node.get()))?;
     write_line(&format!("name     {node}"))?;
-    write_line(&format!("access   {}", access_text(access)))?;
-    write_line(
-        "repeat   labels, policies, access control lists, locks and operators are as in the backup: repeat what was closed \
-         since, before clients return",
-    )?;
+    for line in restore_report::lines(&access, is_audited) {
+        write_line(&line)?;
+    }
     write_line(
         "keys     under a new root key in root.key; to keep that outside: strongroom root-key",
     )?;
@@ -147,25 +146,6 @@ pub(super) fn settings(kept: &KeptKeys, backup: &OpenedBackup) -> Result<SharedS
         "profile, abandoned_after_seconds or reclaim_after_seconds is set neither in the backup nor in a kept metadata.toml"
     );
     Ok(settings)
-}
-
-/// Who has access now, and what the operator has to do about it.
-fn access_text(access: AccessSource) -> String {
-    match access {
-        AccessSource::Noted(at) => {
-            let at = date(at);
-            format!(
-                "as it was at {at}: servers, users and access keys that were removed or disabled by then stay so. Users whose \
-                 policies have changed since the backup have their keys disabled: key ls"
-            )
-        }
-        AccessSource::Backup => "as in the backup: servers, users and keys that were removed since have access again; remove \
-                                 them with strongroom server revoke, key rm"
-            .to_owned(),
-        AccessSource::Nowhere => "nobody: the storage servers have no record of it that these keys open. Once this server runs, admit servers and \
-                                  keys: strongroom server ls, server admit SERVER …; key ls, key enable KEY"
-            .to_owned(),
-    }
 }
 
 /// Reads the group table in a file. It must be of this cluster.

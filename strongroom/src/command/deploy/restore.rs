@@ -19,7 +19,7 @@ use crate::backup::recovery_key::key_text;
 use crate::backup::source::{BackupSource, OpenedBackup};
 use crate::command::client::admin_client::Target;
 use crate::command::client::metadata_client::ask_metadata;
-use crate::command::{health, restore, write_line};
+use crate::command::{health, restore, restore_report, write_line};
 use crate::date::{date, now};
 use crate::files;
 use crate::role::block_on;
@@ -339,13 +339,12 @@ fn make_first(first: Server<'_>, transfer: Transfer, let_all_in: bool) -> Result
     let printed = restored.with_context(|| format!("restoring on {}", first.machine.name))?;
     removed?;
     for line in printed.lines().filter(|line| {
-        ["access", "repeat", "keys"]
-            .iter()
-            .any(|word| line.starts_with(word))
+        let mut headings = restore_report::HEADINGS.iter().chain(&["keys"]);
+        headings.any(|word| line.starts_with(word))
     }) {
         write_line(line)?;
     }
-    Ok(!printed.contains(restore::NOBODY))
+    Ok(!printed.contains(restore_report::NOBODY))
 }
 
 /// Starts the restored server, and makes its operator the one of the profile. The operator's earlier files get another

@@ -1,0 +1,45 @@
+//! `strongroom bucket release`: opens buckets again that a restore has left open to their owners alone.
+
+use super::{write_json, write_line};
+use crate::command::client::admin_client::Target;
+use crate::command::client::metadata_client::ask_metadata;
+use anyhow::{Context, Result};
+use client::RemoteMetadata;
+use serde_json::json;
+use types::wire::Recovery;
+use types::wire::metadata::Bucket;
+
+/// Releases those of the buckets that are closed. It asks the metadata servers, so that the audit names the operator.
+pub(super) fn run(target: &Target, mut buckets: Vec<Bucket>) -> Result<()> {
+    buckets.retain(|bucket| bucket.owner_only);
+    if !buckets.is_empty() {
+        ask_metadata(target, async |servers: &RemoteMetadata| {
+            for Bucket { id, name, .. } in &buckets {
+                let released = servers.release_restored_bucket(*id).await;
+                released.with_context(|| format!("releasing bucket {name}"))?;
+            }
+            Ok(())
+        })?;
+    }
+    if target.json {
+        let named = |bucket: &Bucket| json!({ "name": bucket.name, "id": bucket.id });
+        let released: Vec<_> = buckets.iter().map(named).collect();
+        return write_json(&json!({ "released": released }));
+    }
+    if buckets.is_empty() {
+        return write_line("nothing was changed: no such bucket is open to its owner alone");
+    }
+    buckets.iter().try_for_each(|Bucket { name, .. }| {
+        write_line(&format!(
+            "bucket {name}: released. Policies and access control lists open it again"
+        ))
+    })
+}
+
+/// The line about a closed bucket below the list of all.
+pub(super) fn notice(Bucket { name, id, .. }: &Bucket) -> String {
+    let id = id.number();
+    format!(
+        "{name} is open to its owner alone since a restore, until: strongroom bucket release {name} --id {id}"
+    )
+}
