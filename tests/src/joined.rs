@@ -284,6 +284,7 @@ impl Joined {
         let output = place::run(&self.program, &restore)?;
         let message = String::from_utf8(output.stdout)?;
         ensure!(message.contains("\naccess "), "who is let in? {message}");
+        fs::write(self.folder.join("restore.out"), &message)?;
         let id = message.lines().find_map(|line| line.strip_prefix("server"));
         let id: u64 = id.context("it says no id")?.trim().parse()?;
         let mut server = self.metadata_server(&home);

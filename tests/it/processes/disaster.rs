@@ -277,6 +277,10 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
         printed.contains("d: its old server is in") && printed.contains("the cluster is whole"),
         "{printed}"
     );
+    assert!(
+        printed.contains("\naudit    on\n") && !printed.contains("\nrepeat "),
+        "{printed}"
+    );
     for length in early.into_iter().chain(late) {
         let read = support::check(&s3, BUCKET, &length.to_string(), content(length)).await;
         read.unwrap();

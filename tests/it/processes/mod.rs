@@ -23,6 +23,7 @@ pub(crate) mod metadata;
 mod moves;
 mod removal;
 mod restored;
+mod restored_closings;
 mod rolling;
 mod root_key;
 mod scrub;

@@ -1,6 +1,7 @@
 //! All metadata servers are lost, and the cluster is restored from a backup.
 
 use super::metadata::client_of;
+use super::restored_closings::Closings;
 use super::{SOON, content};
 use crate::support::{self, MIB, Refusal, make_bucket};
 use serde_json::Value;
@@ -34,7 +35,8 @@ pub(super) fn back_up(cluster: &Joined, name: &str) -> PathBuf {
 
 /// After a restore, everything in the backup can be read, also objects that were deleted or replaced since, because the
 /// disks still have them. Later objects are gone, but their space is freed only after an operator agrees. The cluster
-/// accepts new objects and grows to three metadata servers again, whose rows are equal.
+/// accepts new objects and grows to three metadata servers again, whose rows are equal. What was closed after the backup
+/// stays closed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_goes_on_from_a_backup() {
     let mut cluster = Joined::start("joined-restored", 3, 2, 1).unwrap();
@@ -44,7 +46,10 @@ async fn a_cluster_goes_on_from_a_backup() {
     put("row", content(700)).await.unwrap();
     put("shards", content(5 * MIB)).await.unwrap();
 
+    let closings = Closings::open(&cluster).await;
     let backup = back_up(&cluster, "monday");
+    // These files do not have the audit on yet.
+    let keys = escrow(&cluster, "metadata-1");
 
     put("late", content(3 * MIB)).await.unwrap();
     put("shards", content(2 * MIB)).await.unwrap();
@@ -56,8 +61,8 @@ async fn a_cluster_goes_on_from_a_backup() {
         .await
         .unwrap();
     drop(client);
+    closings.close(&mut cluster).await;
 
-    let keys = escrow(&cluster, "metadata-1");
     tokio::task::block_in_place(|| {
         cluster
             .restore(&backup, ["--keys", keys.to_str().unwrap()])
@@ -68,6 +73,7 @@ async fn a_cluster_goes_on_from_a_backup() {
             disks.is_ok_and(|disks| disks.matches("\"Serving\"").count() == 3)
         });
     });
+    closings.check(&cluster).await;
     let client = client_of(&cluster, &cluster.gateway);
     support::check(&client, BUCKET, "row", content(700))
         .await

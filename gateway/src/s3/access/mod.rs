@@ -230,6 +230,9 @@ impl Adapter {
     ) -> S3Result<()> {
         let (bucket, requester) = (asked.bucket, asked.requester);
         check_changeable(bucket, permission.action)?;
+        if bucket.owner_only && requester.standing(bucket) != Standing::Owner {
+            return Err(S3ErrorCode::AccessDenied.into());
+        }
         if !asked.needs_settings() {
             return answer(decide(&asked.case(permission.action)));
         }

@@ -73,8 +73,8 @@ impl S3Route for LabelRoute {
         headers: &HeaderMap,
         _: &mut Extensions,
     ) -> bool {
-        *method == Method::PUT
-            && has_parameter(uri, PARAMETER)
+        (*method == Method::PUT && has_parameter(uri, PARAMETER)
+            || *method == Method::DELETE && has_parameter(uri, "owner-only"))
             && matches!(
                 parse_target(&self.domains, headers, uri),
                 Ok(S3Path::Bucket { .. })
@@ -88,6 +88,14 @@ impl S3Route for LabelRoute {
     async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
         let permission = PUT_BUCKET_POLICY.on_bucket();
         let bucket = requested_bucket(&self.adapter, &self.domains, &request, permission).await?;
+        if request.method == Method::DELETE {
+            let released = self.adapter.client.release_bucket(&bucket).await;
+            released.map_err(ToS3::to_s3)?;
+            return Ok(S3Response::with_status(
+                Body::empty(),
+                StatusCode::NO_CONTENT,
+            ));
+        }
         let entries = label_names::read(&*self.accounts).await;
         let entries = entries.map_err(BucketError::from);
         let names = LabelCatalogue::of_checked(entries.map_err(ToS3::to_s3)?);
