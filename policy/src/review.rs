@@ -21,6 +21,19 @@ const UPLOAD_PERMISSIONS: [(&str, &str); 4] = [
     ("s3:PutObjectRetention", "a retention"),
     ("s3:PutObjectLegalHold", "a legal hold"),
 ];
+/// Reading an object, its attributes and its tags; and the same for a version.
+const READS: [[&str; 3]; 2] = [
+    [
+        "s3:GetObject",
+        "s3:GetObjectAttributes",
+        "s3:GetObjectTagging",
+    ],
+    [
+        "s3:GetObjectVersion",
+        "s3:GetObjectVersionAttributes",
+        "s3:GetObjectVersionTagging",
+    ],
+];
 const PUT_OBJECT: &str = "s3:PutObject";
 /// How much of a key's name is shown.
 const MAX_SHOWN_CHARS: usize = 64;
@@ -73,7 +86,12 @@ pub(crate) fn findings(policy: &Policy, account: &str) -> Vec<Finding> {
         let mut changes = review.changed_keys();
         match never {
             Some(reason) => add(FindingKind::NeverApplies, reason),
-            None => changes.extend(review.changed_names().chain(review.changed_uploads())),
+            None => changes.extend(
+                review
+                    .changed_names()
+                    .chain(review.changed_uploads())
+                    .chain(review.changed_reads()),
+            ),
         }
         for reason in changes {
             add(FindingKind::Changes, reason);
@@ -279,6 +297,22 @@ impl Review<'_> {
             }
             Effect::Deny => format!("it also denies uploads with {set}"),
         })
+    }
+
+    /// The reads that a statement no longer allows, or begins to deny.
+    fn changed_reads(&self) -> Option<String> {
+        let is_changed = |[read, attributes, tags]: [&str; 3]| match self.statement.effect {
+            _ if self.covers(read) => false,
+            Effect::Allow => self.covers(attributes) && !self.is_allowed_beside(read),
+            Effect::Deny => self.covers(tags),
+        };
+        let reason = match self.statement.effect {
+            Effect::Allow => {
+                "it no longer allows GetObjectAttributes, which needs the permission to read the object"
+            }
+            Effect::Deny => "it also denies copies that keep the tags of their source",
+        };
+        READS.into_iter().any(is_changed).then(|| reason.to_owned())
     }
 
     /// Whether another statement allows an action to the same principals on the same resources, without conditions.

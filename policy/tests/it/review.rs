@@ -61,7 +61,7 @@ fn conditions_are_reviewed() {
 #[test]
 fn actions_and_resources_are_reviewed() {
     #[rustfmt::skip]
-    let cases: [(_, _, _, &[_]); 15] = [
+    let cases: [(_, _, _, &[_]); 17] = [
         ("Allow", "*", "*", &[]),
         ("Allow", "s3:*", OBJECTS, &[]),
         ("Deny", "s3:*", "arn:aws:s3:::bucket*", &[]),
@@ -77,6 +77,8 @@ fn actions_and_resources_are_reviewed() {
         ("Allow", "s3:PutObject", OBJECTS, &[(Changes, "s3:PutObjectTagging, s3:PutObjectAcl")]),
         ("Deny", "s3:PutObjectAcl", OBJECTS, &[(Changes, "uploads with an ACL")]),
         ("Deny", "s3:Put*", OBJECTS, &[]),
+        ("Allow", "s3:GetObjectAttributes", OBJECTS, &[(Changes, "GetObjectAttributes")]),
+        ("Deny", "s3:GetObjectTagging", OBJECTS, &[(Changes, "copies")]),
     ];
     for (effect, action, resource, expected) in cases {
         let statement =
