@@ -33,6 +33,7 @@
 //! 8       operators confirm a recovery key, or the key files that they keep; backups carry keys and settings
 //!         data set versions keep the last access control list and tags of an object that their bucket loses
 //!         changes of objects and locks are recorded for a restore, which may leave buckets open to their owners alone
+//!         uploads end when their bucket gets another label
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -118,6 +119,8 @@ pub const RECOVERY_KEYS: u32 = 8;
 pub const LAST_GUARDS: u32 = 8;
 /// Changes of objects and locks are recorded for a restore, and buckets that it has closed may be released.
 pub const CLOSINGS: u32 = 8;
+/// Uploads end when their bucket gets another label.
+pub const FENCED_UPLOADS: u32 = 8;
 
 /// The level of the cluster half.
 ///

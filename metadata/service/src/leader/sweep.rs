@@ -10,8 +10,9 @@ use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    CLOCK, CONDEMNED_BLOBS, DEAD_BLOBS, DELETED_BUCKETS, DELETION_HOLD, DROPPED_DATASETS, KEPT_BY,
-    PAST_VERSIONS, SWEEPS, SweepKind, TableKey, UPLOAD_AGES, USAGE_COUNT, UsageCountRow,
+    CLOCK, CONDEMNED_BLOBS, DEAD_BLOBS, DELETED_BUCKETS, DELETION_HOLD, DROPPED_DATASETS,
+    FENCED_UPLOADS, KEPT_BY, PAST_VERSIONS, SWEEPS, SweepKind, TableKey, UPLOAD_AGES, USAGE_COUNT,
+    UsageCountRow,
 };
 use std::time::Duration;
 use tokio::time::Instant;
@@ -81,6 +82,10 @@ fn due_commands(
     }
     for row in DELETED_BUCKETS.entries(store, &[]).take(MAX_COMMANDS) {
         let (bucket, ()) = row?;
+        due.push(NamespaceCommand::ClearBucket { bucket });
+    }
+    for row in FENCED_UPLOADS.entries(store, &[]).take(MAX_COMMANDS) {
+        let (bucket, _) = row?;
         due.push(NamespaceCommand::ClearBucket { bucket });
     }
     let dropped_before_ms = died_by_ms.map_or(0, |died_by_ms| died_by_ms.saturating_add(1));

@@ -3,12 +3,17 @@
 use crate::fixture::{OverMemoryLog, bucket_name, key};
 use crate::rotation::{SHORT, gateway};
 use crate::service::Gateway;
+use crate::uploads::{check, rows};
+use crate::usage::check_usage;
 use strongroom_metadata::apply::{APPROVAL_MS, MAX_EARLIER_LABELS};
 use strongroom_metadata::command::{Command, DowntimeCommand};
+use strongroom_metadata::tables::{FENCED_UPLOADS, NAMESPACE_LEVEL, PARTS, UPLOADS};
 use types::Label;
 use types::wire::MetadataService;
 use types::wire::labels::{Relabel, Relabelled};
-use types::wire::metadata::{MetadataError, NameDataset};
+use types::wire::metadata::{
+    CompleteUpload, ListUploads, MetadataError, NameDataset, SelectedPart, WriteCondition,
+};
 
 fn level(level: u16) -> Label {
     Label {
@@ -26,6 +31,12 @@ impl Gateway {
             reason: "a test".to_owned(),
         };
         self.server.relabel(by, change).await
+    }
+
+    /// Two operators lower the bucket to level 0.
+    pub(crate) async fn lower_from(&self, from: Label) {
+        self.relabel(1, from.clone(), level(0)).await.unwrap();
+        assert_eq!(self.relabel(2, from, level(0)).await, Ok(Relabelled::Done));
     }
 
     /// The label that clients see.
@@ -93,6 +104,74 @@ async fn objects_outlive_a_new_label() {
         .tags(gateway.bucket.id, key("small"))
         .await
         .unwrap();
+    gateway.server.shutdown().await;
+}
+
+/// An upload that began at level 3 is neither seen nor completed at level 0, and the leader aborts it. Uploads that
+/// begin afterwards stay.
+/// Method: more uploads than one command aborts, with a later one among them.
+#[tokio::test(start_paused = true)]
+async fn uploads_end_with_their_label() {
+    let mut gateway = gateway(SHORT).await;
+    gateway.relabel(1, level(0), level(3)).await.unwrap();
+    for number in 0..300 {
+        gateway.begin_upload(&format!("{number}")).await;
+    }
+    let upload = gateway.begin_upload("plan").await;
+    gateway.upload_part("plan", upload, 1).await;
+    let born = gateway.parts("plan", upload).await.unwrap().parts[0].born;
+    gateway.lower_from(level(3)).await;
+    let later = gateway.begin_upload("2").await;
+
+    let complete = CompleteUpload {
+        request: gateway.request(),
+        bucket: gateway.bucket.id,
+        key: key("plan"),
+        upload,
+        parts: vec![SelectedPart { number: 1, born }],
+        attributes: Default::default(),
+        condition: WriteCondition::default(),
+    };
+    let completed = gateway.server.complete_upload(complete).await;
+    assert_eq!(completed, Err(MetadataError::NoSuchUpload));
+    let parts = gateway.parts("plan", upload).await;
+    assert_eq!(parts, Err(MetadataError::NoSuchUpload));
+    let listed = gateway.server.list_uploads(ListUploads {
+        bucket: gateway.bucket.id,
+        prefix: String::new(),
+        delimiter: None,
+        after: None,
+        after_upload: None,
+        limit: 1000,
+    });
+    assert_eq!(listed.await.unwrap().entries.len(), 1);
+    assert_eq!(rows(gateway.store(), &UPLOADS), 302, "none is aborted yet");
+
+    gateway.passes(5).await;
+    let store = gateway.store();
+    let left = [
+        rows(store, &UPLOADS),
+        rows(store, &PARTS),
+        rows(store, &FENCED_UPLOADS),
+    ];
+    assert_eq!(left, [1, 0, 0]);
+    check(store);
+    check_usage(store);
+    gateway.upload_part("2", later, 1).await;
+    let completed = gateway.complete("2", later, WriteCondition::default());
+    assert_eq!(completed.await, Ok(()));
+    gateway.server.shutdown().await;
+}
+
+/// Below its feature level no row is written that earlier builds would not write.
+#[tokio::test(start_paused = true)]
+async fn earlier_levels_fence_no_upload() {
+    let mut gateway = gateway(SHORT).await;
+    let machine = &gateway.server.memory_log().0;
+    machine.write(|txn| NAMESPACE_LEVEL.put(txn, &(), &7));
+    gateway.begin_upload("plan").await;
+    gateway.relabel(1, level(0), level(3)).await.unwrap();
+    assert_eq!(rows(gateway.store(), &FENCED_UPLOADS), 0);
     gateway.server.shutdown().await;
 }
 

@@ -127,7 +127,7 @@ pub enum NamespaceCommand {
         /// Cluster time, in milliseconds.
         began_before_ms: u64,
     },
-    /// Aborts uploads into a deleted bucket, as many as one command may.
+    /// Aborts uploads into a deleted bucket, or from before the bucket got its label, as many as one command may.
     ClearBucket {
         /// The bucket.
         bucket: BucketId,

@@ -6,7 +6,8 @@ use crate::queries::versions::find_object;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    HeadRow, KEY_END, PARTS, PartRow, TableKey, UPLOADS, UploadKey, UploadRow, VERSION_IDS,
+    FENCED_UPLOADS, HeadRow, KEY_END, PARTS, PartRow, TableKey, UPLOADS, UploadKey, UploadRow,
+    VERSION_IDS,
 };
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
@@ -15,11 +16,30 @@ use types::wire::metadata::{ListParts, ListUploads};
 /// The highest part number.
 pub const MAX_PART_NUMBER: u32 = 10_000;
 
-/// An upload under way.
+/// An upload under way. One that began under an earlier label of its bucket does not exist any more.
 ///
 /// # Errors
 /// When the store is broken.
 pub fn find_upload(
+    rows: &impl Rows,
+    bucket: BucketId,
+    key: &ObjectKey,
+    upload: VersionId,
+) -> Result<Option<(UploadKey, UploadRow)>, StoreError> {
+    let first = first_unfenced(rows, bucket)?;
+    let found = find_upload_row(rows, bucket, key, upload)?;
+    Ok(found.filter(|((_, _, began), _)| *began >= first))
+}
+
+/// The revision from which on uploads into a bucket began under its present label.
+fn first_unfenced(rows: &impl Rows, bucket: BucketId) -> Result<u64, StoreError> {
+    Ok(FENCED_UPLOADS
+        .get(rows, &bucket)?
+        .map_or(0, |row| row.before))
+}
+
+/// The row of an upload, under whichever label it began.
+pub(crate) fn find_upload_row(
     rows: &impl Rows,
     bucket: BucketId,
     key: &ObjectKey,
@@ -107,10 +127,13 @@ pub fn list_uploads(
     let (Some(end), Some(from)) = (scope.end(), start(rows, list, &scope)?) else {
         return Ok(RowPage::empty());
     };
+    let first = first_unfenced(rows, list.bucket)?;
     let seek = |from: Vec<u8>| {
         let from = from.as_slice().min(end.as_slice());
         let uploads = UPLOADS.entries_between(rows, from, &end);
-        uploads.map(|row| row.map(|((_, key, _), upload)| (key, upload)))
+        uploads
+            .filter(move |row| !matches!(row, Ok(((_, _, began), _)) if *began < first))
+            .map(|row| row.map(|((_, key, _), upload)| (key, upload)))
     };
     scope.page(list.limit, seek(from), seek, |(key, _)| key)
 }

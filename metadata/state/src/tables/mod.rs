@@ -64,8 +64,8 @@ pub use recovery::RecoveryRow;
 pub use sealed_account::SealedAccount;
 pub use sealed_row::SealedRow;
 pub use upload::{
-    ManifestEntry, ManifestHead, ManifestRow, PartRow, PieceRow, SealedTags, SweepRow, UploadRow,
-    decode_upload_key,
+    FencedUploadsRow, ManifestEntry, ManifestHead, ManifestRow, PartRow, PieceRow, SealedTags,
+    SweepRow, UploadRow, decode_upload_key,
 };
 pub use usage::{BucketUsageRow, CountPosition, TenantUsageRow, UsageCountRow};
 pub use version::{KeptVersion, MarkerRow, OldVersionRow};
@@ -263,6 +263,8 @@ pub const KEPT_BY: Table<(BucketId, ObjectKey, u64), ()> = Table::new(0x6f, "kep
 pub const DROPPED_DATASETS: Table<BucketId, u64> = Table::new(0x70, "dropped data sets");
 /// What guarded an object version when its bucket lost it, if a kept head may say otherwise.
 pub const LAST_GUARDS: Table<VersionId, GuardsRow> = Table::new(0x74, "last guards");
+/// Buckets that got another label while uploads into them were under way.
+pub const FENCED_UPLOADS: Table<BucketId, FencedUploadsRow> = Table::new(0x75, "fenced uploads");
 
 /// What a restore has to know about a bucket's past.
 pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");

@@ -37,6 +37,15 @@ pub struct UploadRow {
     pub lock: LockRow,
 }
 
+/// The uploads of a bucket that began under an earlier label. Nobody sees them, and the leader aborts them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FencedUploadsRow {
+    /// The revision at which the bucket got its label.
+    pub before: u64,
+    /// The row key in table `uploads` from which on some of them may be left.
+    pub next: Bytes,
+}
+
 /// A part of an upload, or of the object that it has become.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartRow {

@@ -47,6 +47,11 @@ pub(super) fn rows(g: &mut Samples) {
     };
     g.check_row("bucket with another label", &BUCKETS, &row.bucket.id, &row);
     let bucket = row.bucket.id;
+    let fenced = FencedUploadsRow {
+        before: 72,
+        next: bucket.bytes().into(),
+    };
+    g.check_row("fenced uploads", &FENCED_UPLOADS, &bucket, &fenced);
     let row = ApprovalRow {
         subject: ApprovalSubject::Relabel { bucket, label },
         user_id: None,

@@ -12,6 +12,7 @@ use super::{object_lock, tags, usage, versions};
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{CommitPart, CompleteUpload, CreateUpload};
+use crate::feature_level;
 use crate::queries::manifest::{ManifestRowDraft, draft_manifest};
 use crate::queries::upload_queries;
 use crate::queries::upload_queries::MAX_PART_NUMBER;
@@ -19,9 +20,9 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    BUCKETS, DELETED_BUCKETS, HeadRow, MANIFESTS, ManifestHead, ManifestRow, PARTS, PartRow,
-    PieceRow, SWEEPS, SweepKind, SweepRow, TableKey, UPLOAD_AGES, UPLOADS, UploadKey, UploadRow,
-    VERSION_IDS, VersionRow,
+    BUCKETS, DELETED_BUCKETS, FENCED_UPLOADS, FencedUploadsRow, HeadRow, MANIFESTS, ManifestHead,
+    ManifestRow, PARTS, PartRow, PieceRow, SWEEPS, SweepKind, SweepRow, TableKey, UPLOAD_AGES,
+    UPLOADS, UploadKey, UploadRow, VERSION_IDS, VersionRow, prefix_end,
 };
 use std::collections::BTreeMap;
 use types::id::{BucketId, VersionId};
@@ -249,7 +250,8 @@ pub(in crate::apply) fn abort(txn: &mut Txn<'_>, abort: &AbortUpload) -> ApplyRe
     if !BUCKETS.contains(txn, &abort.bucket)? {
         return Err(Refusal::NoSuchBucket.into());
     }
-    let (key, row) = find(txn, abort.bucket, &abort.key, abort.upload)?;
+    let found = upload_queries::find_upload_row(txn, abort.bucket, &abort.key, abort.upload)?;
+    let (key, row) = found.ok_or(Refusal::NoSuchUpload)?;
     let revision = next_revision(txn)?;
     abandon_upload(txn, &key, &row, revision)?;
     Ok(Reply::Done)
@@ -266,15 +268,56 @@ pub(in crate::apply) fn expire(txn: &mut Txn<'_>, began_before_ms: u64) -> Apply
     Ok(Reply::Done)
 }
 
-/// Aborts uploads into a deleted bucket.
+/// Aborts uploads into a deleted bucket, or from before the bucket got its label.
 pub(in crate::apply) fn clear_bucket(txn: &mut Txn<'_>, bucket: BucketId) -> ApplyResult {
     if !DELETED_BUCKETS.contains(txn, &bucket)? {
+        abort_fenced(txn, bucket)?;
         return Ok(Reply::Done);
     }
     if abort_next(txn, &bucket.bytes())? {
         DELETED_BUCKETS.delete(txn, &bucket);
     }
     Ok(Reply::Done)
+}
+
+/// Ends the uploads into a bucket that gets another label at a revision. Their writers chose the earlier label for
+/// them, and nobody has seen them who decided about the new one.
+pub(in crate::apply) fn fence(
+    txn: &mut Txn<'_>,
+    bucket: BucketId,
+    before: u64,
+) -> Result<(), StoreError> {
+    let first = UPLOADS.scan(txn, &bucket.bytes()).next().transpose()?;
+    if first.is_some() && feature_level::of_namespace(txn)? >= feature_level::FENCED_UPLOADS {
+        let next = bucket.bytes().into();
+        FENCED_UPLOADS.put(txn, &bucket, &FencedUploadsRow { before, next });
+    }
+    Ok(())
+}
+
+/// Looks at the next uploads of a bucket, and aborts those from before it got its label.
+fn abort_fenced(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
+    let Some(fence) = FENCED_UPLOADS.get(txn, &bucket)? else {
+        return Ok(());
+    };
+    let most = uploads_per_command(txn)?;
+    let end = prefix_end(&bucket.bytes()).ok_or(StoreError::Damaged)?;
+    let mut keys: Vec<UploadKey> = UPLOADS
+        .entries_between(txn, &fence.next, &end)
+        .take(most + 1)
+        .map(|row| row.map(|(key, _)| key))
+        .collect::<Result<_, _>>()?;
+    let before = fence.before;
+    match keys.get(most) {
+        Some(next) => {
+            let next = next.bytes().into();
+            FENCED_UPLOADS.put(txn, &bucket, &FencedUploadsRow { before, next });
+        }
+        None => FENCED_UPLOADS.delete(txn, &bucket),
+    }
+    keys.truncate(most);
+    keys.retain(|(_, _, began)| *began < before);
+    abandon_uploads(txn, &keys)
 }
 
 /// Aborts uploads whose row keys begin with these bytes, as many as one command may. Returns whether none is left for
