@@ -191,6 +191,9 @@ fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
             "Access Denied because object protected by object lock."
         ),
         MetadataError::BucketNotLockable => not_lockable(),
+        MetadataError::NoSuchNamedKey => {
+            super::encryption::refused_read(client::KeyRefusal::NoNamedKey)
+        }
         MetadataError::LockNeedsVersions => s3_error!(
             InvalidBucketState,
             "Object Lock needs versioning to be enabled on the bucket."

@@ -56,7 +56,8 @@ impl MetadataServer {
     pub(crate) async fn copy_object(&self, request: CopyObject) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
         tags::bounded(&request.tags, MAX_TAGS)?;
-        self.require_encryption_level(&request.attributes).await?;
+        self.check_encryption(request.bucket, &request.attributes)
+            .await?;
         let bucket = request.bucket;
         let copied = self.seal_and_copy(request).await;
         self.forget_if_failed(bucket, copied)

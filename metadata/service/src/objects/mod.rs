@@ -4,6 +4,7 @@ mod acl;
 mod conditional_writes;
 mod copy;
 pub(crate) mod datasets;
+mod encryption;
 mod guards;
 mod key_destruction;
 pub(crate) mod object_lock;

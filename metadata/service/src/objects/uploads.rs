@@ -45,7 +45,8 @@ impl MetadataServer {
         }
         let asked = request.checksum.map(|(algorithm, _)| algorithm);
         self.require_checksum_level(asked.into_iter()).await?;
-        self.require_encryption_level(&request.attributes).await?;
+        self.check_encryption(request.bucket, &request.attributes)
+            .await?;
         let bucket = request.bucket;
         let created = self.seal_and_create(request).await;
         self.forget_if_failed(bucket, created)
@@ -138,6 +139,7 @@ impl MetadataServer {
             return Err(MetadataError::Malformed(text));
         }
         let bucket = request.bucket;
+        self.check_encryption(bucket, &request.attributes).await?;
         let completed = self.seal_and_complete(request).await;
         self.forget_if_failed(bucket, completed)
     }

@@ -245,7 +245,8 @@ impl MetadataServer {
         bounded_place(&request.place)?;
         self.require_checksum_level(algorithms(&request.attributes.checksums))
             .await?;
-        self.require_encryption_level(&request.attributes).await?;
+        self.check_encryption(request.bucket, &request.attributes)
+            .await?;
         let bucket = request.bucket;
         let committed = self.seal_and_commit(request).await;
         if committed.is_err() {
@@ -363,18 +364,6 @@ impl MetadataServer {
             return Ok(());
         }
         self.require_level(feature_level::CHECKSUMS).await
-    }
-
-    /// Refuses objects that need another key besides their data keys, while the feature level allows builds that do not
-    /// know such keys.
-    pub(crate) async fn require_encryption_level(
-        &self,
-        attributes: &Attributes,
-    ) -> Result<(), MetadataError> {
-        if attributes.encryption.is_none() {
-            return Ok(());
-        }
-        self.require_level(feature_level::OTHER_KEYS).await
     }
 }
 

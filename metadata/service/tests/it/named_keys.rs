@@ -1,6 +1,8 @@
 //! Named keys: what `apply` allows, and the service on top of it.
 
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, bucket_name, profile};
+use crate::rotation::{SHORT, gateway};
+use crate::service::Gateway;
 use bytes::Bytes;
 use seal::RingKey;
 use seal::access_key::ring_key_version;
@@ -10,8 +12,9 @@ use strongroom_metadata::command::{ClusterCommand, NamedKeyCommand};
 use strongroom_metadata::tables::{CLOCK, ClockRow, NAMED_KEYS, NamedKeyRow};
 use strongroom_metadata::{Keyring, MetadataServer, Refusal, Reply, ServerConfig};
 use types::Label;
-use types::id::{BucketId, NodeId, RequestId, SessionId, TenantId};
-use types::wire::metadata::{CreateBucket, MetadataError, NamedKey};
+use types::encryption::{NamedKeyUse, ObjectEncryption};
+use types::id::{BucketId, NodeId, RequestId, SessionId, TenantId, VersionId};
+use types::wire::metadata::{CommitObject, CreateBucket, CreateUpload, MetadataError, NamedKey};
 use types::wire::named_keys::{NamedKeyChange, NewNamedKey};
 use types::wire::{AccountService, MetadataService};
 
@@ -194,4 +197,66 @@ async fn a_new_ring_key_seals_named_keys_again() {
     tokio::time::sleep(Duration::from_secs(15)).await;
     assert_eq!(ring_key_version(&row(&after)), Ok(2));
     assert_eq!(own(after).await, key);
+}
+
+impl Gateway {
+    async fn add_named_key(&self, name: &str, label: &Label) {
+        let key = NewNamedKey {
+            name: name.to_owned(),
+            tenant: self.bucket.tenant,
+            label: label.clone(),
+        };
+        self.server.add_named_key(key).await.unwrap();
+    }
+
+    /// The commit of an object that needs a named key.
+    async fn under_key(&mut self, name: &str) -> CommitObject {
+        let (mut put, _) = self.inline("object", 5).await;
+        put.attributes.encryption = Some(ObjectEncryption::Named(NamedKeyUse {
+            key: format!("alias/{name}"),
+            context: None,
+            bucket_key: false,
+        }));
+        put
+    }
+}
+
+/// A lowered bucket reads with a key of its old label, and writes no more with it. A raised one goes on with its key.
+#[tokio::test(start_paused = true)]
+async fn a_lowered_bucket_writes_with_no_key_of_its_old_label() {
+    let mut gateway = gateway(SHORT).await;
+    let (low, bucket) = (Label::default(), gateway.bucket.id);
+    let high = Label {
+        level: 3,
+        ..Label::default()
+    };
+    gateway.add_named_key("low", &low).await;
+    gateway.add_named_key("high", &high).await;
+    let raised = gateway.server.raise_label(bucket, low, high.clone());
+    raised.await.unwrap();
+    for name in ["low", "high"] {
+        let put = gateway.under_key(name).await;
+        gateway.server.commit_object(put).await.unwrap();
+    }
+    gateway.lower_from(high).await;
+    let for_reading = gateway.server.named_key(bucket, "high".to_owned()).await;
+    assert!(matches!(for_reading, Ok(NamedKey::Active(_))));
+    for (name, refusal) in [("low", None), ("high", Some(MetadataError::NoSuchNamedKey))] {
+        let put = gateway.under_key(name).await;
+        let (key, attributes) = (put.key.clone(), put.attributes.clone());
+        assert_eq!(gateway.server.commit_object(put).await.err(), refusal);
+        let create = CreateUpload {
+            request: gateway.request(),
+            bucket,
+            key,
+            upload: VersionId::new([name.as_bytes()[0]; 16]),
+            owner: String::new(),
+            attributes,
+            checksum: None,
+            tags: Default::default(),
+            lock: Default::default(),
+        };
+        assert_eq!(gateway.server.create_upload(create).await.err(), refusal);
+    }
+    gateway.server.shutdown().await;
 }

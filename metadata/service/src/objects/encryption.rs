@@ -1,0 +1,40 @@
+//! Which other keys a new object may need besides its data keys.
+
+use crate::server::MetadataServer;
+use metadata_state::feature_level;
+use metadata_state::tables::{NAMED_KEYS, NamedKeyRow};
+use types::attributes::Attributes;
+use types::encryption::ObjectEncryption;
+use types::id::BucketId;
+use types::wire::metadata::MetadataError;
+
+impl MetadataServer {
+    /// Refuses another key while the feature level allows builds that do not know such keys.
+    ///
+    /// Also refuses a named key whose label the bucket no longer covers. Gateways still get that key, for the objects
+    /// from before the bucket was lowered.
+    pub(crate) async fn check_encryption(
+        &self,
+        bucket: BucketId,
+        attributes: &Attributes,
+    ) -> Result<(), MetadataError> {
+        let Some(encryption) = &attributes.encryption else {
+            return Ok(());
+        };
+        self.require_level(feature_level::OTHER_KEYS).await?;
+        let ObjectEncryption::Named(used) = encryption else {
+            return Ok(());
+        };
+        let row = self.bucket_row(bucket).await?;
+        if row.earlier_labels.is_empty() {
+            return Ok(());
+        }
+        let name = used.name().unwrap_or_default().to_owned();
+        match self.read(move |store| NAMED_KEYS.get(store, &name)).await? {
+            Some(NamedKeyRow::Held { key, .. }) if !row.bucket.label.dominates(&key.label) => {
+                Err(MetadataError::NoSuchNamedKey)
+            }
+            _ => Ok(()),
+        }
+    }
+}
