@@ -4,6 +4,10 @@
 //! When the ring key was replaced, the leader seals every named key again. When a waiting period is over, the leader
 //! removes the key; while deletions are held after a restore, none is removed.
 
+mod removal;
+
+pub(crate) use removal::DueRemovals;
+
 use crate::keyring::named_keys::NamedKeyContext;
 use crate::server::{MetadataServer, report_damaged};
 use bytes::Bytes;
@@ -12,8 +16,8 @@ use metadata_state::queries::datasets::{KeptObject, kept_objects, storing_bucket
 use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, BucketRow, CLOCK, DATASETS, DELETION_HOLD, KeptVersion, NAMED_KEYS, NamedKeyRow,
-    TableKey,
+    BUCKETS, BucketRow, CLOCK, DATASETS, DELETION_HOLD, KeptVersion, LockRow, NAMED_KEYS,
+    NamedKeyRow, TableKey,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -85,6 +89,9 @@ impl MetadataServer {
             let (first, last) = (WAITING_DAYS.start(), WAITING_DAYS.end());
             let text = format!("a key is removed after {first} to {last} days, not {days}");
             return Err(MetadataError::Malformed(text));
+        }
+        if let NamedKeyChange::Remove { days } = change {
+            self.check_removal(&name, days).await?;
         }
         let change = NamedKeyCommand::Change { name, change };
         self.propose(propose(change)).await.map(drop)
@@ -219,6 +226,7 @@ impl MetadataServer {
                 let seen = SeenVersion {
                     key,
                     born: head.born,
+                    lock: head.lock,
                     object: Some((head.version, head.attributes)),
                 };
                 let is_of_key = buckets.contains_key(&dataset.source);
@@ -255,7 +263,11 @@ impl MetadataServer {
     }
 
     /// Seals named keys again after the ring key was replaced, and removes those whose waiting period is over.
-    pub(crate) async fn named_key_round(&self) -> Result<(), MetadataError> {
+    /// Returns whether a removal is unfinished.
+    pub(crate) async fn named_key_round(
+        &self,
+        removals: &mut DueRemovals,
+    ) -> Result<bool, MetadataError> {
         let (held, now_ms, is_held) = self
             .read(|store| {
                 let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
@@ -266,14 +278,16 @@ impl MetadataServer {
                 ))
             })
             .await?;
+        let mut due = Vec::new();
         for (key, secret) in held {
-            let is_due = matches!(key.state, NamedKeyState::PendingRemoval { due_ms, .. } if due_ms <= now_ms);
             let name = key.name.clone();
-            if is_due && !is_held {
-                self.propose(propose(NamedKeyCommand::Destroy { name }))
-                    .await?;
-                tracing::info!("a named key was removed after its waiting period");
-            } else if !self.keys.is_current(&secret)
+            if let NamedKeyState::PendingRemoval { due_ms, .. } = key.state
+                && due_ms <= now_ms
+                && !is_held
+            {
+                due.push((name.clone(), due_ms));
+            }
+            if !self.keys.is_current(&secret)
                 && let Ok(opened) = self.keys.open_named_key(context(&key), &secret)
             {
                 let to = self.keys.seal_named_key(context(&key), &opened);
@@ -282,7 +296,7 @@ impl MetadataServer {
                     .await?;
             }
         }
-        Ok(())
+        self.remove_due_keys(removals, due).await
     }
 }
 
@@ -321,6 +335,7 @@ fn buckets_of(
 struct SeenVersion {
     key: ObjectKey,
     born: u64,
+    lock: LockRow,
     /// Its id and sealed attributes. `None`: it is a delete marker.
     object: Option<(VersionId, Bytes)>,
 }
@@ -339,6 +354,10 @@ fn page(
         seen.push(SeenVersion {
             key: found.key.1,
             born: found.born,
+            lock: match &found.version {
+                KeptVersion::Object(head) => head.lock,
+                KeptVersion::DeleteMarker(_) => LockRow::default(),
+            },
             object: match found.version {
                 KeptVersion::Object(head) => Some((head.version, head.attributes)),
                 KeptVersion::DeleteMarker(_) => None,

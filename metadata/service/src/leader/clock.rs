@@ -5,6 +5,7 @@
 //! (`apply/downtime.rs` in the state machine).
 
 use super::key_rotation::KeyRotationState;
+use crate::named_keys::DueRemovals;
 use crate::server::{MetadataServer, lock};
 use metadata_state::command::{Command, Proposal, Tick};
 use metadata_state::feature_level;
@@ -34,6 +35,9 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
     let mut rekeying = KeyRotationState::default();
     // Whether a destruction is deleting what operators have named.
     let mut deletes = false;
+    let mut removals = DueRemovals::default();
+    // Whether the removal of a named key is searching for locked objects.
+    let mut removes = false;
     loop {
         tokio::select! {
             _ = interval.tick() => {}
@@ -51,6 +55,7 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
                 server.keys.forget_all();
                 server.forget_buckets();
                 rekeying = KeyRotationState::default();
+                removals = DueRemovals::default();
             }
             continue;
         }
@@ -74,10 +79,15 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
                 },
                 _ = stopped.wait_for(|stop| *stop) => return,
             }
+        }
+        if intervals == 1 || removes {
             tokio::select! {
-                round = server.named_key_round() => if let Err(error) = round {
-                    tracing::debug!(%error, "named keys are looked after later");
-                },
+                round = server.named_key_round(&mut removals) => {
+                    removes = round.unwrap_or_else(|error| {
+                        tracing::debug!(%error, "named keys are looked after later");
+                        false
+                    });
+                }
                 _ = stopped.wait_for(|stop| *stop) => return,
             }
         }

@@ -14,7 +14,10 @@ use strongroom_metadata::{Keyring, MetadataServer, Refusal, Reply, ServerConfig}
 use types::Label;
 use types::encryption::{NamedKeyUse, ObjectEncryption};
 use types::id::{BucketId, NodeId, RequestId, SessionId, TenantId, VersionId};
-use types::wire::metadata::{CommitObject, CreateBucket, CreateUpload, MetadataError, NamedKey};
+use types::wire::metadata::{
+    CommitObject, CreateBucket, CreateUpload, LockChange, MetadataError, NamedKey, Retention,
+    RetentionMode, SetObjectLock, WallTime,
+};
 use types::wire::named_keys::{NamedKeyChange, NewNamedKey};
 use types::wire::{AccountService, MetadataService};
 
@@ -259,4 +262,58 @@ async fn a_lowered_bucket_writes_with_no_key_of_its_old_label() {
         assert_eq!(gateway.server.create_upload(create).await.err(), refusal);
     }
     gateway.server.shutdown().await;
+}
+
+/// The key of a version under a COMPLIANCE lock is not removed before the lock ends, whether the version was locked
+/// before or after an operator asked for the removal. Other keys are removed as ever.
+/// Method: a lock of 20 days; days pass by a change of the clock's row.
+#[tokio::test(start_paused = true)]
+async fn locked_versions_keep_their_key() {
+    let mut gateway = gateway(SHORT).await;
+    let create = gateway.create("locked");
+    gateway.bucket = gateway.server.create_locked_bucket(create).await.unwrap();
+    for name in ["other", "needed"] {
+        gateway.add_named_key(name, &Label::default()).await;
+        let put = gateway.under_key(name).await;
+        gateway.server.commit_object(put).await.unwrap();
+    }
+    let server = Arc::clone(&gateway.server);
+    let remove = |name: &str, days| {
+        server.change_named_key(name.to_owned(), NamedKeyChange::Remove { days })
+    };
+    remove("needed", 7).await.unwrap();
+    let lock = SetObjectLock {
+        request: gateway.request(),
+        bucket: gateway.bucket.id,
+        key: crate::fixture::key("object"),
+        change: LockChange::Retention(Some(Retention {
+            mode: RetentionMode::Compliance,
+            until: WallTime(metadata_raft::time::wall_now().0 + 20 * DAY_MS),
+        })),
+        bypass: false,
+    };
+    server.set_object_lock(lock, None).await.unwrap();
+    let refused = remove("needed", 19).await;
+    let says_why =
+        matches!(&refused, Err(MetadataError::Malformed(text)) if text.contains("locked"));
+    assert!(says_why, "{refused:?}");
+    remove("other", 7).await.unwrap();
+
+    let machine = &server.memory_log().0;
+    for (days, expected) in [(8, &["needed"][..]), (13, &[])] {
+        let mut clock = CLOCK.get(&machine.store, &()).unwrap().unwrap();
+        clock.now_ms += days * DAY_MS;
+        machine.write(|txn| CLOCK.put(txn, &(), &clock));
+        // The leader looks again an hour after it has found a lock.
+        tokio::time::sleep(Duration::from_secs(if expected.is_empty() {
+            3700
+        } else {
+            30
+        }))
+        .await;
+        let keys = server.named_keys().await.unwrap();
+        let names: Vec<&str> = keys.iter().map(|key| key.name.as_str()).collect();
+        assert_eq!(names, expected);
+    }
+    server.shutdown().await;
 }

@@ -60,7 +60,7 @@ pub fn count_page(
             let retention = head.lock.retention;
             let retention = retention.filter(|retention| retention.until_ms > unlocked_ms);
             let is_held = head.lock.legal_hold == Some(LegalHold::On);
-            let is_locked = is_held || retention.is_some();
+            let is_locked = head.lock.holds_at(unlocked_ms);
             let until = retention.filter(|_| !is_held);
             plan.add(DeletionPlan {
                 versions: 1,

@@ -26,6 +26,12 @@ pub struct RetentionRow {
 }
 
 impl LockRow {
+    /// Whether it protects its version at this running time.
+    pub fn holds_at(&self, running_ms: u64) -> bool {
+        let is_retained = |retention: RetentionRow| retention.until_ms > running_ms;
+        self.legal_hold == Some(LegalHold::On) || self.retention.is_some_and(is_retained)
+    }
+
     /// The lock as S3 shows it.
     pub fn shown(&self) -> ObjectLock {
         ObjectLock {
