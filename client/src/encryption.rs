@@ -29,6 +29,34 @@ impl Client {
         context.binding_key(bucket.id, encryption, customer).await
     }
 
+    /// The encryption of an object in a fork, whose source is encrypted as in `source`. `default` is that of new objects
+    /// in the fork's bucket.
+    ///
+    /// An object keeps its named key, so that disabling the key closes the fork as well. A bucket of another label
+    /// cannot use that key, and needs a named key of its own as its default.
+    ///
+    /// # Errors
+    /// `Key`: the source needs a customer's key or a disabled key, or the object would lose its named key.
+    pub async fn fork_encryption(
+        &self,
+        fork: &Bucket,
+        source: Option<&ObjectEncryption>,
+        default: Option<ObjectEncryption>,
+    ) -> Result<Option<ObjectEncryption>, GetError> {
+        if !source.is_some_and(ObjectEncryption::is_bound) {
+            return Ok(default.or_else(|| source.cloned()));
+        }
+        match self.binding_key(fork, source, None).await {
+            Ok(_) => Ok(source.cloned()),
+            Err(GetError::Key(KeyRefusal::NoNamedKey))
+                if default.as_ref().is_some_and(ObjectEncryption::is_bound) =>
+            {
+                Ok(default)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Reads a version of an object with the key that the customer has sent, if any. Otherwise as
     /// [`Self::get_version`].
     ///

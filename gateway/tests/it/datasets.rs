@@ -14,7 +14,7 @@ fn name(version: &str) -> Ask {
 }
 
 /// Makes a version, once the usage of the bucket is kept.
-async fn made(at: SocketAddr, version: Ask) -> Reply {
+pub(crate) async fn made(at: SocketAddr, version: Ask) -> Reply {
     for _ in 0..100 {
         let reply = version.clone().send(at).await;
         if reply.status != 503 {

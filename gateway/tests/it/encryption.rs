@@ -1,6 +1,6 @@
 //! Server-side encryption: keys of customers (SSE-C), named keys (SSE-KMS), and the default of a bucket.
 
-use crate::cluster::World;
+use crate::cluster::{HIGH_KEY, World};
 use crate::wire::{Ask, Reply, ask};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -513,4 +513,129 @@ async fn every_object_under_a_named_key_is_found() {
         }
     }
     assert!(found == expected, "{} of 1000", found.len());
+}
+
+/// The document that makes a named key the default of a bucket.
+fn default_key(bucket: &str, name: &str) -> Ask {
+    let document = format!(
+        "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms\
+         </SSEAlgorithm><KMSMasterKeyID>{name}</KMSMasterKeyID></ApplyServerSideEncryptionByDefault></Rule>\
+         </ServerSideEncryptionConfiguration>"
+    );
+    ask("PUT", bucket).query("encryption", "").body(document)
+}
+
+/// An object keeps its named key in a fork, whatever the default there is, so disabling the key closes the fork. A fork
+/// at another label needs a named key of its own. An object with a customer's key is not forked.
+/// Method: a small object, which is written again, and a large one, which is shared.
+#[tokio::test]
+async fn a_fork_keeps_the_named_key() {
+    let world = world().await;
+    let at = world.address;
+    let high = world.service.credential(HIGH_KEY.into()).await;
+    let high = high.expect("read").expect("a key").key.label;
+    for (name, label) in [("other", Label::default()), ("high", high)] {
+        let (name, tenant) = (name.to_owned(), TenantId::new(1));
+        let added = world.service.add_named_key(NewNamedKey {
+            name,
+            tenant,
+            label,
+        });
+        added.await.expect("added");
+    }
+    for (name, length) in [("small", 10), ("large", MIB)] {
+        let put = ask("PUT", format!("/bucket/{name}")).body(vec![7; length]);
+        assert_eq!(Kind::Named.creates(put).send(at).await.status, 200);
+    }
+    let version = |name| ask("PUT", "/bucket").query("dataset", name);
+    assert_eq!(crate::datasets::made(at, version("v1")).await.status, 200);
+    let fork = |name, target| {
+        ask("POST", "/bucket")
+            .query("dataset", name)
+            .query("fork", target)
+    };
+    assert_eq!(ask("PUT", "/fork").send(at).await.status, 200);
+    assert_eq!(default_key("/fork", "other").send(at).await.status, 200);
+    assert_eq!(fork("v1", "fork").send(at).await.status, 200);
+    for path in ["/fork/small", "/fork/large"] {
+        let read = ask("GET", path).send(at).await;
+        assert_eq!((read.status, read.header(KEY_ID)), (200, Some("k")));
+    }
+
+    let by_high = async |mut request: Ask| {
+        request.access_key = HIGH_KEY.into();
+        request.send(at).await
+    };
+    assert_eq!(by_high(ask("PUT", "/above")).await.status, 200);
+    let refused = by_high(fork("v1", "above")).await;
+    assert_eq!(refused.code(), "KMS.NotFoundException");
+    assert_eq!(by_high(ask("PUT", "/keyed")).await.status, 200);
+    assert_eq!(by_high(default_key("/keyed", "high")).await.status, 200);
+    assert_eq!(by_high(fork("v1", "keyed")).await.status, 200);
+    let read = by_high(ask("GET", "/keyed/small")).await;
+    assert_eq!((read.body.len(), read.header(KEY_ID)), (10, Some("high")));
+
+    let put = Kind::Customer(1).creates(ask("PUT", "/bucket/own").body("bytes"));
+    assert_eq!(put.send(at).await.status, 200);
+    assert_eq!(crate::datasets::made(at, version("v2")).await.status, 200);
+    assert_eq!(fork("v2", "fork").send(at).await.code(), "InvalidRequest");
+
+    let disabled = world
+        .service
+        .change_named_key("k".into(), NamedKeyChange::Disable);
+    disabled.await.expect("disabled");
+    let deadline = Instant::now() + Duration::from_secs(30);
+    for path in ["/fork/small", "/fork/large"] {
+        while ask("GET", path).send(at).await.status == 200 {
+            assert!(Instant::now() < deadline, "{path} stays open");
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        assert_eq!(
+            ask("GET", path).send(at).await.code(),
+            "KMS.DisabledException"
+        );
+    }
+}
+
+/// After a bucket was lowered, its objects under a key of the old label are read, and no new ones are written.
+#[tokio::test]
+async fn a_lowered_bucket_refuses_its_old_key() {
+    let world = world().await;
+    let at = world.address;
+    let high = world.service.credential(HIGH_KEY.into()).await;
+    let label = high.expect("read").expect("a key").key.label;
+    let added = world.service.add_named_key(NewNamedKey {
+        name: "high".to_owned(),
+        tenant: TenantId::new(1),
+        label: label.clone(),
+    });
+    added.await.expect("added");
+    let put = || ask("PUT", "/lowered/key").body("bytes");
+    for mut request in [
+        ask("PUT", "/lowered"),
+        default_key("/lowered", "high"),
+        put(),
+    ] {
+        request.access_key = HIGH_KEY.into();
+        assert_eq!(request.send(at).await.status, 200);
+    }
+    let name = "lowered".to_owned().try_into().expect("a name");
+    let bucket = world.service.bucket(name).await.expect("a bucket").id;
+    for by in [1, 2] {
+        let change = types::wire::labels::Relabel {
+            bucket,
+            from: label.clone(),
+            to: Label::default(),
+            reason: "declassified".to_owned(),
+        };
+        world.service.relabel(by, change).await.expect("asked");
+    }
+    assert_eq!(ask("GET", "/lowered/key").send(at).await.text(), "bytes");
+    let begin = ask("POST", "/lowered/key").query("uploads", "");
+    assert_eq!(begin.send(at).await.code(), "KMS.NotFoundException");
+    assert_eq!(put().send(at).await.code(), "KMS.NotFoundException");
+    // The first one still takes a data key that the gateway got under the old label, and is told to try again.
+    for status in [503, 200] {
+        assert_eq!(put().header(SSE, "AES256").send(at).await.status, status);
+    }
 }

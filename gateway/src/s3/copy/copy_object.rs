@@ -26,7 +26,7 @@ use crate::s3::object::{condition, tagging};
 use crate::s3::version::version_text;
 use crate::s3::{Adapter, MAX_ATTEMPTS, acquire_permit, headers, object_key};
 use client::{ObjectHead, PutError, StoredObject};
-use http::{Extensions, HeaderMap};
+use http::Extensions;
 use s3s::dto::{
     ChecksumType, CopyObjectInput, CopyObjectOutput, CopyObjectResult, ETag, MetadataDirective,
     TaggingDirective,
@@ -145,7 +145,7 @@ pub(in crate::s3) async fn copy_to_bucket(
     let nothing = InDocument::default();
     let permitted = adapter.authorize(extensions, bucket, permission, nothing);
     permitted.await?;
-    let no_headers = HeaderMap::new();
+    let encryption = source.look_up(adapter).await?.attributes.encryption;
     let mut target = CopyTarget {
         bucket: bucket.clone(),
         condition: WriteCondition::default(),
@@ -154,7 +154,7 @@ pub(in crate::s3) async fn copy_to_bucket(
         tags: None,
         lock: ObjectLock::default(),
         algorithm: None,
-        encryption: NewEncryption::of_object(adapter, &no_headers, extensions, bucket).await?,
+        encryption: NewEncryption::of_fork(adapter, bucket, encryption.as_ref()).await?,
         names_encryption: false,
         key,
     };

@@ -89,6 +89,22 @@ impl NewEncryption {
         Self::bound(adapter, bucket, stored, customer, refused_read).await
     }
 
+    /// The encryption of an object in a fork, whose source is encrypted as in `source`.
+    ///
+    /// # Errors
+    /// The object would lose the key of its source, or a key cannot be used.
+    pub(in crate::s3) async fn of_fork(
+        adapter: &Adapter,
+        bucket: &Bucket,
+        source: Option<&ObjectEncryption>,
+    ) -> S3Result<Self> {
+        let default = adapter.encryption_defaults.of(adapter, bucket).await?;
+        let default = default.named.map(ObjectEncryption::Named);
+        let stored = adapter.client.fork_encryption(bucket, source, default);
+        let stored = stored.await.map_err(ToS3::to_s3)?;
+        Self::bound(adapter, bucket, stored, None, refused_read).await
+    }
+
     /// The encryption of a part: that of its upload, with the key that the client has to send again.
     ///
     /// # Errors
