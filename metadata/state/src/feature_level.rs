@@ -34,6 +34,7 @@
 //!         data set versions keep the last access control list and tags of an object that their bucket loses
 //!         changes of objects and locks are recorded for a restore, which may leave buckets open to their owners alone
 //!         uploads end when their bucket gets another label
+//!         what a revoked operator has asked for no longer counts
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -121,6 +122,8 @@ pub const LAST_GUARDS: u32 = 8;
 pub const CLOSINGS: u32 = 8;
 /// Uploads end when their bucket gets another label.
 pub const FENCED_UPLOADS: u32 = 8;
+/// What a revoked operator has asked for or approved no longer counts.
+pub const REVOKED_REQUESTS: u32 = 8;
 
 /// The level of the cluster half.
 ///

@@ -1,15 +1,20 @@
 //! Access keys that two operators approve.
 
+use crate::certificates::{note, withdraw};
+use crate::destruction::ask_for;
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, profile};
 use bytes::Bytes;
 use strongroom_metadata::apply::APPROVAL_MS;
-use strongroom_metadata::command::{ApprovalCommand, ClusterCommand, Command, DowntimeCommand};
+use strongroom_metadata::command::{
+    ApprovalCommand, CertificateEvidence, ClusterCommand, Command, DowntimeCommand, RaiseLevel,
+};
 use strongroom_metadata::{Keyring, MetadataServer, Refusal, Reply, ServerConfig};
 use types::Label;
 use types::id::TenantId;
 use types::wire::AccountService;
 use types::wire::accounts::{AccessKeyState, NewAccessKey};
 use types::wire::approvals::ApprovalSubject;
+use types::wire::certificates::CertificateRole;
 use types::wire::metadata::MetadataError;
 
 fn at(level: u16) -> Label {
@@ -104,7 +109,12 @@ const BOB: (&str, &str) = ("bob", "2");
 
 /// A cluster in which two operators approve keys, with two users.
 fn machine() -> Machine {
-    let machine = Machine::raised();
+    machine_at(strongroom_metadata::feature_level::KNOWN)
+}
+
+fn machine_at(level: u32) -> Machine {
+    let machine = Machine::new();
+    machine.apply(Command::Raise(RaiseLevel { level }));
     for (name, id) in [ADA, BOB] {
         add_user(&machine, name, id);
     }
@@ -224,6 +234,64 @@ fn it_takes_two_to_end_the_rule() {
     assert_eq!(decide(&machine, again), Reply::Done);
     assert!(!approve(&machine, 1, end));
     assert!(!add_key(&machine, "K2", BOB, at(2)));
+}
+
+/// What a revoked operator has asked for or approved does not count, not even after the operator got a new certificate.
+/// What another operator has approved stays.
+/// Method: a key that waits, a key that is approved, a destruction and downtime; operator 1 is revoked.
+#[test]
+fn a_revoked_operator_is_not_one_of_two() {
+    let machine = machine();
+    let (waiting, approved) = (key_of("ada", at(2)), key_of("bob", at(2)));
+    let number = request(&machine, 1, waiting.clone());
+    approve_as_two(&machine, &approved);
+    ask_for(&machine, 1, "ended", 0, &[]);
+    let propose = Command::Downtime(DowntimeCommand::Propose {
+        by: 1,
+        length_ms: APPROVAL_MS,
+        reason: "a test".to_owned(),
+    });
+    machine.apply(propose.clone());
+    assert_eq!(withdraw(&machine, 1), Reply::Done);
+
+    let not_admitted = Reply::Refused(Refusal::NotAdmitted);
+    assert_eq!(ask_for(&machine, 1, "ended", 0, &[]), not_admitted);
+    assert_eq!(machine.apply(propose), not_admitted);
+    let made = CertificateEvidence::Made;
+    assert_eq!(
+        note(&machine, CertificateRole::Operator, 1, 9, made),
+        Reply::Done
+    );
+
+    let late = decide(&machine, ApprovalCommand::Approve { by: 2, number });
+    assert_eq!(late, Reply::Refused(Refusal::NoSuchRequest));
+    assert!(!approve(&machine, 2, waiting));
+    let asked = ask_for(&machine, 2, "ended", 0, &[]);
+    assert!(matches!(asked, Reply::Ids { .. }), "{asked:?}");
+    let added = machine.apply(Command::Downtime(DowntimeCommand::Approve {
+        by: 2,
+        number: 1,
+    }));
+    assert_eq!(added, Reply::Refused(Refusal::NoSuchDowntime));
+    assert!(!add_key(&machine, "K1", BOB, at(2)));
+    assert!(!approve(&machine, 2, approved.clone()));
+    assert!(approve(&machine, 1, approved));
+    assert!(add_key(&machine, "K1", BOB, at(2)));
+}
+
+/// At level 7 a request outlives its operator, as in earlier builds. It ends when the level rises.
+#[test]
+fn raising_the_level_ends_requests_of_revoked_operators() {
+    let machine = machine_at(7);
+    let [early, late] = ["ada", "bob"].map(|user| key_of(user, at(2)));
+    for subject in [&early, &late] {
+        request(&machine, 1, subject.clone());
+    }
+    withdraw(&machine, 1);
+    assert!(approve(&machine, 2, early));
+    machine.apply(Command::Raise(RaiseLevel { level: 8 }));
+    assert!(!approve(&machine, 2, late));
+    assert!(!add_key(&machine, "K1", ADA, at(2)));
 }
 
 /// Without the rule, and below its feature level, keys are created as before.

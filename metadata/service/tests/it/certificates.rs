@@ -15,7 +15,7 @@ fn key(number: u8) -> KeyDigest {
     KeyDigest([number; 32])
 }
 
-fn note(
+pub(crate) fn note(
     machine: &Machine,
     role: Role,
     number: u64,
@@ -31,7 +31,7 @@ fn note(
     }))
 }
 
-fn withdraw(machine: &Machine, number: u64) -> Reply {
+pub(crate) fn withdraw(machine: &Machine, number: u64) -> Reply {
     let role = Role::Operator;
     machine.cluster(C::Certificate(CertificateCommand::Withdraw {
         role,

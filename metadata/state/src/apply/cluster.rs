@@ -11,6 +11,7 @@ pub(crate) mod label_names;
 mod named_keys;
 pub(crate) mod policies;
 mod recovery;
+pub(in crate::apply) mod revoked_operators;
 mod ring_key;
 pub(crate) mod roles;
 mod server_removal;

@@ -12,6 +12,7 @@
 
 use super::ApplyResult;
 use crate::apply::cluster::approvals::is_reason;
+use crate::apply::cluster::revoked_operators;
 use crate::apply::namespace::hours;
 use crate::apply::namespace::sessions::{SESSION_TTL_MS, cluster_time_ms};
 use crate::command::DowntimeCommand;
@@ -40,6 +41,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, command: &DowntimeCommand) -> ApplyResult
 
 /// No two proposals have the same number, so nobody approves another proposal than the one that was read.
 fn propose(txn: &mut Txn<'_>, by: u64, length_ms: u64, reason: &str) -> ApplyResult {
+    revoked_operators::check(txn, by)?;
     if !DOWNTIME_RANGE_MS.contains(&length_ms) || !is_reason(reason, MAX_REASON) {
         return Err(Refusal::BadDowntime.into());
     }
@@ -69,6 +71,7 @@ fn propose(txn: &mut Txn<'_>, by: u64, length_ms: u64, reason: &str) -> ApplyRes
 }
 
 fn approve(txn: &mut Txn<'_>, by: u64, number: u64) -> ApplyResult {
+    revoked_operators::check(txn, by)?;
     let row = DOWNTIME.get(txn, &())?;
     let row = row.filter(|row| row.number == number);
     let row = row.ok_or(Refusal::NoSuchDowntime)?;
@@ -83,6 +86,7 @@ fn approve(txn: &mut Txn<'_>, by: u64, number: u64) -> ApplyResult {
     if row.expires_ms <= clock.now_ms {
         return Err(Refusal::NoSuchDowntime.into());
     }
+    revoked_operators::check(txn, row.proposed_by)?;
     // What exists by now is as old as before the downtime, and older than what is written after it.
     hours::mark(txn)?;
     let now_ms = clock.now_ms.saturating_add(row.length_ms);

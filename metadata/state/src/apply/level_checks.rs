@@ -1,5 +1,6 @@
 //! Raises the feature level, and refuses what needs a higher one.
 
+use super::cluster::revoked_operators;
 use super::{ApplyError, ApplyResult};
 use crate::command::RaiseLevel;
 use crate::feature_level;
@@ -17,6 +18,7 @@ pub(super) fn raise(txn: &mut Txn<'_>, raise: RaiseLevel) -> ApplyResult {
     }
     if level > feature_level::of_cluster(txn)? {
         CLUSTER_LEVEL.put(txn, &(), &level);
+        revoked_operators::forget_requests(txn)?;
     }
     if level > feature_level::of_namespace(txn)? {
         NAMESPACE_LEVEL.put(txn, &(), &level);

@@ -12,7 +12,7 @@
 //!
 //! Access keys need no approval until [`TWO_OPERATORS`] has its row.
 
-use crate::apply::cluster::allocate_ids;
+use crate::apply::cluster::{allocate_ids, revoked_operators};
 use crate::apply::level_checks::require_cluster_level;
 use crate::apply::namespace::sessions::cluster_time_ms;
 use crate::apply::{ApplyError, ApplyResult};
@@ -55,6 +55,7 @@ fn waits(number: u64) -> ApplyResult {
 }
 
 fn request(txn: &mut Txn<'_>, by: u64, subject: &ApprovalSubject, reason: &str) -> ApplyResult {
+    revoked_operators::check(txn, by)?;
     let user_id = match subject {
         ApprovalSubject::AddKey { user, .. } => {
             let row = USERS.get(txn, user)?.ok_or(Refusal::NoSuchUser)?;
@@ -97,6 +98,7 @@ fn request(txn: &mut Txn<'_>, by: u64, subject: &ApprovalSubject, reason: &str) 
 }
 
 fn approve(txn: &mut Txn<'_>, by: u64, number: u64) -> ApplyResult {
+    revoked_operators::check(txn, by)?;
     let now_ms = cluster_time_ms(txn)?;
     let row = APPROVALS.get(txn, &number)?;
     let row = row.filter(|row| now_ms < row.expires_ms);

@@ -9,6 +9,7 @@
 //! is removed still knows that key. From then on an operator's certificate counts only if it was registered before, or
 //! if a remaining metadata server makes it.
 
+use super::revoked_operators;
 use crate::apply::{ApplyResult, level_checks};
 use crate::command::{CertificateCommand, CertificateEvidence};
 use crate::feature_level;
@@ -154,6 +155,7 @@ fn withdraw(txn: &mut Txn<'_>, wall: WallTime, holder: CertificateHolder) -> App
         }
     }
     raise_trust_version(txn)?;
+    revoked_operators::forget_requests(txn)?;
     Ok(Reply::Done)
 }
 
