@@ -6,7 +6,8 @@
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
 use super::{IamResult, Session, page};
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState, NewAccessKey};
+use types::wire::accounts::{AccessKeyInfo, AccessKeyState, Credential, NewAccessKey};
+use types::wire::metadata::MetadataError;
 
 impl Session {
     pub(super) async fn create_access_key(&self, form: &mut Form) -> IamResult {
@@ -14,15 +15,28 @@ impl Session {
         form.finish()?;
         self.allow("CreateAccessKey", "user", &user)?;
         self.user(&user).await?;
-        let new = NewAccessKey {
-            user,
-            label: self.caller.label().clone(),
-            given: None,
-        };
-        let made = self.accounts.add_key(new).await?;
+        let made = self.make_key(user).await?;
         let mut key = describe_key(&made.key);
         key.push(text("SecretAccessKey", made.secret.expose()));
         Ok(vec![elements("AccessKey", key)])
+    }
+
+    /// A key that asks for another one of its own user needs no approval by operators. A session does, since the new key
+    /// would outlive it.
+    async fn make_key(&self, user: String) -> Result<Credential, MetadataError> {
+        let caller = &self.caller;
+        if caller.session().is_none() && caller.name() == user {
+            match self.accounts.add_own_key(caller.key().to_owned()).await {
+                Err(MetadataError::NoSuchCall) => {}
+                made => return made,
+            }
+        }
+        let new = NewAccessKey {
+            user,
+            label: caller.label().clone(),
+            given: None,
+        };
+        self.accounts.add_key(new).await
     }
 
     pub(super) async fn list_access_keys(&self, form: &mut Form) -> IamResult {

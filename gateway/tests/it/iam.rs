@@ -1,7 +1,10 @@
 //! IAM's API, on the port of S3.
 
 use crate::cluster::{ACCESS_KEY, FOREIGN_KEY, HIGH_KEY, OTHER_KEY, SECRET, World};
+use crate::memory_log::MemoryLog;
 use crate::wire::{Ask, Reply, ask};
+use metadata::command::{ApprovalCommand, ClusterCommand};
+use metadata::{Command, Proposal, ReplicatedLog};
 use std::net::SocketAddr;
 use strongroom_wire::encode;
 use types::Label;
@@ -322,4 +325,40 @@ async fn others_are_refused() {
             "{action} {user}"
         );
     }
+}
+
+/// If two operators approve keys, a key still gets another one for its own user. It gets none for another user, not even
+/// for one who has such a key.
+#[tokio::test]
+async fn only_own_keys_need_no_approval() {
+    let world = administered().await;
+    let at = world.address;
+    let create = |user| {
+        iam(
+            HIGH_KEY,
+            &[("Action", "CreateAccessKey"), ("UserName", user)],
+        )
+    };
+    assert_eq!(create("neighbour").send(at).await.status, 200);
+    let log: &MemoryLog = world.service.log_as().expect("in memory");
+    let proposal = Proposal {
+        wall: Default::default(),
+        command: Command::Cluster(ClusterCommand::Approval(ApprovalCommand::RequireTwo)),
+    };
+    assert_eq!(
+        log.propose(proposal).await.ok(),
+        Some(metadata::Reply::Done)
+    );
+    assert_eq!(code(&create("neighbour").send(at).await), "AccessDenied");
+    let own = create("tester").send(at).await;
+    let made = world
+        .service
+        .credential(own.all("AccessKeyId").concat())
+        .await;
+    let made = made.expect("read").expect("a key");
+    assert_eq!(made.secret.expose(), own.all("SecretAccessKey").concat());
+    assert_eq!(
+        (&*made.key.user, made.key.label),
+        ("tester", high(&world).await)
+    );
 }

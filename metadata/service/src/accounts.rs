@@ -50,6 +50,7 @@ impl AccountService for MetadataServer {
         add_user(name: String, tenant: TenantId) -> User;
         remove_user(name: String) -> ();
         add_key(new: NewAccessKey) -> Credential;
+        add_own_key(of: String) -> Credential;
         credential(id: String) -> Option<Credential>;
         add_named_key(new: NewNamedKey) -> ();
         named_keys() -> Vec<NamedKeyInfo>;
@@ -153,6 +154,36 @@ impl MetadataServer {
     }
 
     async fn add_key(&self, new: NewAccessKey) -> Result<Credential, MetadataError> {
+        self.make_key(new, None).await
+    }
+
+    async fn add_own_key(&self, of: String) -> Result<Credential, MetadataError> {
+        let id = of.clone();
+        let read = move |store: &Store| {
+            Ok((
+                ACCESS_KEYS.get(store, &id)?,
+                feature_level::of_cluster(store)?,
+            ))
+        };
+        let (Some(AccessKeyRow::Held { key, .. }), level) = self.read(read).await? else {
+            return Err(MetadataError::NoSuchKey);
+        };
+        let new = NewAccessKey {
+            user: key.user,
+            label: key.label,
+            given: None,
+        };
+        // At earlier levels a user who has a key needs no approval for another.
+        let of = (level >= feature_level::OWN_KEYS).then_some(of);
+        self.make_key(new, of).await
+    }
+
+    /// Creates a key. `of` is the key with the same user and label that asks for it, if one does.
+    async fn make_key(
+        &self,
+        new: NewAccessKey,
+        of: Option<String>,
+    ) -> Result<Credential, MetadataError> {
         let (id, secret) = new.given.unwrap_or_else(random_access_key);
         well_formed(&id, &secret)?;
         crate::objects::write::bounded_label(&new.label)?;
@@ -166,12 +197,19 @@ impl MetadataServer {
         };
         self.note_level().await?;
         let sealed = self.keys.seal_secret(&context, &secret);
-        let add = ClusterCommand::AddKey {
-            id,
-            user: new.user,
-            user_id: user.id.clone(),
-            label: new.label,
-            secret: sealed,
+        let add = match of {
+            Some(of) => ClusterCommand::AddOwnKey {
+                id,
+                of,
+                secret: sealed,
+            },
+            None => ClusterCommand::AddKey {
+                id,
+                user: new.user,
+                user_id: user.id.clone(),
+                label: new.label,
+                secret: sealed,
+            },
         };
         let reply = match self.propose_raw(cluster(add)).await? {
             Reply::Refused(Refusal::NotApproved { user, label }) => {

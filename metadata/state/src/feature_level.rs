@@ -35,6 +35,7 @@
 //!         changes of objects and locks are recorded for a restore, which may leave buckets open to their owners alone
 //!         uploads end when their bucket gets another label
 //!         what a revoked operator has asked for no longer counts
+//!         two operators approve an access key also for a user who has one, unless that key asks for it
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -124,6 +125,8 @@ pub const CLOSINGS: u32 = 8;
 pub const FENCED_UPLOADS: u32 = 8;
 /// What a revoked operator has asked for or approved no longer counts.
 pub const REVOKED_REQUESTS: u32 = 8;
+/// Only an access key itself gets another one at its label without approval.
+pub const OWN_KEYS: u32 = 8;
 
 /// The level of the cluster half.
 ///

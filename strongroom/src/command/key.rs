@@ -208,15 +208,18 @@ fn rotate_learnt(
     old.retain(|key| key.state == AccessKeyState::Active);
     let mut made = Vec::new();
     let mut failed = None;
-    for key in &old {
-        match make(api, &key.user, &key.label) {
-            Ok(new) => made.push(new),
-            Err(error) => {
-                failed = Some(error.context(format!("replacing access key {}", key.id)));
-                break;
-            }
+    let all = old.len();
+    // A key that two operators have not approved yet does not keep the others from being replaced.
+    old.retain(|key| match make(api, &key.user, &key.label) {
+        Ok(new) => {
+            made.push(new);
+            true
         }
-    }
+        Err(error) => {
+            failed.get_or_insert(error.context(format!("replacing access key {}", key.id)));
+            false
+        }
+    });
     if target.json {
         write_json_with_names(&made, &shown_names(api))?;
     } else {
@@ -224,14 +227,14 @@ fn rotate_learnt(
             let ini = zeroize::Zeroizing::new(root_user::to_ini(&key.user, &key.id, secret));
             write_line(&format!("# instead of {}\n{}", old.id, ini.trim_end()))?;
         }
-        let (replaced, all) = (made.len(), old.len());
+        let replaced = made.len();
         eprintln!(
             "strongroom: replaced {replaced} of {all} access keys that {gateway} knew; store the secrets now, they are not \
              shown again"
         );
     }
     if !keep_old {
-        for old in old.iter().take(made.len()) {
+        for old in &old {
             let id = &old.id;
             api.delete(&format!("/keys/{id}")).with_context(|| {
                 format!(

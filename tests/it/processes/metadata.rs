@@ -378,6 +378,8 @@ fn two_operators_approve_a_key() {
     }
     second(&of_key("approve"));
     cluster.command(&of_key("add")).unwrap();
+    let another = cluster.attempt(&of_key("add")).unwrap();
+    assert!(!another.status.success(), "one approval makes one key");
 
     let of_level_3 = ["key", "add", "steward", "--label", "level 3"];
     let end = ["key", "rule", "--operators", "1"];

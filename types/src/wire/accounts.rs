@@ -140,6 +140,12 @@ pub trait AccountService: Send + Sync + 'static {
     fn remove_user(&self, name: String) -> MetadataFuture<'_, ()>;
     /// Creates an access key. Its secret is not shown again. `KeyExists` if a given id is in use.
     fn add_key(&self, new: NewAccessKey) -> MetadataFuture<'_, Credential>;
+    /// Creates another access key with the user and the label of the active key `of`, which has signed the request. It
+    /// needs no approval, since whoever gets it has as much already.
+    fn add_own_key(&self, of: String) -> MetadataFuture<'_, Credential> {
+        drop(of);
+        unknown_call()
+    }
     /// All keys, or those of one user, in the order of their ids.
     fn keys(&self, user: Option<String>) -> MetadataFuture<'_, Vec<AccessKeyInfo>>;
     /// Disables or enables a key.

@@ -351,6 +351,7 @@ calls! {
     ReadOnly users() -> Vec<User>;
     NotRepeatable remove_user(name: String) -> ();
     NotRepeatable add_key(new: NewAccessKey) -> Credential;
+    NotRepeatable add_own_key(of: String) -> Credential;
     ReadOnly keys(user: Option<String>) -> Vec<AccessKeyInfo>;
     Idempotent set_key_state(id: String, state: AccessKeyState) -> ();
     NotRepeatable remove_key(id: String) -> ();

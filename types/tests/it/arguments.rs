@@ -147,6 +147,7 @@ fn account_calls(line: &Line) {
         label: Label::default(),
         given: Some(("AK".into(), AccessKeySecret::new("secret".into()))),
     }));
+    send(line.add_own_key("AK".into()));
     send(line.keys(Some("ada".into())));
     send(line.set_key_state("AK".into(), AccessKeyState::Disabled));
     send(line.remove_key("AK".into()));

@@ -490,6 +490,15 @@ impl AccountService for LabelScoped {
         .boxed()
     }
 
+    fn add_own_key(&self, of: String) -> MetadataFuture<'_, Credential> {
+        async move {
+            self.check_key(&of).await?;
+            let made = self.server.add_own_key(of).await?;
+            self.disclose(made).await
+        }
+        .boxed()
+    }
+
     fn keys(&self, user: Option<String>) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
         async move {
             let mut keys = self.server.keys(user).await?;

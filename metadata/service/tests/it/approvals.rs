@@ -178,10 +178,42 @@ fn approvals_end() {
     assert!(!add_key(&machine, "K2", ADA, at(2)));
 }
 
-/// A user can replace keys without approval: by a key at the label of an active key, or at a lower label.
+/// One operator makes no key in the name of a user who has one. Only that key itself gets another, while it is active.
 #[test]
-fn a_key_is_replaced_without_approval() {
+fn only_a_key_itself_is_replaced_without_approval() {
     let machine = machine();
+    approve_as_two(&machine, &key_of("ada", at(2)));
+    assert!(add_key(&machine, "OLD", ADA, at(2)));
+    assert!(!add_key(&machine, "NEW", ADA, at(2)));
+    assert!(!add_key(&machine, "LOW", ADA, at(1)));
+    let add_own = |machine: &Machine, id: &str, of: &str| {
+        machine.cluster(ClusterCommand::AddOwnKey {
+            id: id.to_owned(),
+            of: of.to_owned(),
+            secret: Bytes::from_static(b"sealed"),
+        })
+    };
+    let Reply::Key(key) = add_own(&machine, "NEW", "OLD") else {
+        panic!("no key was made");
+    };
+    assert_eq!((&*key.id, &*key.user, key.label), ("NEW", "ada", at(2)));
+    let (id, state) = ("OLD".to_owned(), AccessKeyState::Disabled);
+    machine.cluster(ClusterCommand::SetKeyState { id, state });
+    for (id, of, refusal) in [
+        ("LAST", "OLD", Refusal::NoSuchKey),
+        ("LAST", "NONE", Refusal::NoSuchKey),
+        ("OLD", "NEW", Refusal::KeyExists),
+    ] {
+        assert_eq!(add_own(&machine, id, of), Reply::Refused(refusal));
+    }
+    let early = add_own(&machine_at(7), "NEW", "OLD");
+    assert_eq!(early, Reply::Refused(Refusal::LevelTooLow));
+}
+
+/// At level 7, as in earlier builds, a key at the label of an active key or at a lower label needs no approval.
+#[test]
+fn a_key_is_replaced_without_approval_at_level_7() {
+    let machine = machine_at(7);
     approve_as_two(&machine, &key_of("ada", at(2)));
     assert!(add_key(&machine, "OLD", ADA, at(2)));
     assert!(add_key(&machine, "NEW", ADA, at(2)));

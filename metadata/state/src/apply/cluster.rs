@@ -102,6 +102,9 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
             };
             accounts::add_key(txn, key, user_id, secret)
         }
+        ClusterCommand::AddOwnKey { id, of, secret } => {
+            accounts::add_own_key(txn, wall, id, of, secret)
+        }
         ClusterCommand::SetKeyState { id, state } => accounts::set_key_state(txn, id, *state),
         ClusterCommand::RemoveKey { id } => accounts::remove_key(txn, wall, id),
         ClusterCommand::LearnKey { id, gateway } => accounts::learn_key(txn, id, *gateway),

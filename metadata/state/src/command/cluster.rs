@@ -94,6 +94,15 @@ pub enum ClusterCommand {
         /// Its secret, sealed under the ring key for this user, id and label.
         secret: Bytes,
     },
+    /// Creates an access key with the user and the label of another one, which has asked for it. Needs level 8.
+    AddOwnKey {
+        /// Never used before, not even by a removed key.
+        id: String,
+        /// The id of the key that has asked.
+        of: String,
+        /// Its secret, sealed as in [`Self::AddKey`].
+        secret: Bytes,
+    },
     /// Disables or enables an access key.
     SetKeyState {
         /// The access key's id.

@@ -29,7 +29,20 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
         ),
     ];
     let of_cluster = |(name, command)| (name, ClusterCommand::Approval(command));
-    commands.into_iter().map(of_cluster).collect()
+    commands
+        .into_iter()
+        .map(of_cluster)
+        .chain([own_key()])
+        .collect()
+}
+
+fn own_key() -> (&'static str, ClusterCommand) {
+    let add = ClusterCommand::AddOwnKey {
+        id: "NEW".to_owned(),
+        of: "AK".to_owned(),
+        secret: bytes::Bytes::from_static(b"sealed"),
+    };
+    ("add own key", add)
 }
 
 pub(super) fn refusals() -> Vec<(&'static str, Refusal)> {

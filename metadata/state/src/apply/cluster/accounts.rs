@@ -58,11 +58,42 @@ pub(in crate::apply) fn add_key(
     secret: &Bytes,
 ) -> ApplyResult {
     user(txn, &key.user, user_id)?;
-    let id = key.id.clone();
-    if ACCESS_KEYS.contains(txn, &id)? {
-        return Err(Refusal::KeyExists.into());
-    }
+    check_new_id(txn, &key.id)?;
     approvals::use_for_key(txn, &key, user_id)?;
+    put_key(txn, key, secret)
+}
+
+/// Creates a key like the active key `of`, without approval.
+pub(in crate::apply) fn add_own_key(
+    txn: &mut Txn<'_>,
+    wall: WallTime,
+    id: &String,
+    of: &String,
+    secret: &Bytes,
+) -> ApplyResult {
+    require_cluster_level(txn, feature_level::OWN_KEYS)?;
+    let (asking, _) = held(txn, of)?;
+    if asking.state != AccessKeyState::Active {
+        return Err(Refusal::NoSuchKey.into());
+    }
+    check_new_id(txn, id)?;
+    let key = AccessKeyInfo {
+        id: id.clone(),
+        created: wall,
+        ..asking
+    };
+    put_key(txn, key, secret)
+}
+
+fn check_new_id(txn: &Txn<'_>, id: &String) -> Result<(), ApplyError> {
+    match ACCESS_KEYS.contains(txn, id)? {
+        true => Err(Refusal::KeyExists.into()),
+        false => Ok(()),
+    }
+}
+
+fn put_key(txn: &mut Txn<'_>, key: AccessKeyInfo, secret: &Bytes) -> ApplyResult {
+    let id = key.id.clone();
     USER_KEYS.put(txn, &(key.user.clone(), id.clone()), &id);
     let row = AccessKeyRow::Held {
         key: key.clone(),

@@ -7,8 +7,8 @@
 //!     `--a day--> expired                      `--a day--> expired
 //! ```
 //!
-//! Invariant: one approval creates one key, for the user and the label that both operators named. A user who has an
-//! active key at a label gets another key at the same or a lower label without approval, so that keys can be replaced.
+//! Invariant: one approval creates one key, for the user and the label that both operators named. That also holds
+//! for a user who has such a key: whoever makes the next one learns its secret. Below level 8 it needs no approval.
 //!
 //! Access keys need no approval until [`TWO_OPERATORS`] has its row.
 
@@ -153,7 +153,8 @@ pub(in crate::apply) fn use_for_key(
     user_id: &str,
 ) -> Result<(), ApplyError> {
     let is_free = key.label == Label::default() || !TWO_OPERATORS.contains(txn, &())?;
-    if is_free || has_as_much(txn, key)? {
+    let trusts_users = feature_level::of_cluster(txn)? < feature_level::OWN_KEYS;
+    if is_free || trusts_users && has_as_much(txn, key)? {
         return Ok(());
     }
     let (user, label) = (key.user.clone(), key.label.clone());
