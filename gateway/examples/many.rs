@@ -10,6 +10,7 @@
 #[expect(dead_code, reason = "the tests use the rest of it")]
 mod cluster;
 #[path = "../tests/it/memory_log.rs"]
+#[expect(dead_code, reason = "the tests use the rest of it")]
 mod memory_log;
 
 use bytes::Bytes;

@@ -4,6 +4,9 @@
 //! access key of its current request, and that key is looked up again at an interval. If the key is disabled or
 //! removed, the connection is closed. If the lookup fails, the transfer continues.
 //!
+//! A transfer also outlives the time of its session. It ends when the session loses its access key, user or role, before
+//! or after that time.
+//!
 //! The whole connection is closed, not only the body. Otherwise the part of the response that hyper and the kernel
 //! already hold would still be sent, which takes hours with a slow client.
 

@@ -8,6 +8,7 @@ use metadata::store::InMemory;
 use metadata::{
     Command, LogError, Proposal, ReplicatedLog, Reply, RowRead, Store, apply, feature_level,
 };
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use tempfile::TempDir;
 use types::wire::metadata::WallTime;
@@ -19,6 +20,8 @@ const NOW: WallTime = WallTime(784_111_777_500);
 pub(crate) struct MemoryLog {
     store: Store,
     applied: Mutex<u64>,
+    /// How far the wall clock is ahead.
+    ahead_ms: AtomicU64,
     _folder: TempDir,
 }
 
@@ -29,6 +32,7 @@ impl MemoryLog {
         Self {
             store,
             applied: Mutex::new(0),
+            ahead_ms: AtomicU64::new(0),
             _folder: folder,
         }
     }
@@ -50,6 +54,11 @@ impl MemoryLog {
             assert!(!matches!(proposed, Err(_) | Ok(Reply::Refused(_))));
         }
         log
+    }
+
+    /// Sets the wall clock of the metadata service ahead of the gateway's.
+    pub(crate) fn set_clock_ahead(&self, ahead_ms: u64) {
+        self.ahead_ms.store(ahead_ms, Ordering::Relaxed);
     }
 
     fn lock(&self) -> MutexGuard<'_, u64> {
@@ -90,5 +99,10 @@ impl ReplicatedLog for MemoryLog {
 
     fn leads(&self) -> bool {
         true
+    }
+
+    fn wall_now(&self) -> WallTime {
+        let now = metadata::raft::time::wall_now();
+        WallTime(now.0 + self.ahead_ms.load(Ordering::Relaxed))
     }
 }

@@ -1,10 +1,13 @@
 //! Roles over IAM's API, and sessions over that of STS.
 
 use crate::cluster::{ACCESS_KEY, FOREIGN_KEY, HIGH_KEY, OTHER_KEY, SECRET, World, keyring};
+use crate::memory_log::MemoryLog;
 use crate::wire::ask;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use strongroom_wire::{Ask, Form, Reply, encode, exchange, now, signed_chunks};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use types::wire::accounts::{AccessKeySecret, AccountService};
 use types::wire::metadata::WallTime;
 use types::wire::policies::{PolicyChange, PolicyHolder};
@@ -625,4 +628,74 @@ async fn sessions_end_early() {
     for keys in [&session, &user] {
         assert_eq!(code(keys).await, "InvalidAccessKeyId");
     }
+}
+
+/// A download outlives the time of its session, and still ends when the access key is removed that had asked for it.
+/// Method: two downloads that stall, of which one loses its key; the clock of the metadata service jumps by two hours.
+#[tokio::test]
+async fn a_transfer_of_an_expired_session_ends_with_its_key() {
+    const LENGTH: usize = 16 << 20;
+    let world =
+        World::with(|config| config.limits.key_recheck_interval = Duration::from_millis(50)).await;
+    let at = world.address;
+    let mut downloads = Vec::new();
+    for (key, bucket) in [(OTHER_KEY, "/theirs"), (ACCESS_KEY, "/mine")] {
+        let (user, path) = (Keys::of_user(key), format!("{bucket}/key"));
+        assert_eq!(user.status(&world, "PUT", bucket).await, 200);
+        let put = ask("PUT", &*path)
+            .payload("UNSIGNED-PAYLOAD")
+            .body(vec![7; LENGTH]);
+        assert_eq!(user.sign(put).send(at).await.status, 200);
+        let ask_for = [("Action", "GetSessionToken"), ("DurationSeconds", "3600")];
+        let session = Keys::in_answer(&user.call(&world, "sts", &ask_for).await);
+        let (head, _) = session.sign(ask("GET", path)).head(at, &now());
+        let mut download = TcpStream::connect(at).await.expect("listens");
+        download.write_all(head.as_bytes()).await.expect("sent");
+        download
+            .read_exact(&mut [0; 1000])
+            .await
+            .expect("it begins");
+        downloads.push((session, download));
+    }
+    let log: &MemoryLog = world.service.log_as().expect("in memory");
+    log.set_clock_ahead(7_200_000);
+    let answers = async |session: &Keys, code: &str| {
+        let wait = async {
+            while session
+                .sign(ask("GET", "/missing/key"))
+                .send(at)
+                .await
+                .code()
+                != code
+            {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), wait)
+            .await
+            .expect(code);
+    };
+    for (session, _) in &downloads {
+        answers(session, "ExpiredToken").await;
+    }
+    world
+        .service
+        .remove_key(OTHER_KEY.into())
+        .await
+        .expect("removed");
+    answers(&downloads[0].0, "InvalidAccessKeyId").await;
+
+    // The gateway resets the connection, which the socket notes while nobody reads from it.
+    let cut = downloads[0].1.ready(tokio::io::Interest::ERROR);
+    tokio::time::timeout(Duration::from_secs(30), cut)
+        .await
+        .expect("it is cut")
+        .expect("a socket");
+    let mut rest = Vec::new();
+    downloads[1]
+        .1
+        .read_to_end(&mut rest)
+        .await
+        .expect("it goes on");
+    assert!(rest.len() >= LENGTH - 1000);
 }

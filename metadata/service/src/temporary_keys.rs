@@ -119,13 +119,12 @@ impl MetadataServer {
         let Some(session) = self.open_token(&key, &token) else {
             return Ok(FoundSession::Invalid);
         };
-        if session.expires <= self.log.wall_now() {
-            return Ok(FoundSession::Expired);
-        }
-        let found = self.credential_of(key, session).await?;
-        Ok(found.map_or(FoundSession::Invalid, |found| {
-            FoundSession::Active(Box::new(found))
-        }))
+        // A transfer outlives the time of its session, but not its access key, user or role. So these come first.
+        Ok(match self.credential_of(key, session).await? {
+            None => FoundSession::Invalid,
+            Some(found) if found.expires <= self.log.wall_now() => FoundSession::Expired,
+            Some(found) => FoundSession::Active(Box::new(found)),
+        })
     }
 
     fn open_token(&self, key: &str, token: &AccessKeySecret) -> Option<SealedSession> {

@@ -146,7 +146,7 @@ pub struct SessionCredential {
 pub enum FoundSession {
     /// A session.
     Active(Box<SessionCredential>),
-    /// The session is over.
+    /// The time of the session is over, and nothing else has ended it.
     Expired,
     /// The token was not made here, or belongs to another access key; or the session has lost its user, role or key.
     Invalid,
