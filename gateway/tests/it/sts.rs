@@ -3,7 +3,7 @@
 use crate::cluster::{ACCESS_KEY, FOREIGN_KEY, HIGH_KEY, OTHER_KEY, SECRET, World, keyring};
 use crate::memory_log::MemoryLog;
 use crate::wire::ask;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::time::Duration;
 use strongroom_wire::{Ask, Form, Reply, encode, exchange, now, signed_chunks};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -496,7 +496,7 @@ async fn sessions_sign_every_kind_of_request() {
 }
 
 /// What a token says. The field names are those of the metadata service.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize)]
 struct Sealed {
     secret: AccessKeySecret,
     holder: String,
@@ -507,15 +507,20 @@ struct Sealed {
     expires: WallTime,
 }
 
-/// The same session as if it had been issued two hours earlier.
-fn two_hours_old(session: &Keys) -> Keys {
+/// The same session of `tester` as if it had been issued two hours earlier, under the ring key.
+async fn two_hours_old(world: &World, session: &Keys) -> Keys {
     use base64::Engine;
     use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-    let sealed = URL_SAFE_NO_PAD.decode(session.token.as_ref().expect("a token"));
-    let opened = keyring().open_session(&session.id, &sealed.expect("a token"));
-    let mut opened: Sealed = codec::decode(&opened.expect("opens")).expect("a session");
-    opened.issued.0 -= 7_200_000;
-    opened.expires.0 -= 7_200_000;
+    let now_ms = metadata::raft::time::wall_now().0;
+    let opened = Sealed {
+        secret: AccessKeySecret::new(session.secret.clone()),
+        holder: "tester".to_owned(),
+        holder_id: world.user_id("tester").await,
+        label: Label::default(),
+        source_key: ACCESS_KEY.to_owned(),
+        issued: WallTime(now_ms - 7_200_000),
+        expires: WallTime(now_ms - 3_600_000),
+    };
     let keyring = keyring();
     keyring.note_level(7);
     let sealed = keyring.seal_session(&session.id, &codec::encode(&opened));
@@ -574,7 +579,11 @@ async fn wrong_sessions_are_refused() {
             "SignatureDoesNotMatch",
             "SignatureDoesNotMatch",
         ),
-        (two_hours_old(unused), "ExpiredToken", "ExpiredToken"),
+        (
+            two_hours_old(&world, unused).await,
+            "ExpiredToken",
+            "ExpiredToken",
+        ),
     ];
     for used in [false, true] {
         for (keys, of_s3, of_sts) in &cases {

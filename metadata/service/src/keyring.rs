@@ -14,6 +14,7 @@ pub(crate) mod named_keys;
 mod rehearsal;
 mod reseal;
 pub mod sealed_values;
+mod token_keys;
 
 use bytes::Bytes;
 use metadata_state::feature_level;
@@ -248,7 +249,8 @@ impl Keyring {
         String::from_utf8(document.to_vec()).map_err(|_| KeyError::Refused)
     }
 
-    /// Seals what a session token says, under the ring key in use. `id` is that of the session's access key.
+    /// Seals what a session token says, under the ring key in use, while there is no token key. `id` is that of the
+    /// session's access key.
     pub fn seal_session(&self, id: &str, session: &[u8]) -> Bytes {
         let key = AccountKey::derive(&self.current());
         access_key::seal_session(&*self.provider, &key, id, session)

@@ -4,9 +4,9 @@
 //! change it or use it with another key. What may end a session early is looked up each time: its user or role, and the
 //! access key that asked for it. So replacing the keys that a captured gateway has learnt ends their sessions, too.
 
+mod tokens;
+
 use crate::server::MetadataServer;
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use metadata_state::feature_level;
 use metadata_state::queries::policies::{AppliedPolicy, policies_for_user, policies_of};
 use metadata_state::store::{Store, StoreError};
@@ -23,8 +23,8 @@ use types::wire::metadata::{MetadataError, WallTime};
 use types::wire::policies::{PolicyHolder, PolicyRefusal};
 use types::wire::roles::{
     AssumedRole, FoundSession, IssuedSession, MAX_CHAINED_SESSION_SECONDS,
-    MAX_SESSION_POLICY_BYTES, MAX_SESSION_TOKEN_BYTES, MAX_USER_SESSION_SECONDS,
-    MIN_SESSION_SECONDS, NewSession, SessionCredential, SessionOrigin, is_session_name,
+    MAX_SESSION_POLICY_BYTES, MAX_USER_SESSION_SECONDS, MIN_SESSION_SECONDS, NewSession,
+    SessionCredential, SessionOrigin, is_session_name,
 };
 
 /// What a token says. Tokens of earlier builds stay valid, so fields are only added.
@@ -102,9 +102,7 @@ impl MetadataServer {
             issued,
             expires: WallTime(issued.0 + u64::from(new.seconds) * 1000),
         };
-        self.note_level().await?;
-        let sealed = self.keys.seal_session(&id, &codec::encode(&session));
-        let token = AccessKeySecret::new(URL_SAFE_NO_PAD.encode(sealed));
+        let token = self.seal_token(&id, &session).await?;
         match self.credential_of(id, session).await? {
             Some(session) => Ok(IssuedSession { session, token }),
             None => Err(MetadataError::NoSuchKey),
@@ -116,7 +114,7 @@ impl MetadataServer {
         key: String,
         token: AccessKeySecret,
     ) -> Result<FoundSession, MetadataError> {
-        let Some(session) = self.open_token(&key, &token) else {
+        let Some(session) = self.open_token(&key, &token).await? else {
             return Ok(FoundSession::Invalid);
         };
         // A transfer outlives the time of its session, but not its access key, user or role. So these come first.
@@ -125,16 +123,6 @@ impl MetadataServer {
             Some(found) if found.expires <= self.log.wall_now() => FoundSession::Expired,
             Some(found) => FoundSession::Active(Box::new(found)),
         })
-    }
-
-    fn open_token(&self, key: &str, token: &AccessKeySecret) -> Option<SealedSession> {
-        let token = token.expose();
-        if token.len() > MAX_SESSION_TOKEN_BYTES {
-            return None;
-        }
-        let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
-        let opened = self.keys.open_session(key, &sealed).ok()?;
-        codec::decode(&opened).ok()
     }
 
     async fn asker(&self, origin: &SessionOrigin) -> Result<Asker, MetadataError> {

@@ -36,6 +36,7 @@
 //!         uploads end when their bucket gets another label
 //!         what a revoked operator has asked for no longer counts
 //!         two operators approve an access key also for a user who has one, unless that key asks for it
+//!         tokens of sessions are sealed under keys of their own, which outlive a destruction
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -127,6 +128,8 @@ pub const FENCED_UPLOADS: u32 = 8;
 pub const REVOKED_REQUESTS: u32 = 8;
 /// Only an access key itself gets another one at its label without approval.
 pub const OWN_KEYS: u32 = 8;
+/// Tokens of sessions are sealed under keys of their own.
+pub const TOKEN_KEYS: u32 = 8;
 
 /// The level of the cluster half.
 ///

@@ -53,6 +53,10 @@ impl Keyring {
                 description: reseal(DESCRIPTION, &description)?,
                 name,
             },
+            SealedAccount::TokenKey { version, secret } => SealedAccount::TokenKey {
+                secret: self.seal_token_key(version, &self.open_token_key(version, &secret)?),
+                version,
+            },
         })
     }
 }

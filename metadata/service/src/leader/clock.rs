@@ -79,6 +79,12 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
                 },
                 _ = stopped.wait_for(|stop| *stop) => return,
             }
+            tokio::select! {
+                round = server.token_key_round() => if let Err(error) = round {
+                    tracing::debug!(%error, "a key for session tokens is made later");
+                },
+                _ = stopped.wait_for(|stop| *stop) => return,
+            }
         }
         if intervals == 1 || removes {
             tokio::select! {

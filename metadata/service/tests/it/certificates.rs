@@ -40,7 +40,7 @@ pub(crate) fn withdraw(machine: &Machine, number: u64) -> Reply {
 }
 
 /// Lets a server join, and removes it.
-fn come_and_go(machine: &Machine, role: ServerRole, own: u8) {
+pub(crate) fn come_and_go(machine: &Machine, role: ServerRole, own: u8) {
     let made = machine.cluster(C::AddToken {
         role,
         lifetime_ms: 1000,

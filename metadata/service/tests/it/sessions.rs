@@ -1,15 +1,19 @@
 //! Roles, and sessions of roles and users.
 
-use crate::fixture::{Machine, MemoryLog, Outage, profile};
+use crate::certificates::come_and_go;
+use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, profile};
 use std::sync::Arc;
-use strongroom_metadata::command::RaiseLevel;
+use std::time::Duration;
+use strongroom_metadata::command::{ClusterCommand, RaiseLevel};
 use strongroom_metadata::feature_level::{KNOWN, ROLES};
+use strongroom_metadata::tables::{CLOCK, INCARNATION, RING_KEY, RingRow, TOKEN_KEYS};
 use strongroom_metadata::{Command, Keyring, MetadataServer, ServerConfig};
 use types::Label;
 use types::id::TenantId;
 use types::wire::accounts::{
     AccessKeySecret, AccessKeyState, AccountService, NewAccessKey, PolicyDocument,
 };
+use types::wire::admin::ServerRole;
 use types::wire::metadata::MetadataError;
 use types::wire::policies::{PolicyChange, PolicyHolder, PolicyRefusal};
 use types::wire::roles::{
@@ -207,6 +211,41 @@ async fn sessions_end_with_what_they_come_from() {
     service.add_user("alice".into(), TENANT).await.unwrap();
     for session in [&user, &chained] {
         assert!(found(&service, session).await.is_none());
+    }
+}
+
+/// A session goes on under a new ring key. It ends when a metadata server is removed, which knows the key of its token,
+/// or may have been removed before a restore. An earlier token key counts no longer than its longest session.
+/// Method: the rows of the ring key as each of these leaves them.
+#[tokio::test(start_paused = true)]
+async fn earlier_token_keys_end() {
+    let ends: [fn(&Machine); 3] = [
+        |machine| come_and_go(machine, ServerRole::Metadata, 1),
+        |machine| machine.write(|txn| INCARNATION.put(txn, &(), &1)),
+        |machine| {
+            let mut clock = CLOCK.get(&machine.store, &()).unwrap().unwrap();
+            clock.now_ms += 38 * 3_600_000;
+            machine.write(|txn| CLOCK.put(txn, &(), &clock));
+        },
+    ];
+    for end in ends {
+        let (service, key, _) = service().await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let session = service.issue_session(of_user(&key)).await.unwrap();
+        let machine = &service.memory_log().0;
+        let ring = RingRow {
+            last: 2,
+            used: 2,
+            ..RingRow::default()
+        };
+        machine.write(|txn| RING_KEY.put(txn, &(), &ring));
+        let (version, secret) = (2, Default::default());
+        machine.cluster(ClusterCommand::AddTokenKey { version, secret });
+        assert_eq!(crate::uploads::rows(&machine.store, &TOKEN_KEYS), 2);
+        assert!(found(&service, &session).await.is_some());
+        end(machine);
+        assert!(found(&service, &session).await.is_none());
+        service.shutdown().await;
     }
 }
 

@@ -148,6 +148,9 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         ClusterCommand::ResealAccount { was, now } => destruction::reseal(txn, was, now),
         ClusterCommand::TrimTrail { node, begins } => audit_trails::trim(txn, *node, *begins),
         ClusterCommand::Recovery(command) => recovery::apply(txn, command),
+        ClusterCommand::AddTokenKey { version, secret } => {
+            ring_key::add_token_key(txn, *version, secret)
+        }
     }
 }
 

@@ -265,6 +265,13 @@ pub enum ClusterCommand {
     },
     /// Records what operators keep for a restore. Needs level 8.
     Recovery(RecoveryCommand),
+    /// Adds a key for the tokens of sessions, if one is due. Needs level 8.
+    AddTokenKey {
+        /// The version of the ring key in use.
+        version: u32,
+        /// The key, sealed under that ring key.
+        secret: Bytes,
+    },
 }
 
 /// What an operator confirms to keep for a restore.

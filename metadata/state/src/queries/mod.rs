@@ -15,6 +15,7 @@ pub mod policies;
 pub mod ring_seals;
 pub mod sharing_rules;
 pub mod stale_rows;
+pub mod token_keys;
 pub mod upload_queries;
 pub mod version_list;
 pub mod versions;

@@ -5,7 +5,7 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     ACCESS_KEYS, AccessKeyRow, BUCKETS, DESTRUCTIONS, DestructionRow, KEKS, NAMED_KEYS,
-    NamedKeyRow, RECOVERY, RING_KEY, ROLES, RingRow, SealedAccount, USERS,
+    NamedKeyRow, RECOVERY, RING_KEY, ROLES, RingRow, SealedAccount, TokenKeyRow, USERS,
 };
 use seal::{access_key, wrap};
 use types::Label;
@@ -155,6 +155,7 @@ fn with_owner(rows: &impl Rows, row: SealedAccount) -> Result<OldAccount, StoreE
         },
         SealedAccount::Policy { holder, .. } => policy_holder(rows, holder)?.map(|(id, _)| id),
         SealedAccount::Role { name, .. } => ROLES.get(rows, name)?.map(|role| role.id),
+        SealedAccount::TokenKey { .. } => Some(TokenKeyRow::OWNER.to_owned()),
     };
     let owner = owner.ok_or(StoreError::Damaged)?;
     Ok(OldAccount { row, owner, label })

@@ -19,6 +19,7 @@ mod policies;
 mod recovery;
 mod sealed_account;
 mod sealed_row;
+mod token_key;
 mod upload;
 mod usage;
 mod version;
@@ -63,6 +64,7 @@ pub use policies::{PolicyRow, RoleRow, UserGroupRow};
 pub use recovery::RecoveryRow;
 pub use sealed_account::SealedAccount;
 pub use sealed_row::SealedRow;
+pub use token_key::TokenKeyRow;
 pub use upload::{
     FencedUploadsRow, ManifestEntry, ManifestHead, ManifestRow, PartRow, PieceRow, SealedTags,
     SweepRow, UploadRow, decode_upload_key,
@@ -153,6 +155,8 @@ pub const CERTIFICATE_TRUST: Table<(), TrustRow> = Table::new(0x15, "trust");
 pub const RING_KEY: Table<(), RingRow> = Table::new(0x16, "ring");
 /// What operators keep for a restore.
 pub const RECOVERY: Table<(), RecoveryRow> = Table::new(0x2d, "recovery");
+/// Keys that seal the tokens of sessions.
+pub const TOKEN_KEYS: Table<u32, TokenKeyRow> = Table::new(0x33, "token keys");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");

@@ -1,6 +1,8 @@
-//! Rows of users that are sealed under the ring key. When that is replaced, they are sealed again.
+//! Rows of users, and others, that are sealed under the ring key. When that is replaced, they are sealed again.
 
-use super::{ACCESS_KEYS, AccessKeyRow, POLICIES, PolicyRow, ROLES, RoleRow};
+use super::{
+    ACCESS_KEYS, AccessKeyRow, POLICIES, PolicyRow, ROLES, RoleRow, TOKEN_KEYS, TokenKeyRow,
+};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use bytes::Bytes;
@@ -38,6 +40,13 @@ pub enum SealedAccount {
         /// The description.
         description: Bytes,
     },
+    /// A key for the tokens of sessions.
+    TokenKey {
+        /// Its version.
+        version: u32,
+        /// The key.
+        secret: Bytes,
+    },
 }
 
 impl SealedAccount {
@@ -53,7 +62,10 @@ impl SealedAccount {
             policies.map(|row| row.map(|((holder, name), row)| Self::of_policy(holder, name, row)));
         let roles = ROLES.entries(rows, &[]);
         let roles = roles.map(|row| row.map(|(name, row)| Self::of_role(name, row)));
-        keys.chain(policies).chain(roles)
+        let token_keys = TOKEN_KEYS.entries(rows, &[]).map(|row| {
+            row.map(|(version, TokenKeyRow { secret, .. })| Self::TokenKey { version, secret })
+        });
+        keys.chain(policies).chain(roles).chain(token_keys)
     }
 
     fn of_policy(holder: PolicyHolder, name: String, row: PolicyRow) -> Self {
@@ -80,7 +92,7 @@ impl SealedAccount {
                 || access_key::ring_key_version(sealed).is_ok_and(|under| under >= version)
         };
         match self {
-            Self::AccessKey { secret, .. } => is_under(secret),
+            Self::AccessKey { secret, .. } | Self::TokenKey { secret, .. } => is_under(secret),
             Self::Policy {
                 document,
                 description,
@@ -139,6 +151,14 @@ impl SealedAccount {
                         ..row
                     };
                     ROLES.put(txn, name, &row);
+                }
+            }
+            Self::TokenKey { version, secret } => {
+                if let Some(row) = TOKEN_KEYS.get(txn, version)?
+                    && matches!(was, Self::TokenKey { secret: old, .. } if *old == row.secret)
+                {
+                    let secret = secret.clone();
+                    TOKEN_KEYS.put(txn, version, &TokenKeyRow { secret, ..row });
                 }
             }
         }

@@ -11,7 +11,7 @@ use types::wire::destruction::{DestructionTarget, ErasedBy};
 use types::wire::metadata::WallTime;
 use types::wire::policies::PolicyHolder;
 
-fn accounts() -> [(&'static str, SealedAccount); 3] {
+fn accounts() -> [(&'static str, SealedAccount); 4] {
     let sealed = || Bytes::from_static(b"sealed");
     let (id, secret) = ("AK".to_owned(), sealed());
     let policy = SealedAccount::Policy {
@@ -29,6 +29,13 @@ fn accounts() -> [(&'static str, SealedAccount); 3] {
         ("reseal access key", SealedAccount::AccessKey { id, secret }),
         ("reseal policy", policy),
         ("reseal role", role),
+        (
+            "reseal token key",
+            SealedAccount::TokenKey {
+                version: 2,
+                secret: sealed(),
+            },
+        ),
     ]
 }
 
@@ -87,7 +94,15 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
         let now = was.clone();
         (name, ClusterCommand::ResealAccount { was, now })
     });
-    steps.into_iter().chain(reseal).collect()
+    let token_key = ClusterCommand::AddTokenKey {
+        version: 2,
+        secret: Bytes::from_static(b"sealed"),
+    };
+    steps
+        .into_iter()
+        .chain(reseal)
+        .chain([("add token key", token_key)])
+        .collect()
 }
 
 pub(super) fn refusals() -> Vec<(&'static str, Refusal)> {
@@ -140,6 +155,12 @@ pub(super) fn rows(g: &mut Samples) {
         &7,
         &with_keys,
     );
+    let token_key = TokenKeyRow {
+        secret: Bytes::from_static(b"sealed"),
+        incarnation: 1,
+        ends_ms: Some(86_402_001),
+    };
+    g.check_row("token key", &TOKEN_KEYS, &2, &token_key);
     let ring = RingRow {
         oldest: 2,
         ..RingRow::default()

@@ -65,7 +65,7 @@ pub(in crate::apply) fn apply(
             }
             if !row.old_recovery_keys.is_empty() {
                 // The replaced recovery key knows the ring key in use.
-                ring_key::count_removed_server(txn)?;
+                ring_key::make_due(txn)?;
             }
             row.ended = Some(wall);
             DESTRUCTIONS.put(txn, number, &row);

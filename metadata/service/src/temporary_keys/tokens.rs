@@ -1,0 +1,81 @@
+//! Seals and opens the tokens of sessions: under a token key, or under the ring key in use while there is none.
+
+use super::SealedSession;
+use crate::accounts::cluster;
+use crate::keyring::KeyError;
+use crate::server::MetadataServer;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use metadata_state::command::ClusterCommand;
+use metadata_state::queries::token_keys::{due_version, newest_key, valid_key};
+use seal::access_key::ring_key_version;
+use types::codec;
+use types::secret::OutsideKey;
+use types::wire::accounts::AccessKeySecret;
+use types::wire::metadata::MetadataError;
+use types::wire::roles::MAX_SESSION_TOKEN_BYTES;
+
+impl MetadataServer {
+    /// Makes a token key, if the ring key in use has none yet.
+    pub(crate) async fn token_key_round(&self) -> Result<(), MetadataError> {
+        let due = self.read(due_version).await?;
+        let Some(version) = due.filter(|version| *version == self.keys.used_version()) else {
+            return Ok(());
+        };
+        self.note_level().await?;
+        let key = OutsideKey::new(*seal::key::random_data_key().expose());
+        let secret = self.keys.seal_token_key(version, &key);
+        let add = ClusterCommand::AddTokenKey { version, secret };
+        self.propose(cluster(add)).await.map(drop)
+    }
+
+    /// The token of a session whose access key has this id.
+    pub(super) async fn seal_token(
+        &self,
+        id: &str,
+        session: &SealedSession,
+    ) -> Result<AccessKeySecret, MetadataError> {
+        self.note_level().await?;
+        let newest = self.read(newest_key).await?;
+        let session = codec::encode(session);
+        let sealed = match newest {
+            Some((version, row)) => {
+                let sealed = self.keys.seal_token((version, &row), id, &session);
+                sealed.map_err(unusable)?
+            }
+            None => self.keys.seal_session(id, &session),
+        };
+        Ok(AccessKeySecret::new(URL_SAFE_NO_PAD.encode(sealed)))
+    }
+
+    /// What a token says. `None`: it is not of this access key, or its key no longer counts.
+    pub(super) async fn open_token(
+        &self,
+        id: &str,
+        token: &AccessKeySecret,
+    ) -> Result<Option<SealedSession>, MetadataError> {
+        let token = Some(token.expose()).filter(|token| token.len() <= MAX_SESSION_TOKEN_BYTES);
+        let Some(sealed) = token.and_then(|token| URL_SAFE_NO_PAD.decode(token).ok()) else {
+            return Ok(None);
+        };
+        if let Ok(opened) = self.keys.open_session(id, &sealed) {
+            return Ok(codec::decode(&opened).ok());
+        }
+        let Ok(version) = ring_key_version(&sealed) else {
+            return Ok(None);
+        };
+        let Some(row) = self.read(move |store| valid_key(store, version)).await? else {
+            return Ok(None);
+        };
+        match self.keys.open_token((version, &row), id, &sealed) {
+            Ok(opened) => Ok(codec::decode(&opened).ok()),
+            Err(KeyError::Refused) => Ok(None),
+            Err(error) => Err(unusable(error)),
+        }
+    }
+}
+
+/// A server that lacks a ring key gets it within seconds, and other servers have it.
+fn unusable(error: KeyError) -> MetadataError {
+    MetadataError::Unavailable(format!("the key for session tokens is not usable: {error}"))
+}
