@@ -127,6 +127,7 @@ impl Commits {
             tags: Tags::default(),
             condition: WriteCondition::default(),
             lock: Default::default(),
+            copied_from: None,
         };
         self.server.commit_object(commit).await?;
         Ok(())

@@ -269,6 +269,7 @@ impl Maker {
             tags: None,
             expected: None,
             lock: Default::default(),
+            copied_from: None,
         };
         proposal(number, NamespaceCommand::Commit(commit))
     }

@@ -13,7 +13,7 @@ use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteCount;
 use types::wire::metadata::{
-    CommitObject, CommitPart, IssuedBlob, MetadataError, ObjectLock, Tags, WallTime,
+    CommitObject, CommitPart, CopySource, IssuedBlob, MetadataError, ObjectLock, Tags, WallTime,
     WriteCondition, WrittenLocation,
 };
 
@@ -28,6 +28,7 @@ pub(crate) struct UncommittedBlob<'a> {
     pub(crate) place: WrittenLocation,
     /// The lock of the object. A part has none.
     pub(crate) lock: ObjectLock,
+    pub(crate) copied_from: Option<&'a CopySource>,
 }
 
 /// A committed object.
@@ -63,6 +64,7 @@ impl UncommittedBlob<'_> {
                 tags: tags.clone(),
                 condition: condition.clone(),
                 lock: self.lock,
+                copied_from: self.copied_from.cloned(),
             })
         };
         let outcome = self.context.execute_in_session(self.session, send).await;
@@ -92,6 +94,7 @@ impl UncommittedBlob<'_> {
                 wrap_expires_ms: self.issued.expires_ms,
                 length: self.length,
                 place: self.place.clone(),
+                copied_from: self.copied_from.cloned(),
             })
         };
         let outcome = self.context.execute_in_session(self.session, send).await;

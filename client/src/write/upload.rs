@@ -38,8 +38,8 @@ use types::manifest::{CHUNKS_PER_RUN, INLINE_LIMIT};
 use types::profile::Profile;
 use types::size::{ByteCount, MIB};
 use types::wire::metadata::{
-    Bucket, IssuedBlob, MetadataError, ObjectLock, QuotaCheck, Tags, WallTime, WriteCondition,
-    WrittenLocation,
+    Bucket, CopySource, IssuedBlob, MetadataError, ObjectLock, QuotaCheck, Tags, WallTime,
+    WriteCondition, WrittenLocation,
 };
 use types::{Attributes, ObjectKey, VersionId};
 
@@ -71,6 +71,7 @@ pub struct Upload {
     pipeline: ChunkPipeline,
     failed: Option<PutError>,
     lock: ObjectLock,
+    copied_from: Option<CopySource>,
 }
 
 /// What an upload becomes.
@@ -126,6 +127,7 @@ impl Upload {
                 pipeline: ChunkPipeline::new(shared),
                 failed: None,
                 lock: ObjectLock::default(),
+                copied_from: None,
             })
         })
     }
@@ -142,6 +144,13 @@ impl Upload {
             let key = binding.bind(&issued.key);
             self.sealer = SegmentSealer::new(provider, issued.blob, &key);
         }
+        self
+    }
+
+    /// The same upload, as a copy of bytes of another version. A destruction of that version then names this bucket.
+    #[must_use]
+    pub fn copied_from(mut self, source: CopySource) -> Self {
+        self.copied_from = Some(source);
         self
     }
 
@@ -217,6 +226,7 @@ impl Upload {
             length: ByteCount::new(self.received),
             place,
             lock: self.lock,
+            copied_from: self.copied_from.as_ref(),
         }
     }
 

@@ -14,6 +14,7 @@ pub(crate) mod named_keys;
 mod rehearsal;
 mod reseal;
 pub mod sealed_values;
+pub(crate) mod targets;
 mod token_keys;
 
 use bytes::Bytes;

@@ -68,8 +68,9 @@ pub use metadata_state::placement::{
     disk_weights, fallback_profile, group_planner, move_planner, racks, replacement_planner,
 };
 pub use metadata_state::queries::{
-    blob_pieces, copy_source, datasets, deletion_plan, expiry, listing, manifest, object_list,
-    object_lookup, ring_seals, sharing_rules, stale_rows, upload_queries, version_list, versions,
+    blob_pieces, copies, copy_source, datasets, deletion_plan, expiry, listing, manifest,
+    object_list, object_lookup, ring_seals, sharing_rules, stale_rows, upload_queries,
+    version_list, versions,
 };
 pub use metadata_state::reply::{Refusal, Reply};
 pub use metadata_state::restore::access_list::{AccessList, OpenAccessListError};

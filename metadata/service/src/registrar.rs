@@ -15,6 +15,7 @@ pub(crate) mod bootstrap;
 mod certificates;
 mod clock_drift;
 mod destruction;
+mod destruction_calls;
 mod downtime;
 mod enrolment;
 mod label_names;

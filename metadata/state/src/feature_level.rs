@@ -37,6 +37,7 @@
 //!         what a revoked operator has asked for no longer counts
 //!         two operators approve an access key also for a user who has one, unless that key asks for it
 //!         tokens of sessions are sealed under keys of their own, which outlive a destruction
+//!         copies are recorded; what a destruction has deleted is named only in sealed rows
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -130,6 +131,10 @@ pub const REVOKED_REQUESTS: u32 = 8;
 pub const OWN_KEYS: u32 = 8;
 /// Tokens of sessions are sealed under keys of their own.
 pub const TOKEN_KEYS: u32 = 8;
+/// Copies are recorded.
+pub const COPY_RECORDS: u32 = 8;
+/// What a destruction has deleted is named only in sealed rows.
+pub const SEALED_TARGETS: u32 = 8;
 
 /// The level of the cluster half.
 ///

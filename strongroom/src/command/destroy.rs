@@ -1,5 +1,6 @@
 //! `strongroom destroy`: destroys what was deleted, for good. Two operators run the same command.
 
+mod copies;
 mod targets;
 
 use super::downtime::{exact_duration, parse_duration, readable_duration};
@@ -49,7 +50,7 @@ enum Action {
         after: u64,
         #[command(flatten)]
         selection: Selection,
-        /// Only show what would be deleted first, and what is locked
+        /// Only show what would be deleted first, what is locked, and where copies stay
         #[arg(long)]
         dry_run: bool,
     },
@@ -87,10 +88,15 @@ pub(crate) fn run(options: Options) -> Result<()> {
             let targets = selection.find(target)?;
             let plans = targets::count(target, &targets, after)?;
             if dry_run {
+                let copies = copies::find(target, &targets)?;
                 match target.json {
-                    true => write_json(&plans.to_json())?,
+                    true => {
+                        let mut shown = plans.to_json();
+                        copies.add_to(&mut shown);
+                        write_json(&shown)?;
+                    }
                     false if plans.is_empty() => write_line("nothing is deleted first")?,
-                    false => write_line(&plans.to_text())?,
+                    false => write_line(&format!("{}\n\n{}", plans.to_text(), copies.to_text()))?,
                 }
                 return plans.check();
             }
@@ -265,8 +271,14 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
     }
     let mut destroyed = format!("what was deleted before {before}");
     survives += "; names in audit records";
+    if !receipt.copies.is_empty() {
+        survives += &format!("; copies in {}", copies::buckets_text(&receipt.copies));
+    }
+    let unknown = match &*receipt.unknown_copies {
+        "" => "any: copies of the data in other objects were not searched",
+        text => text,
+    };
     if !receipt.targets.is_empty() {
-        survives += "; copies of the data in other objects";
         let targets = receipt.targets.iter().map(DestructionTarget::to_string);
         destroyed += &format!(", also {}", targets.collect::<Vec<_>>().join(", "));
     }
@@ -286,6 +298,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
             servers_text(receipt.erased_by.iter().map(|by| by.node)),
         ),
         ("could survive", survives),
+        ("unknown copies", unknown.to_owned()),
         (
             "signed",
             format!("{} by cluster {}", at(receipt.signed), signer.cluster),
@@ -299,9 +312,10 @@ mod tests {
     use super::*;
     use ca::{Authority, Role};
     use std::time::{SystemTime, UNIX_EPOCH};
-    use types::ClusterId;
+    use types::wire::copies::CopyHolder;
     use types::wire::destruction::ErasedBy;
     use types::wire::metadata::{ListLine, ListSignature};
+    use types::{BucketId, ClusterId};
 
     /// A receipt counts only unchanged, and signed by a metadata server of this authority. How an editor saves lines makes
     /// no difference.
@@ -325,6 +339,11 @@ mod tests {
             removed_servers: vec![NodeId::new(4)],
             targets: Vec::new(),
             old_recovery_keys: vec!["00000000000000ab".parse().unwrap()],
+            copies: vec![CopyHolder {
+                name: "fork".to_owned().try_into().unwrap(),
+                id: BucketId::new(17),
+            }],
+            unknown_copies: String::new(),
             signed: now.as_secs(),
         };
         let signed = |by: &Authority, role| {
@@ -343,6 +362,7 @@ mod tests {
         assert_eq!(found, receipt);
         assert!(told(&found, &signer).contains("metadata server 4"));
         assert!(told(&found, &signer).contains("recovery key 00000000000000ab"));
+        assert!(told(&found, &signer).contains("copies in bucket fork#17"));
         let saved = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
         assert_eq!(read(&saved, own.certificate()).unwrap().0, receipt);
         for bad in [

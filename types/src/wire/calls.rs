@@ -19,6 +19,7 @@ use super::admin::{
 };
 use super::approvals::{ApprovalSubject, Approvals, KeyRule};
 use super::certificates::{CertificateAllowlist, CertificateInfo, CertificateRole};
+use super::copies::{CopyPage, CopyPosition};
 use super::destruction::{
     DeletionPlan, Destruction, DestructionRequest, DestructionTarget, Destructions, PlanPosition,
 };
@@ -465,6 +466,7 @@ calls! {
     Destructions, answer_destructions, DESTRUCTIONS_CALLS, "/members/destructions/";
     Idempotent destroy(reason: String, after_ms: u64, targets: Vec<DestructionTarget>) -> DestructionRequest;
     Idempotent plan_deletion(target: DestructionTarget, after_ms: u64, from: Option<PlanPosition>) -> DeletionPlan;
+    Idempotent find_copies(target: DestructionTarget, from: Option<CopyPosition>) -> CopyPage;
     Idempotent destructions() -> Vec<Destruction>;
     Idempotent cancel_destruction(number: u64) -> ();
     Idempotent destruction_receipt(number: u64) -> String;

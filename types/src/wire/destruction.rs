@@ -4,6 +4,7 @@
 //! key. A destruction replaces that key and has every metadata server erase the old one. It takes two operators and a
 //! waiting time. Operators can name what is deleted first.
 
+use super::copies::{CopyHolder, CopyPage, CopyPosition};
 use super::metadata::{MetadataFuture, WallTime};
 use super::recovery::RecoveryKeyId;
 use crate::codec::is_default;
@@ -45,6 +46,13 @@ pub enum DestructionTarget {
         /// Its name.
         name: BucketName,
     },
+}
+
+impl DestructionTarget {
+    /// Whether it is this whole bucket.
+    pub fn is_bucket(&self, bucket: BucketId) -> bool {
+        matches!(self, Self::Bucket { id, .. } if *id == bucket)
+    }
 }
 
 /// For people. A key can contain any character, so it is escaped.
@@ -222,6 +230,12 @@ pub struct DestructionReceipt {
     /// The recovery keys that open backups from before, and with them what was destroyed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_recovery_keys: Vec<RecoveryKeyId>,
+    /// The buckets that had copies of the targets when these were deleted. The copies stay readable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<CopyHolder>,
+    /// Which other copies there may be, for people. Earlier builds do not say it, and name no copies.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub unknown_copies: String,
     /// When this receipt was signed.
     pub signed: u64,
 }
@@ -251,6 +265,13 @@ pub trait Destructions: Send + Sync + 'static {
         after_ms: u64,
         from: Option<PlanPosition>,
     ) -> MetadataFuture<'_, DeletionPlan>;
+
+    /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
+    fn find_copies(
+        &self,
+        target: DestructionTarget,
+        from: Option<CopyPosition>,
+    ) -> MetadataFuture<'_, CopyPage>;
 
     /// All destructions, the oldest first.
     fn destructions(&self) -> MetadataFuture<'_, Vec<Destruction>>;

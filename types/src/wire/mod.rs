@@ -8,6 +8,7 @@ pub mod admin;
 pub mod approvals;
 pub mod calls;
 pub mod certificates;
+pub mod copies;
 pub mod destruction;
 pub mod downtime;
 pub mod labels;

@@ -284,6 +284,8 @@ fn member_calls(line: &Line) {
         key: key(),
     };
     send(line.destroy("the project has ended".into(), 86_400_000, vec![target()]));
+    let position = copies::CopyPosition(b"position"[..].into());
+    send(line.find_copies(target(), Some(position)));
     send(line.plan_deletion(
         target(),
         86_400_000,

@@ -189,6 +189,7 @@ fn requests_to_the_metadata_service() {
         tags: Tags::default(),
         condition: WriteCondition::default(),
         lock: Default::default(),
+        copied_from: None,
     };
     golden(
         "commit-inline",

@@ -73,6 +73,7 @@ fn requests_of_uploads() {
             place: WrittenLocation::Inline {
                 sealed: Bytes::from_static(b"sealed"),
             },
+            copied_from: None,
         },
     );
     golden(
@@ -208,6 +209,7 @@ fn requests_of_copies_conditions_and_tags() {
             tags: tags(),
             condition: condition(),
             lock: Default::default(),
+            copied_from: None,
         },
     );
     golden(

@@ -343,7 +343,8 @@ impl CopyTarget {
             .put(&self.bucket, self.key.clone(), Some(head.length))
             .await
             .map_err(ToS3::to_s3)?
-            .bound_to(self.encryption.binding());
+            .bound_to(self.encryption.binding())
+            .copied_from(source.located(head));
         let known = &head.attributes.checksums;
         let (wanted, md5) = (self.new_checksum(known), self.encryption.md5());
         let (mut upload, digests) = copy_stream(download, upload, wanted, known, md5).await?;

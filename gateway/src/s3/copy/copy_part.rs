@@ -207,7 +207,8 @@ impl PartTarget {
             )
             .await
             .map_err(ToS3::to_s3)?
-            .bound_to(encryption.binding());
+            .bound_to(encryption.binding())
+            .copied_from(source.located(head));
         let known: &[Checksum] = match whole {
             true => &head.attributes.checksums,
             false => &[],

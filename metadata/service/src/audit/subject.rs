@@ -64,6 +64,7 @@ pub(super) fn call_class(path: &str) -> Option<AuditKind> {
         | "/metadata/lookups"
         | "/metadata/list"
         | "/members/trails/trail"
+        | "/members/destructions/find_copies"
         | "/members/destructions/plan_deletion" => Some(AuditKind::Read),
         _ if path.starts_with(UPKEEP_PREFIX) || ROUTINE.contains(&path) => None,
         _ if is_read_only(path) => Some(AuditKind::Read),

@@ -4,9 +4,11 @@
 //! measure when it first reads cluster time. So no tick adds the time without a leader; only two operators can
 //! (`apply/downtime.rs` in the state machine).
 
+use super::destruction_targets::TargetSearch;
 use super::key_rotation::KeyRotationState;
 use crate::named_keys::DueRemovals;
 use crate::server::{MetadataServer, lock};
+use bytes::Bytes;
 use metadata_state::command::{Command, Proposal, Tick};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
@@ -35,6 +37,8 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
     let mut rekeying = KeyRotationState::default();
     // Whether a destruction is deleting what operators have named.
     let mut deletes = false;
+    let mut search = TargetSearch::default();
+    let mut next_copies = Bytes::new();
     let mut removals = DueRemovals::default();
     // Whether the removal of a named key is searching for locked objects.
     let mut removes = false;
@@ -56,6 +60,7 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
                 server.forget_buckets();
                 rekeying = KeyRotationState::default();
                 removals = DueRemovals::default();
+                search = TargetSearch::default();
             }
             continue;
         }
@@ -85,6 +90,12 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
                 },
                 _ = stopped.wait_for(|stop| *stop) => return,
             }
+            tokio::select! {
+                round = server.forget_copies_round(&mut next_copies) => if let Err(error) = round {
+                    tracing::debug!(%error, "records of copies that are gone are removed later");
+                },
+                _ = stopped.wait_for(|stop| *stop) => return,
+            }
         }
         if intervals == 1 || removes {
             tokio::select! {
@@ -99,7 +110,7 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
         }
         if intervals == 1 || deletes {
             tokio::select! {
-                round = server.destruction_round() => match round {
+                round = server.destruction_round(&mut search) => match round {
                     Ok(more) => deletes = more,
                     Err(error) => {
                         deletes = false;

@@ -4,7 +4,7 @@
 //! keys, wrapped under the ring key. So that key has to go:
 //!
 //! ```text
-//! delete    after the waiting time: what the operators have named, if anything
+//! delete    after the waiting time: what the operators have named, if anything (`destruction_targets.rs`)
 //! begin     a new ring key becomes due (`registrar/ring_key_rotation.rs`)
 //! replace   each bucket gets a new key under it, and rows of users are sealed again, here
 //! confirm   if there is a recovery key, operators confirm a new one: the present one opens the old ring keys
@@ -14,21 +14,21 @@
 //!
 //! A bucket's old key is not wrapped again but replaced: it opens the data keys of deleted objects.
 
+use super::destruction_targets::{TargetSearch, UnsealedTarget, unsealed_targets};
 use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command, DeleteTarget, DestructionCommand};
+use metadata_state::queries::datasets::find_dataset;
 use metadata_state::queries::ring_seals::{
     OldAccount, old_accounts, old_keys_in_use, open_destruction,
 };
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{CLOCK, DELETION_HOLD, DESTRUCTIONS, RING_KEY};
-use std::time::Duration;
-use tokio::time::Instant;
+use metadata_state::tables::{
+    CLOCK, DELETED_BUCKETS, DELETION_HOLD, DROPPED_DATASETS, DestructionRow, RING_KEY,
+};
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
-/// How long one round deletes.
-const DELETING: Duration = Duration::from_millis(250);
 /// Most buckets that get a new key in one round.
 const BUCKETS_AT_ONCE: usize = 16;
 /// Most rows of users that are sealed again in one round.
@@ -39,6 +39,9 @@ enum DestructionStep {
     Delete {
         number: u64,
     },
+    Seal(Vec<UnsealedTarget>),
+    /// The sweep has not yet removed all rows of deleted buckets.
+    AwaitSweep,
     Begin {
         number: u64,
     },
@@ -50,12 +53,24 @@ enum DestructionStep {
 }
 
 impl MetadataServer {
-    /// Continues the destruction that is under way. Returns whether there is more to delete for it.
-    pub(crate) async fn destruction_round(&self) -> Result<bool, MetadataError> {
+    /// Continues the destruction that is under way. Returns whether there is more to do before it begins.
+    pub(crate) async fn destruction_round(
+        &self,
+        search: &mut TargetSearch,
+    ) -> Result<bool, MetadataError> {
         let (ring, buckets, rows) = match self.read(due_step).await? {
             None => return Ok(false),
-            Some(DestructionStep::Delete { number }) => return self.delete_targets(number).await,
+            Some(DestructionStep::Delete { number }) => {
+                return self.delete_targets(number).await.map(|()| true);
+            }
+            Some(DestructionStep::Seal(targets)) => {
+                return self.seal_targets(targets, search).await.map(|()| true);
+            }
+            Some(DestructionStep::AwaitSweep) => return Ok(true),
             Some(DestructionStep::Begin { number }) => {
+                // With nothing left to delete, this takes names out of stored answers.
+                self.propose(Command::DeleteTarget(DeleteTarget { number }))
+                    .await?;
                 let begin = DestructionCommand::Begin { number };
                 self.propose_destruction(begin).await?;
                 tracing::warn!(number, "what was deleted until now is being destroyed");
@@ -87,23 +102,6 @@ impl MetadataServer {
         Ok(false)
     }
 
-    /// Deletes what the operators have named, for a while. Returns whether there is more.
-    async fn delete_targets(&self, number: u64) -> Result<bool, MetadataError> {
-        let began = Instant::now();
-        let delete = Command::DeleteTarget(DeleteTarget { number });
-        let mut deletes = true;
-        while deletes && began.elapsed() < DELETING {
-            self.propose(delete.clone()).await?;
-            let row = self.read(move |store| DESTRUCTIONS.get(store, &number));
-            deletes = row.await?.is_some_and(|row| row.next_target().is_some());
-        }
-        self.forget_buckets();
-        if !deletes {
-            tracing::warn!(number, "what the operators have named is deleted");
-        }
-        Ok(deletes)
-    }
-
     pub(crate) async fn propose_destruction(
         &self,
         command: DestructionCommand,
@@ -123,10 +121,8 @@ fn due_step(store: &Store) -> Result<Option<DestructionStep>, StoreError> {
             let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
             // By the rows of a backup, data may be deleted that is still needed.
             let is_due = row.begins_ms <= now_ms && !DELETION_HOLD.contains(store, &())?;
-            is_due.then(|| match row.next_target() {
-                Some(_) => DestructionStep::Delete { number },
-                None => DestructionStep::Begin { number },
-            })
+            let step = is_due.then(|| step_before_beginning(store, number, &row));
+            step.transpose()?
         }
         Some((_, renewed)) if ring.renewed >= renewed => Some(DestructionStep::Replace {
             ring: ring.used,
@@ -137,4 +133,35 @@ fn due_step(store: &Store) -> Result<Option<DestructionStep>, StoreError> {
         }),
         Some(_) => None,
     })
+}
+
+fn step_before_beginning(
+    store: &Store,
+    number: u64,
+    row: &DestructionRow,
+) -> Result<DestructionStep, StoreError> {
+    let unsealed = unsealed_targets(store, number, row)?;
+    Ok(if !unsealed.is_empty() {
+        DestructionStep::Seal(unsealed)
+    } else if row.next_target().is_some() {
+        DestructionStep::Delete { number }
+    } else if has_rows_of_deleted_buckets(store)? {
+        DestructionStep::AwaitSweep
+    } else {
+        DestructionStep::Begin { number }
+    })
+}
+
+/// Whether uploads or data set versions of a deleted bucket are left. Their rows have names.
+fn has_rows_of_deleted_buckets(store: &Store) -> Result<bool, StoreError> {
+    for row in DROPPED_DATASETS.entries(store, &[]) {
+        if find_dataset(store, row?.0)?.is_none() {
+            return Ok(true);
+        }
+    }
+    Ok(DELETED_BUCKETS
+        .scan(store, &[])
+        .next()
+        .transpose()?
+        .is_some())
 }

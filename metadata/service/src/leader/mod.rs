@@ -2,6 +2,7 @@
 
 pub(crate) mod clock;
 mod destruction;
+pub(crate) mod destruction_targets;
 pub(crate) mod key_rotation;
 pub(crate) mod lifecycle;
 mod sweep;

@@ -8,6 +8,7 @@ use metadata_raft::time::millis;
 use metadata_state::apply::{MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
+use metadata_state::queries::datasets::find_dataset;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     CLOCK, CONDEMNED_BLOBS, DEAD_BLOBS, DELETED_BUCKETS, DELETION_HOLD, DROPPED_DATASETS,
@@ -91,6 +92,11 @@ fn due_commands(
     let dropped_before_ms = died_by_ms.map_or(0, |died_by_ms| died_by_ms.saturating_add(1));
     for row in DROPPED_DATASETS.entries(store, &[]).take(MAX_COMMANDS) {
         let (dataset, dropped_ms) = row?;
+        // Nobody reads a data set version of a deleted bucket, so its row need not wait.
+        let dropped_before_ms = match find_dataset(store, dataset)? {
+            Some(_) => dropped_before_ms,
+            None => u64::MAX,
+        };
         let keeps_any = KEPT_BY.scan(store, &dataset.bytes()).next().transpose()?;
         if keeps_any.is_some() || dropped_ms < dropped_before_ms {
             due.push(NamespaceCommand::ClearDataset {

@@ -305,7 +305,7 @@ impl MetadataServer {
     }
 }
 
-fn copied(source: &CopySource) -> CopiedVersion {
+pub(super) fn copied(source: &CopySource) -> CopiedVersion {
     CopiedVersion {
         bucket: source.bucket,
         key: source.key.clone(),

@@ -4,6 +4,7 @@
 //! draws up the manifest from the part rows, and makes its MACs.
 
 use super::conditional_writes::WriteTarget;
+use super::copy::copied;
 use super::tags::{self, MAX_TAGS};
 use super::write::{MAX_OWNER, algorithms, bounded_attributes, bounded_place, committed_place};
 use crate::keyring::BucketKey;
@@ -120,6 +121,7 @@ impl MetadataServer {
             wrap: sealer.wrap_reference(&data_key, &reference),
             wrap_expires_ms: request.wrap_expires_ms,
             place: committed_place(request.place),
+            copied_from: request.copied_from.as_ref().map(copied),
             key: request.key,
         };
         self.commit_to_upload(NamespaceCommand::CommitPart(part))

@@ -1,6 +1,7 @@
 //! Writes: sessions, leases, issued blobs, buckets, objects.
 
 use super::conditional_writes::WriteTarget;
+use super::copy::copied;
 use super::tags::{self, MAX_TAGS};
 use crate::server::{MetadataServer, lock, unexpected_reply};
 use metadata_raft::time::millis;
@@ -314,6 +315,7 @@ impl MetadataServer {
             tags,
             expected: None,
             lock,
+            copied_from: request.copied_from.as_ref().map(copied),
         })
     }
 

@@ -55,6 +55,7 @@ impl Gateway {
             wrap_expires_ms: issued.expires_ms,
             length: ByteCount::new(length),
             place: self.run(length),
+            copied_from: None,
         }
     }
 

@@ -107,6 +107,7 @@ fn commit() -> impl Strategy<Value = Commit> {
             tags: None,
             expected: None,
             lock: Default::default(),
+            copied_from: None,
         }
     })
 }
@@ -303,6 +304,7 @@ fn upload_command() -> impl Strategy<Value = NamespaceCommand> {
             wrap: Bytes::from_static(b"wrap"),
             wrap_expires_ms: numbers.2,
             place,
+            copied_from: None,
         })
     });
     let parts = prop::collection::vec((short_number(), number()), 0..3);

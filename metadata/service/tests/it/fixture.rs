@@ -386,6 +386,7 @@ impl World {
             tags: None,
             expected: None,
             lock: Default::default(),
+            copied_from: None,
         }
     }
 

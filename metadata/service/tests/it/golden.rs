@@ -177,6 +177,7 @@ fn commit(place: CommittedLocation) -> Commit {
         tags: None,
         expected: None,
         lock: Default::default(),
+        copied_from: None,
     }
 }
 
@@ -529,6 +530,7 @@ fn commands_are_readable_for_ever() {
         .chain(rekey::commands())
         .chain(relabel::commands())
         .chain([destruction::deletion(), closings::release()])
+        .chain(destruction::copies())
     {
         check(name, command);
     }

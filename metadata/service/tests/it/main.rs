@@ -11,6 +11,7 @@ mod closings;
 mod conditional;
 mod copied_parts;
 mod copies;
+mod copy_records;
 mod datasets;
 mod deletion_targets;
 mod destruction;

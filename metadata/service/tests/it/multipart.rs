@@ -80,6 +80,7 @@ impl Gateway {
             place: WrittenLocation::Inline {
                 sealed: Bytes::from(vec![5; number as usize + 28]),
             },
+            copied_from: None,
         };
         self.server.commit_part(part).await.unwrap();
         issued.key
@@ -582,6 +583,7 @@ async fn malformed_uploads_are_refused() {
         place: WrittenLocation::Inline {
             sealed: Bytes::from(vec![5; 29]),
         },
+        copied_from: None,
     };
     type Spoil = fn(&mut CommitPart);
     let spoils: [Spoil; 6] = [

@@ -228,6 +228,7 @@ impl Trial {
             wrap: commit.wrap,
             wrap_expires_ms: u64::MAX,
             place: commit.place,
+            copied_from: None,
         };
         committed(&self.world.namespace(NamespaceCommand::CommitPart(part)));
         let pieces = vec![(commit.blob, commit.length.get())];

@@ -156,6 +156,7 @@ impl Gateway {
             tags: Tags::default(),
             condition: WriteCondition::default(),
             lock: Default::default(),
+            copied_from: None,
         }
     }
 

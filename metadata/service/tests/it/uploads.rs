@@ -181,6 +181,7 @@ fn part(
         place: CommittedLocation::Inline {
             sealed: vec![7; usize::try_from(length).unwrap() + SEAL_OVERHEAD].into(),
         },
+        copied_from: None,
     }
 }
 

@@ -8,14 +8,17 @@ use crate::feature_level;
 use crate::reply::Reply;
 use crate::store::txn::Txn;
 
-/// Deletes as much as one command may. Repeating it goes on, and changes nothing at the end.
+/// Deletes as much as one command may. Repeating it goes on. When everything is gone, it takes the names
+/// of deleted buckets out of stored answers.
 pub(super) fn apply(txn: &mut Txn<'_>, command: DeleteTarget) -> ApplyResult {
     level_checks::require_cluster_level(txn, feature_level::DELETION_TARGETS)?;
     level_checks::require_namespace_level(txn, feature_level::DELETION_TARGETS)?;
     let due = cluster::destruction::due_target(txn, command.number)?;
-    if let Some(target) = due
-        && namespace::target_deletion::delete(txn, &target)?
-    {
+    let Some(target) = due else {
+        namespace::target_deletion::forget_answers(txn)?;
+        return Ok(Reply::Done);
+    };
+    if namespace::target_deletion::delete(txn, &target)? {
         cluster::destruction::target_is_gone(txn, command.number)?;
     }
     Ok(Reply::Done)

@@ -6,6 +6,7 @@ mod attributes;
 pub(crate) mod blobs;
 pub(crate) mod closings;
 mod copy;
+mod copy_records;
 pub(crate) mod datasets;
 mod deletion_hold;
 pub(crate) mod hours;
@@ -212,6 +213,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceComman
             dataset,
             dropped_before_ms,
         } => datasets::clear(txn, *dataset, *dropped_before_ms),
+        NamespaceCommand::ForgetCopies { from } => copy_records::forget(txn, from),
         NamespaceCommand::SetObjectLock(set) => {
             let asked = RequestDigest::set_object_lock(set);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {

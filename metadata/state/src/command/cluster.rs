@@ -463,6 +463,15 @@ pub enum DestructionCommand {
         /// Its number.
         number: u64,
     },
+    /// Keeps a target, with the buckets that have copies of it, in a sealed row. Needs level 8.
+    SealTarget {
+        /// The number of the destruction.
+        number: u64,
+        /// The place of the target among those of the destruction.
+        index: u32,
+        /// The row.
+        sealed: Bytes,
+    },
     /// Begins one whose waiting time is over: a new ring key becomes due.
     Begin {
         /// Its number.

@@ -228,6 +228,11 @@ pub enum NamespaceCommand {
         /// If it was removed before this cluster time, nobody reads it any more.
         dropped_before_ms: u64,
     },
+    /// Removes records of copies that are gone, as many as one command may. Needs level 8.
+    ForgetCopies {
+        /// The row key at which it begins.
+        from: Bytes,
+    },
 }
 
 /// What the namespace knows about a group.
@@ -291,6 +296,9 @@ pub struct Commit {
     /// Its lock, as far as the request names one.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub lock: LockRow,
+    /// The version whose bytes were read for it, if it is a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied_from: Option<CopiedVersion>,
 }
 
 /// Deletes an object. Deleting an object that does not exist succeeds.

@@ -1,6 +1,6 @@
 //! Commands of multipart uploads.
 
-use super::{CommittedLocation, ExpectedVersion, SealedTags};
+use super::{CommittedLocation, CopiedVersion, ExpectedVersion, SealedTags};
 use crate::tables::LockRow;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -58,6 +58,9 @@ pub struct CommitPart {
     pub wrap_expires_ms: u64,
     /// Where the blob's bytes are stored.
     pub place: CommittedLocation,
+    /// The version whose bytes were read for it, if it is a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied_from: Option<CopiedVersion>,
 }
 
 /// Makes an object of an upload's parts.

@@ -238,14 +238,14 @@ pub fn list_objects(
 }
 
 /// A row that a walk has come across.
-struct WalkedRow {
-    key: ObjectKey,
+pub(super) struct WalkedRow {
+    pub(super) key: ObjectKey,
     /// The object, if the version shows it.
-    head: Option<HeadRow>,
+    pub(super) head: Option<HeadRow>,
 }
 
 /// The heads and kept heads of a range, in order of their keys.
-fn walk<'r, R: Rows>(
+pub(super) fn walk<'r, R: Rows>(
     rows: &'r R,
     dataset: &DatasetRow,
     from: &[u8],

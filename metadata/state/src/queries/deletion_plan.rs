@@ -1,14 +1,16 @@
 //! Counts what the deletion of an object, a bucket or a data set version would delete, page by page.
 
+use crate::queries::copies::has_copy;
 use crate::queries::datasets::find_shown;
 use crate::queries::versions::{self, VersionCursor};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BLOBS, BUCKETS, CLOCK, DATASETS, DROPPED_DATASETS, HeadRow, KeptVersion, NAMED_REVISIONS,
-    PARTS, TableKey, prefix_end,
+    BLOBS, BUCKETS, CLOCK, DATASETS, DROPPED_DATASETS, HashedObject, HeadRow, KEPT_BY, KEPT_HEADS,
+    KeptVersion, NAMED_REVISIONS, PARTS, TableKey, prefix_end,
 };
 use types::id::{BlobId, BucketId};
+use types::name::ObjectKey;
 use types::wire::destruction::{DeletionPlan, DestructionTarget, PlanPosition};
 use types::wire::metadata::{LegalHold, MetadataError};
 
@@ -30,15 +32,7 @@ pub fn count_page(
         return Ok(Err(MetadataError::NoSuchBucket));
     }
     let (bucket, first) = match target {
-        DestructionTarget::Dataset { id, .. } => {
-            // What its bucket or later versions have stays with them.
-            let own = DATASETS
-                .get(rows, id)?
-                .map(|row| row.own)
-                .unwrap_or_default();
-            (plan.versions, plan.bytes) = (own.objects, own.bytes);
-            return Ok(Ok(()));
-        }
+        DestructionTarget::Dataset { id, .. } => return count_own(rows, target, *id, plan).map(Ok),
         DestructionTarget::Object { bucket, key, .. } => (*bucket, (*bucket, key.clone()).bytes()),
         DestructionTarget::Bucket { id, .. } => (*id, id.bytes()),
     };
@@ -65,7 +59,7 @@ pub fn count_page(
             plan.add(DeletionPlan {
                 versions: 1,
                 bytes: head.length.get(),
-                shared: is_shared(rows, head)?.into(),
+                shared: is_copied(rows, target, &found.key, head)?.into(),
                 locked: is_locked.into(),
                 locked_key: is_locked.then(|| found.key.1.clone()),
                 locked_until: until.map(|retention| retention.until),
@@ -81,6 +75,37 @@ pub fn count_page(
         }
     }
     Ok(Ok(()))
+}
+
+/// Adds a page of what only a data set version has. What its bucket or later versions have stays with them.
+fn count_own(
+    rows: &impl Rows,
+    target: &DestructionTarget,
+    id: BucketId,
+    plan: &mut DeletionPlan,
+) -> Result<(), StoreError> {
+    let dataset = DATASETS.get(rows, &id)?.ok_or(StoreError::Damaged)?;
+    let from = match plan.next.take() {
+        Some(PlanPosition { key, born }) => (id, key, born.saturating_add(1)).bytes(),
+        None => {
+            (plan.versions, plan.bytes) = (dataset.own.objects, dataset.own.bytes);
+            id.bytes()
+        }
+    };
+    let end = prefix_end(&id.bytes()).ok_or(StoreError::Damaged)?;
+    for (read, row) in KEPT_BY.entries_between(rows, &from, &end).enumerate() {
+        let ((_, key, until), ()) = row?;
+        let kept = KEPT_HEADS.get(rows, &(dataset.source, key.clone(), until))?;
+        let head = kept.ok_or(StoreError::Damaged)?.head;
+        let object = (dataset.source, key);
+        plan.shared += u64::from(is_copied(rows, target, &object, &head)?);
+        if read + 1 >= MAX_READ {
+            let (key, born) = (object.1, until);
+            plan.next = Some(PlanPosition { key, born });
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Whether a target still is what it is called.
@@ -126,7 +151,18 @@ fn add_datasets(
     Ok(())
 }
 
-/// Whether other objects have some of its data.
+/// Whether other objects have some of the data of a version.
+fn is_copied(
+    rows: &impl Rows,
+    target: &DestructionTarget,
+    (bucket, key): &(BucketId, ObjectKey),
+    head: &HeadRow,
+) -> Result<bool, StoreError> {
+    let object = HashedObject::new(*bucket, key);
+    Ok(is_shared(rows, head)? || has_copy(rows, target, object, head.version)?)
+}
+
+/// Whether other objects refer to its blobs. This also finds copies from before they were recorded.
 fn is_shared(rows: &impl Rows, head: &HeadRow) -> Result<bool, StoreError> {
     let has_others = |blob: BlobId| -> Result<bool, StoreError> {
         Ok(BLOBS

@@ -156,6 +156,7 @@ fn with_owner(rows: &impl Rows, row: SealedAccount) -> Result<OldAccount, StoreE
         SealedAccount::Policy { holder, .. } => policy_holder(rows, holder)?.map(|(id, _)| id),
         SealedAccount::Role { name, .. } => ROLES.get(rows, name)?.map(|role| role.id),
         SealedAccount::TokenKey { .. } => Some(TokenKeyRow::OWNER.to_owned()),
+        SealedAccount::Target { .. } => Some(DestructionRow::OWNER.to_owned()),
     };
     let owner = owner.ok_or(StoreError::Damaged)?;
     Ok(OldAccount { row, owner, label })

@@ -269,7 +269,7 @@ pub struct DestructionRow {
     /// When it was done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<WallTime>,
-    /// What is deleted before it begins, in this order.
+    /// What is deleted before it begins, in this order. Empty once table `sealed targets` has it instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub targets: Vec<DestructionTarget>,
     /// How many of them are gone.
@@ -281,6 +281,9 @@ pub struct DestructionRow {
 }
 
 impl DestructionRow {
+    /// Stands where policies have the id of their holder, when a target is sealed.
+    pub const OWNER: &str = "destruction";
+
     /// What is deleted next. `None`: all targets are gone.
     pub fn next_target(&self) -> Option<&DestructionTarget> {
         self.targets.get(self.gone as usize)

@@ -10,6 +10,7 @@
 mod bucket_label;
 mod closings;
 mod cluster;
+mod copies;
 mod dataset;
 mod key;
 mod lifecycle;
@@ -48,6 +49,7 @@ pub use cluster::{
     LabelWord, LayoutRow, NamedKeyRow, NodeRow, ReplacementRow, RingRow, TokenRow, TokenUse,
     TrailAnchorRow, TrustRow, UserRow,
 };
+pub use copies::{CopyKey, CopyRow, HashedObject};
 pub use dataset::{DatasetRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
 pub use key::{
     ClusterIdKind, Descending, KEY_END, NamespaceIdKind, ReadKey, SweepKind, TableKey,
@@ -157,6 +159,8 @@ pub const RING_KEY: Table<(), RingRow> = Table::new(0x16, "ring");
 pub const RECOVERY: Table<(), RecoveryRow> = Table::new(0x2d, "recovery");
 /// Keys that seal the tokens of sessions.
 pub const TOKEN_KEYS: Table<u32, TokenKeyRow> = Table::new(0x33, "token keys");
+/// What destructions have deleted, and where copies of it are, sealed: by the destruction's number and the target's place.
+pub const SEALED_TARGETS: Table<(u64, u32), Bytes> = Table::new(0x34, "sealed targets");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");
@@ -269,6 +273,8 @@ pub const DROPPED_DATASETS: Table<BucketId, u64> = Table::new(0x70, "dropped dat
 pub const LAST_GUARDS: Table<VersionId, GuardsRow> = Table::new(0x74, "last guards");
 /// Buckets that got another label while uploads into them were under way.
 pub const FENCED_UPLOADS: Table<BucketId, FencedUploadsRow> = Table::new(0x75, "fenced uploads");
+/// Which versions were copied into which.
+pub const COPIES: Table<CopyKey, CopyRow> = Table::new(0x76, "copies");
 
 /// What a restore has to know about a bucket's past.
 pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");

@@ -1,7 +1,8 @@
 //! Rows of users, and others, that are sealed under the ring key. When that is replaced, they are sealed again.
 
 use super::{
-    ACCESS_KEYS, AccessKeyRow, POLICIES, PolicyRow, ROLES, RoleRow, TOKEN_KEYS, TokenKeyRow,
+    ACCESS_KEYS, AccessKeyRow, POLICIES, PolicyRow, ROLES, RoleRow, SEALED_TARGETS, TOKEN_KEYS,
+    TokenKeyRow,
 };
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -47,6 +48,13 @@ pub enum SealedAccount {
         /// The key.
         secret: Bytes,
     },
+    /// A target of a destruction.
+    Target {
+        /// The number of the destruction, and the place of the target.
+        at: (u64, u32),
+        /// The row.
+        sealed: Bytes,
+    },
 }
 
 impl SealedAccount {
@@ -65,7 +73,10 @@ impl SealedAccount {
         let token_keys = TOKEN_KEYS.entries(rows, &[]).map(|row| {
             row.map(|(version, TokenKeyRow { secret, .. })| Self::TokenKey { version, secret })
         });
-        keys.chain(policies).chain(roles).chain(token_keys)
+        let targets = SEALED_TARGETS.entries(rows, &[]);
+        let targets = targets.map(|row| row.map(|(at, sealed)| Self::Target { at, sealed }));
+        let others = token_keys.chain(targets);
+        keys.chain(policies).chain(roles).chain(others)
     }
 
     fn of_policy(holder: PolicyHolder, name: String, row: PolicyRow) -> Self {
@@ -93,6 +104,7 @@ impl SealedAccount {
         };
         match self {
             Self::AccessKey { secret, .. } | Self::TokenKey { secret, .. } => is_under(secret),
+            Self::Target { sealed, .. } => is_under(sealed),
             Self::Policy {
                 document,
                 description,
@@ -151,6 +163,12 @@ impl SealedAccount {
                         ..row
                     };
                     ROLES.put(txn, name, &row);
+                }
+            }
+            Self::Target { at, sealed } => {
+                let stored = SEALED_TARGETS.get(txn, at)?;
+                if stored.is_some_and(|sealed| *was == Self::Target { at: *at, sealed }) {
+                    SEALED_TARGETS.put(txn, at, sealed);
                 }
             }
             Self::TokenKey { version, secret } => {

@@ -80,6 +80,9 @@ pub struct CommitObject {
     /// Its lock.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub lock: ObjectLock,
+    /// The version whose bytes were read for it, if it is a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied_from: Option<CopySource>,
 }
 
 /// Deletes an object. That also succeeds if the object does not exist.

@@ -3,7 +3,7 @@
 //! The id of an upload is also the id of the version that it becomes. So the data key of a part is wrapped only once,
 //! and completing an upload neither moves data nor wraps keys. Parts are ordinary blobs.
 
-use super::{ObjectLock, Tags, WallTime, WriteCondition, WrittenLocation};
+use super::{CopySource, ObjectLock, Tags, WallTime, WriteCondition, WrittenLocation};
 use crate::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind};
 use crate::id::{BlobId, BucketId, RequestId, VersionId};
 use crate::name::ObjectKey;
@@ -80,6 +80,9 @@ pub struct CommitPart {
     pub length: ByteCount,
     /// Where its bytes are.
     pub place: WrittenLocation,
+    /// The version whose bytes were read for it, if it is a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied_from: Option<CopySource>,
 }
 
 /// ETags are stored encrypted, so they are never printed by accident.

@@ -3,15 +3,18 @@
 use super::Samples;
 use bytes::Bytes;
 use strongroom_metadata::Refusal;
-use strongroom_metadata::command::{ClusterCommand, Command, DeleteTarget, DestructionCommand};
+use strongroom_metadata::command::{
+    ClusterCommand, Command, Commit, CommittedLocation, DeleteTarget, DestructionCommand,
+    NamespaceCommand,
+};
 use strongroom_metadata::tables::*;
-use types::id::{BucketId, NodeId};
+use types::id::{BucketId, NodeId, VersionId};
 use types::wire::approvals::ApprovalSubject;
 use types::wire::destruction::{DestructionTarget, ErasedBy};
 use types::wire::metadata::WallTime;
 use types::wire::policies::PolicyHolder;
 
-fn accounts() -> [(&'static str, SealedAccount); 4] {
+fn accounts() -> [(&'static str, SealedAccount); 5] {
     let sealed = || Bytes::from_static(b"sealed");
     let (id, secret) = ("AK".to_owned(), sealed());
     let policy = SealedAccount::Policy {
@@ -29,6 +32,13 @@ fn accounts() -> [(&'static str, SealedAccount); 4] {
         ("reseal access key", SealedAccount::AccessKey { id, secret }),
         ("reseal policy", policy),
         ("reseal role", role),
+        (
+            "reseal target",
+            SealedAccount::Target {
+                at: (7, 1),
+                sealed: sealed(),
+            },
+        ),
         (
             "reseal token key",
             SealedAccount::TokenKey {
@@ -64,6 +74,22 @@ pub(super) fn deletion() -> (&'static str, Command) {
     )
 }
 
+pub(super) fn copies() -> [(&'static str, Command); 2] {
+    let sealed = Bytes::from_static(b"sealed");
+    let commit = NamespaceCommand::Commit(Commit {
+        copied_from: Some(super::copied()),
+        ..super::commit(CommittedLocation::Inline { sealed })
+    });
+    let from = Bytes::from_static(b"row key");
+    [
+        ("commit copied", Command::Namespace(commit)),
+        (
+            "forget copies",
+            Command::Namespace(NamespaceCommand::ForgetCopies { from }),
+        ),
+    ]
+}
+
 fn erased() -> ErasedBy {
     ErasedBy {
         node: NodeId::new(1),
@@ -84,6 +110,14 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
         ("ask for destruction", ask(Vec::new())),
         ("ask for destruction of a bucket", ask(targets())),
         ("cancel destruction", D::Cancel { number }),
+        (
+            "seal target",
+            D::SealTarget {
+                number,
+                index: 1,
+                sealed: Bytes::from_static(b"sealed"),
+            },
+        ),
         ("begin destruction", D::Begin { number }),
         ("erase ring keys", D::Erase { number }),
         ("erased ring keys", D::Erased { number, by }),
@@ -154,6 +188,23 @@ pub(super) fn rows(g: &mut Samples) {
         &DESTRUCTIONS,
         &7,
         &with_keys,
+    );
+    g.check_row(
+        "sealed target",
+        &SEALED_TARGETS,
+        &(7, 1),
+        &Bytes::from_static(b"sealed"),
+    );
+    let object = |bucket| HashedObject::new(BucketId::new(bucket), &crate::fixture::key("a/b"));
+    let at = (object(5), VersionId::new([1; 16]), VersionId::new([2; 16]));
+    g.check_row(
+        "copy",
+        &COPIES,
+        &at,
+        &CopyRow {
+            to: object(6),
+            born: 72,
+        },
     );
     let token_key = TokenKeyRow {
         secret: Bytes::from_static(b"sealed"),

@@ -46,6 +46,7 @@ fn commit_part() -> CommitPart {
         place: CommittedLocation::Inline {
             sealed: Bytes::from_static(b"sealed segment"),
         },
+        copied_from: None,
     }
 }
 

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! What the operators have named is deleted between the waiting time and the beginning
-//! ([`crate::apply::destruction_targets`]).
+//! ([`crate::apply::destruction_targets`]). From the beginning on, only sealed rows have its names.
 //!
 //! Invariant: a ring key is erased only when no row is sealed under it, and a recovery key that opens it was
 //! replaced, whatever the leader believes.
@@ -19,11 +19,13 @@ use crate::command::DestructionCommand;
 use crate::feature_level;
 use crate::queries::ring_seals::{is_ready_to_erase, open_destruction};
 use crate::reply::{Refusal, Reply};
+use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     APPROVALS, ClusterIdKind, DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY, RingRow,
-    SealedAccount,
+    SEALED_TARGETS, SealedAccount, TableKey,
 };
+use bytes::Bytes;
 use types::wire::approvals::ApprovalSubject;
 use types::wire::destruction::{DestructionTarget, MAX_REASON, MAX_TARGETS, MAX_WAIT_MS};
 use types::wire::metadata::WallTime;
@@ -46,9 +48,18 @@ pub(in crate::apply) fn apply(
             if row.begun.is_some() {
                 return Err(Refusal::NoSuchDestruction.into());
             }
+            let sealed = SEALED_TARGETS.entries(txn, &number.bytes());
+            for (key, _) in sealed.collect::<Result<Vec<_>, _>>()? {
+                SEALED_TARGETS.delete(txn, &key);
+            }
             DESTRUCTIONS.delete(txn, number);
             Ok(Reply::Done)
         }
+        DestructionCommand::SealTarget {
+            number,
+            index,
+            sealed,
+        } => seal_target(txn, *number, *index, sealed),
         DestructionCommand::Begin { number } => begin(txn, wall, *number),
         DestructionCommand::Erase { number } => erase(txn, *number),
         DestructionCommand::Erased { number, by } => {
@@ -168,7 +179,42 @@ fn begin(txn: &mut Txn<'_>, wall: WallTime, number: u64) -> ApplyResult {
     RING_KEY.put(txn, &(), &RingRow { removed, ..ring });
     row.begun = Some((wall, removed));
     DESTRUCTIONS.put(txn, &number, &row);
+    if feature_level::of_cluster(txn)? >= feature_level::SEALED_TARGETS {
+        remove_plain_names(txn)?;
+    }
     Ok(Reply::Done)
+}
+
+/// Repeating this changes nothing.
+fn seal_target(txn: &mut Txn<'_>, number: u64, index: u32, sealed: &Bytes) -> ApplyResult {
+    require_cluster_level(txn, feature_level::SEALED_TARGETS)?;
+    let row = DESTRUCTIONS.get(txn, &number)?;
+    if row.is_none_or(|row| index as usize >= row.targets.len()) {
+        return Err(Refusal::NoSuchDestruction.into());
+    }
+    if !SEALED_TARGETS.contains(txn, &(number, index))? {
+        SEALED_TARGETS.put(txn, &(number, index), sealed);
+    }
+    Ok(Reply::Done)
+}
+
+/// Removes the targets from each destruction that has them all in sealed rows, and the requests for destructions.
+fn remove_plain_names(txn: &mut Txn<'_>) -> Result<(), StoreError> {
+    let all: Vec<_> = DESTRUCTIONS.entries(txn, &[]).collect::<Result<_, _>>()?;
+    for (number, mut row) in all {
+        let sealed = SEALED_TARGETS.scan(txn, &number.bytes());
+        if !row.targets.is_empty() && sealed.count() == row.targets.len() {
+            (row.targets, row.gone) = (Vec::new(), 0);
+            DESTRUCTIONS.put(txn, &number, &row);
+        }
+    }
+    let requests: Vec<_> = APPROVALS.entries(txn, &[]).collect::<Result<_, _>>()?;
+    for (number, row) in requests {
+        if matches!(row.subject, ApprovalSubject::Destroy { .. }) {
+            APPROVALS.delete(txn, &number);
+        }
+    }
+    Ok(())
 }
 
 /// Repeating this changes nothing.

@@ -7,7 +7,7 @@
 use super::blobs::writable_bucket;
 use super::objects::check_expected_version;
 use super::versions::VersionRules;
-use super::{object_lock, tags, uploads, usage, versions};
+use super::{copy_records, object_lock, tags, uploads, usage, versions};
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{CopiedManifest, CopiedVersion, CopyObject, CopyPart};
@@ -79,6 +79,8 @@ pub(in crate::apply) fn copy_object(
         lock,
         since: None,
     };
+    let to = (copy.bucket, &copy.key, copy.version);
+    copy_records::record(txn, Some(&copy.source), to, born)?;
     versions::set_head(txn, &key, Some(&head));
     Ok(Reply::Committed { modified: wall })
 }
@@ -107,6 +109,8 @@ pub(in crate::apply) fn copy_part(
     write_blob_rows(txn, &blobs);
     let row = part_row(&pieces, &copy.wraps, &copy.sealed, born, wall);
     uploads::put_part(txn, copy.upload, copy.number, &row)?;
+    let to = (copy.bucket, &copy.key, copy.upload);
+    copy_records::record(txn, Some(&copy.source), to, born)?;
     Ok(Reply::Committed { modified: wall })
 }
 

@@ -2,7 +2,7 @@
 
 use super::blobs::{self, MAX_COMMIT_ROWS, NewBlob};
 use super::versions::VersionRules;
-use super::{object_lock, tags, usage, versions};
+use super::{copy_records, object_lock, tags, usage, versions};
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{Commit, Delete, ExpectedVersion};
@@ -52,6 +52,8 @@ pub(in crate::apply) fn commit(txn: &mut Txn<'_>, wall: WallTime, commit: &Commi
         lock,
         since: None,
     };
+    let to = (commit.bucket, &commit.key, commit.version);
+    copy_records::record(txn, commit.copied_from.as_ref(), to, born)?;
     versions::set_head(txn, &key, Some(&head));
     Ok(Reply::Committed { modified: wall })
 }

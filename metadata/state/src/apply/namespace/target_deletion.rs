@@ -9,14 +9,16 @@
 use super::object_lock::{self, RemovableVersion};
 use super::{datasets, delete_bucket, uploads, versioning};
 use crate::apply::ApplyError;
+use crate::feature_level;
 use crate::queries::datasets::is_in_datasets;
 use crate::queries::expiry::{MAX_ROWS, rows_of_removal};
 use crate::queries::versions::{self, VersionCursor};
-use crate::reply::Refusal;
+use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    BUCKETS, DATASETS, DROPPED_DATASETS, KeptVersion, NAMED_REVISIONS, TableKey, prefix_end,
+    BUCKETS, DATASETS, DROPPED_DATASETS, KeptVersion, NAMED_REVISIONS, REPLIES, TableKey,
+    prefix_end,
 };
 use types::id::BucketId;
 use types::wire::destruction::DestructionTarget;
@@ -60,6 +62,30 @@ pub(in crate::apply) fn delete(
             Ok(is_empty)
         }
     }
+}
+
+/// Replaces the stored answers that name a bucket or a data set version that is gone. The last answer of an idle gateway
+/// stays for as long as its session.
+pub(in crate::apply) fn forget_answers(txn: &mut Txn<'_>) -> Result<(), StoreError> {
+    if feature_level::of_namespace(txn)? < feature_level::SEALED_TARGETS {
+        return Ok(());
+    }
+    let answers: Vec<_> = REPLIES.entries(txn, &[]).collect::<Result<_, _>>()?;
+    for (key, mut row) in answers {
+        let exists = match &row.reply {
+            Reply::Bucket(bucket) => BUCKETS.contains(txn, &bucket.id)?,
+            Reply::Dataset(dataset) => {
+                DATASETS.contains(txn, &dataset.id)?
+                    && !DROPPED_DATASETS.contains(txn, &dataset.id)?
+            }
+            _ => true,
+        };
+        if !exists {
+            row.reply = Reply::Refused(Refusal::NoSuchBucket);
+            REPLIES.put(txn, &key, &row);
+        }
+    }
+    Ok(())
 }
 
 /// Versions that one command may remove.

@@ -8,7 +8,7 @@ use super::blobs::{self, MAX_COMMIT_ROWS, NewBlob};
 use super::objects::check_expected_version;
 use super::sessions::cluster_time_ms;
 use super::versions::VersionRules;
-use super::{object_lock, tags, usage, versions};
+use super::{copy_records, object_lock, tags, usage, versions};
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{CommitPart, CompleteUpload, CreateUpload};
@@ -115,6 +115,8 @@ pub(in crate::apply) fn commit_part(
         }],
     };
     put_part(txn, part.upload, part.number, &row)?;
+    let to = (part.bucket, &part.key, part.upload);
+    copy_records::record(txn, part.copied_from.as_ref(), to, born)?;
     Ok(Reply::Committed { modified: wall })
 }
 

@@ -1,0 +1,319 @@
+//! What operators ask about destructions: plans, requests, progress and receipts.
+
+use super::DowntimeOperator;
+use super::destruction::metadata_nodes;
+use crate::keyring::KeyError;
+use crate::keyring::targets::DestroyedTarget;
+use crate::server::unexpected_reply;
+use metadata_state::apply::deletion_obstacle;
+use metadata_state::command::DestructionCommand;
+use metadata_state::queries::copies::CopySearch;
+use metadata_state::queries::deletion_plan;
+use metadata_state::queries::ring_seals::{
+    is_ready_to_erase, old_accounts, old_bucket_keys, old_named_keys,
+};
+use metadata_state::reply::Reply;
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{
+    CLOCK, DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY, SEALED_TARGETS, TableKey,
+};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::Instant;
+use types::codec;
+use types::wire::copies::{CopyHolder, CopyPage, CopyPosition, UNKNOWN_COPIES};
+use types::wire::destruction::{
+    DeletionPlan, Destruction, DestructionReceipt, DestructionRequest, DestructionStage,
+    DestructionTarget, Destructions, PlanPosition,
+};
+use types::wire::metadata::{MetadataError, MetadataFuture};
+
+/// How long one call counts what would be deleted.
+const COUNTING: Duration = Duration::from_millis(500);
+
+impl DowntimeOperator {
+    async fn ask(
+        &self,
+        reason: String,
+        after_ms: u64,
+        targets: Vec<DestructionTarget>,
+    ) -> Result<DestructionRequest, MetadataError> {
+        let by = self.number;
+        // Without its key file a server cannot erase anything.
+        self.registrar.require_config()?;
+        let named = targets.clone();
+        let check = move |store: &Store| {
+            for target in &named {
+                if !deletion_plan::exists(store, target)? {
+                    return Ok(Err(MetadataError::NoSuchBucket));
+                }
+            }
+            Ok(Ok(()))
+        };
+        self.server().read(check).await??;
+        let ask = DestructionCommand::Ask {
+            by,
+            reason: reason.clone(),
+            after_ms,
+            targets,
+        };
+        match self.server().propose_destruction(ask).await? {
+            Reply::Done => {
+                tracing::warn!(
+                    operator = by,
+                    reason,
+                    after_ms,
+                    "two operators want what was deleted to be destroyed"
+                );
+                Ok(DestructionRequest::Approved)
+            }
+            Reply::Ids { first: request, .. } => {
+                tracing::warn!(
+                    operator = by,
+                    request,
+                    reason,
+                    "an operator wants what was deleted to be destroyed"
+                );
+                Ok(DestructionRequest::Waiting { request })
+            }
+            _ => Err(unexpected_reply()),
+        }
+    }
+
+    async fn plan(
+        &self,
+        target: DestructionTarget,
+        after_ms: u64,
+        from: Option<PlanPosition>,
+    ) -> Result<DeletionPlan, MetadataError> {
+        let began = Instant::now();
+        let mut plan = DeletionPlan {
+            next: from,
+            ..DeletionPlan::default()
+        };
+        loop {
+            let target = target.clone();
+            let count = move |store: &Store| {
+                let counted = deletion_plan::count_page(store, &target, after_ms, &mut plan)?;
+                Ok(counted.map(|()| plan))
+            };
+            plan = self.server().read(count).await??;
+            if plan.next.is_none() || began.elapsed() > COUNTING {
+                return Ok(plan);
+            }
+        }
+    }
+
+    async fn copies(
+        &self,
+        target: DestructionTarget,
+        from: Option<CopyPosition>,
+    ) -> Result<CopyPage, MetadataError> {
+        let search = match from {
+            None => CopySearch::new(&target),
+            Some(position) => codec::decode(&position.0)
+                .map_err(|error| MetadataError::Malformed(error.to_string()))?,
+        };
+        let deadline = Instant::now() + COUNTING;
+        let search = self
+            .server()
+            .search_copies(&target, search, deadline)
+            .await?;
+        Ok(CopyPage {
+            buckets: search.found(),
+            next: (!search.is_done()).then(|| CopyPosition(codec::encode(&search).into())),
+        })
+    }
+
+    async fn all(&self) -> Result<Vec<Destruction>, MetadataError> {
+        let mut all = self.server().read(read_destructions).await?;
+        for one in all.iter_mut().filter(|one| one.targets.is_empty()) {
+            let sealed = self.sealed_targets(one.number).await?;
+            one.targets = sealed.into_iter().map(|sealed| sealed.target).collect();
+        }
+        Ok(all)
+    }
+
+    /// The targets of a destruction that are in sealed rows.
+    async fn sealed_targets(&self, number: u64) -> Result<Vec<DestroyedTarget>, MetadataError> {
+        let read = move |store: &Store| {
+            SEALED_TARGETS
+                .entries(store, &number.bytes())
+                .collect::<Result<Vec<_>, _>>()
+        };
+        let rows = self.server().read(read).await?;
+        let keys = &self.server().keys;
+        let opened = rows
+            .iter()
+            .map(|(at, sealed)| keys.open_target(*at, sealed));
+        opened
+            .collect::<Result<_, _>>()
+            .map_err(|error| match error {
+                KeyError::NoRingKey { .. } => MetadataError::Unavailable(error.to_string()),
+                KeyError::Refused => MetadataError::RowDamaged,
+            })
+    }
+
+    async fn cancel(&self, number: u64) -> Result<(), MetadataError> {
+        let cancel = DestructionCommand::Cancel { number };
+        self.server().propose_destruction(cancel).await?;
+        tracing::warn!(
+            operator = self.number,
+            number,
+            "a destruction was cancelled"
+        );
+        Ok(())
+    }
+
+    async fn receipt(&self, number: u64) -> Result<String, MetadataError> {
+        let read = move |store: &Store| {
+            let row = DESTRUCTIONS.get(store, &number)?;
+            Ok((row, metadata_nodes(store, true)?))
+        };
+        let (row, removed_servers) = self.server().read(read).await?;
+        let done = row.and_then(|row| Some((row.begun?.0, row.ended?, row)));
+        let Some((begun, ended, row)) = done else {
+            let text = "there is a receipt once the destruction is done".to_owned();
+            return Err(MetadataError::MembersUnchanged(text));
+        };
+        let sealed = self.sealed_targets(number).await?;
+        let is_searched = row.targets.is_empty() && !sealed.is_empty();
+        let unknown_copies = match is_searched && sealed.iter().all(|one| one.is_complete) {
+            true => format!("{UNKNOWN_COPIES}; copies of what users have deleted themselves"),
+            false => {
+                "any: copies of the deleted data were not searched, or not all are named".to_owned()
+            }
+        };
+        let copies = remaining_copies(&sealed);
+        let targets = match is_searched {
+            true => sealed.into_iter().map(|one| one.target).collect(),
+            false => row.targets,
+        };
+        let receipt = DestructionReceipt {
+            destruction: number,
+            reason: row.reason,
+            operators: row.operators,
+            approved: row.approved.0 / 1000,
+            deleted_before: begun.0 / 1000,
+            done: ended.0 / 1000,
+            ring_keys_below: row.below,
+            erased_by: row.erased,
+            removed_servers: removed_servers.into_iter().collect(),
+            targets,
+            old_recovery_keys: row.old_recovery_keys,
+            copies,
+            unknown_copies,
+            signed: self.server().log.wall_now().0 / 1000,
+        };
+        let text = receipt.to_text();
+        let signature = self.server().sign(&text)?.to_text();
+        Ok(text + &signature)
+    }
+}
+
+impl Destructions for DowntimeOperator {
+    fn destroy(
+        &self,
+        reason: String,
+        after_ms: u64,
+        targets: Vec<DestructionTarget>,
+    ) -> MetadataFuture<'_, DestructionRequest> {
+        Box::pin(self.ask(reason, after_ms, targets))
+    }
+
+    fn plan_deletion(
+        &self,
+        target: DestructionTarget,
+        after_ms: u64,
+        from: Option<PlanPosition>,
+    ) -> MetadataFuture<'_, DeletionPlan> {
+        Box::pin(self.plan(target, after_ms, from))
+    }
+
+    fn destructions(&self) -> MetadataFuture<'_, Vec<Destruction>> {
+        Box::pin(self.all())
+    }
+
+    fn find_copies(
+        &self,
+        target: DestructionTarget,
+        from: Option<CopyPosition>,
+    ) -> MetadataFuture<'_, CopyPage> {
+        Box::pin(self.copies(target, from))
+    }
+
+    fn cancel_destruction(&self, number: u64) -> MetadataFuture<'_, ()> {
+        Box::pin(self.cancel(number))
+    }
+
+    fn destruction_receipt(&self, number: u64) -> MetadataFuture<'_, String> {
+        Box::pin(self.receipt(number))
+    }
+}
+
+/// The buckets with copies that were not deleted themselves.
+fn remaining_copies(targets: &[DestroyedTarget]) -> Vec<CopyHolder> {
+    let all: BTreeSet<&CopyHolder> = targets.iter().flat_map(|one| &one.copies).collect();
+    let remains = |holder: &&CopyHolder| !targets.iter().any(|one| one.target.is_bucket(holder.id));
+    all.into_iter().filter(remains).cloned().collect()
+}
+
+fn read_destructions(store: &Store) -> Result<Vec<Destruction>, StoreError> {
+    let rows = DESTRUCTIONS.entries(store, &[]);
+    rows.map(|row| {
+        let (number, row) = row?;
+        Ok(Destruction {
+            number,
+            stage: stage(store, number, &row)?,
+            reason: row.reason,
+            operators: row.operators,
+            approved: row.approved,
+            begun: row.begun.map(|(when, _)| when),
+            ended: row.ended,
+            below: row.below,
+            erased: row.erased,
+            targets: row.targets,
+        })
+    })
+    .collect()
+}
+
+fn stage(store: &Store, number: u64, row: &DestructionRow) -> Result<DestructionStage, StoreError> {
+    let Some((_, renewed)) = row.begun else {
+        let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+        let left_ms = row.begins_ms.saturating_sub(now_ms);
+        return Ok(match row.next_target() {
+            Some(target) if left_ms == 0 => DestructionStage::Deleting {
+                gone: row.gone.into(),
+                obstacle: deletion_obstacle(store, target)?
+                    .map(|refusal| refusal.to_string())
+                    .unwrap_or_default(),
+            },
+            _ => DestructionStage::Waiting { left_ms },
+        });
+    };
+    if row.ended.is_some() {
+        return Ok(DestructionStage::Done);
+    }
+    if row.below > 0 {
+        return Ok(DestructionStage::Erasing);
+    }
+    let ring = RING_KEY.get(store, &())?.unwrap_or_default();
+    let recovery = RECOVERY.get(store, &())?.unwrap_or_default();
+    if recovery.is_stale_for(number) && is_ready_to_erase(store, row, &ring)? {
+        return Ok(DestructionStage::WaitingForRecoveryKey);
+    }
+    // Until there is a new key, everything is under an old one.
+    let next = ring.used + u32::from(ring.renewed < renewed);
+    let buckets = old_bucket_keys(store, next).map(|key| key.map(|(bucket, _)| bucket));
+    let buckets: BTreeSet<_> = buckets.collect::<Result<_, _>>()?;
+    let (accounts, keys) = (old_accounts(store, next), old_named_keys(store, next));
+    let rows = accounts
+        .map(|row| row.map(drop))
+        .chain(keys.map(|row| row.map(drop)));
+    let rows = rows.collect::<Result<Vec<()>, _>>()?;
+    Ok(DestructionStage::Replacing {
+        buckets: buckets.len() as u64,
+        rows: rows.len() as u64,
+    })
+}

@@ -1,0 +1,37 @@
+//! Records which version was copied into which, by reference or by value, so that a destruction can name the copies.
+
+use crate::apply::{ApplyResult, level_checks};
+use crate::command::CopiedVersion;
+use crate::feature_level;
+use crate::queries::copies::dead_records;
+use crate::reply::Reply;
+use crate::store::StoreError;
+use crate::store::txn::Txn;
+use crate::tables::{COPIES, CopyRow, HashedObject};
+use types::id::{BucketId, VersionId};
+use types::name::ObjectKey;
+
+/// Records that a version or an upload has got bytes of `source` at the revision `born`. Changes at most one row.
+pub(super) fn record(
+    txn: &mut Txn<'_>,
+    source: Option<&CopiedVersion>,
+    (bucket, key, version): (BucketId, &ObjectKey, VersionId),
+    born: u64,
+) -> Result<(), StoreError> {
+    if let Some(source) = source
+        && feature_level::of_namespace(txn)? >= feature_level::COPY_RECORDS
+    {
+        let from = HashedObject::new(source.bucket, &source.key);
+        let to = HashedObject::new(bucket, key);
+        COPIES.put(txn, &(from, source.version, version), &CopyRow { to, born });
+    }
+    Ok(())
+}
+
+pub(super) fn forget(txn: &mut Txn<'_>, from: &[u8]) -> ApplyResult {
+    level_checks::require_namespace_level(txn, feature_level::COPY_RECORDS)?;
+    for key in dead_records(txn, from)?.keys {
+        COPIES.delete(txn, &key);
+    }
+    Ok(Reply::Done)
+}

@@ -1,0 +1,243 @@
+//! Finds the buckets that have copies of an object, a bucket or a data set version.
+//!
+//! ```text
+//! corpus/a --copy--> fork/a (deleted) --copy--> third/b        the search finds the bucket `third`
+//! ```
+//!
+//! The search follows the records from copy to copy, also through versions that are gone. It goes on only to records
+//! with a higher revision, so it ends whatever sources gateways have named.
+
+use crate::queries::datasets;
+use crate::store::StoreError;
+use crate::store::txn::Rows;
+use crate::tables::{
+    BUCKETS, COPIES, CopyKey, CopyRow, DATASETS, HashedObject, TableKey, VERSION_IDS, prefix_end,
+};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use types::id::{BucketId, VersionId};
+use types::name::{BucketName, ObjectKey};
+use types::wire::copies::CopyHolder;
+use types::wire::destruction::DestructionTarget;
+
+/// Most records or objects that one step reads. No log entry is applied meanwhile.
+const MAX_READ: usize = 500;
+/// Most records that are read to tell whether one version has a copy.
+const MAX_READ_FOR_ONE: usize = 16;
+
+/// A search under way. It can be encoded, and then goes on without what it has found.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct CopySearch {
+    /// Of a data set version: the row key of the next object whose copies are looked for.
+    next_object: Option<Bytes>,
+    /// Records that are still to be read, the last range first.
+    pending: Vec<RecordRange>,
+    /// Copies whose own copies are pending or read. Parts of several objects may lead to the same one.
+    #[serde(skip)]
+    followed: BTreeSet<VersionId>,
+    #[serde(skip)]
+    found: BTreeMap<BucketId, BucketName>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct RecordRange {
+    from: Bytes,
+    to: Bytes,
+    /// Only records from after this revision count.
+    after: u64,
+}
+
+impl CopySearch {
+    /// A search for the copies of a target. Those of an object or a bucket are found after its deletion, too.
+    pub fn new(target: &DestructionTarget) -> Self {
+        let mut search = Self::default();
+        match target {
+            DestructionTarget::Dataset { .. } => search.next_object = Some(Bytes::new()),
+            DestructionTarget::Bucket { id, .. } => search.push(id.bytes(), 0),
+            DestructionTarget::Object { bucket, key, .. } => {
+                search.push(HashedObject::new(*bucket, key).bytes(), 0);
+            }
+        }
+        search
+    }
+
+    /// Whether everything is read.
+    pub fn is_done(&self) -> bool {
+        self.pending.is_empty() && self.next_object.is_none()
+    }
+
+    /// The buckets that were found so far.
+    pub fn found(&self) -> Vec<CopyHolder> {
+        let found = self.found.clone().into_iter();
+        found.map(|(id, name)| CopyHolder { name, id }).collect()
+    }
+
+    /// Reads the next records.
+    ///
+    /// # Errors
+    /// When the store is broken.
+    pub fn step(&mut self, rows: &impl Rows, target: &DestructionTarget) -> Result<(), StoreError> {
+        if self.pending.is_empty()
+            && let Some(from) = self.next_object.take()
+            && let DestructionTarget::Dataset { id, .. } = target
+        {
+            return self.push_objects(rows, *id, &from);
+        }
+        for _ in 0..MAX_READ {
+            self.read_record(rows, target)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the records of the next objects that a data set version shows.
+    fn push_objects(
+        &mut self,
+        rows: &impl Rows,
+        id: BucketId,
+        from: &[u8],
+    ) -> Result<(), StoreError> {
+        let Some(dataset) = DATASETS.get(rows, &id)? else {
+            return Ok(());
+        };
+        let first = dataset.source.bytes();
+        let end = prefix_end(&first).ok_or(StoreError::Damaged)?;
+        let mut last: Option<ObjectKey> = None;
+        for (read, row) in datasets::walk(rows, &dataset, from.max(&first), &end).enumerate() {
+            let row = row?;
+            // A step ends only between two keys.
+            if read >= MAX_READ && last.as_ref() != Some(&row.key) {
+                self.next_object = Some((dataset.source, row.key).bytes().into());
+                break;
+            }
+            if let Some(head) = row.head {
+                let object = HashedObject::new(dataset.source, &row.key);
+                self.push((object, head.version).bytes(), 0);
+            }
+            last = Some(row.key);
+        }
+        Ok(())
+    }
+
+    fn read_record(
+        &mut self,
+        rows: &impl Rows,
+        target: &DestructionTarget,
+    ) -> Result<(), StoreError> {
+        let Some(range) = self.pending.pop().filter(|range| range.from < range.to) else {
+            return Ok(());
+        };
+        let mut records = COPIES.entries_between(rows, &range.from, &range.to);
+        let Some(((_, _, copy), row)) = records.next().transpose()? else {
+            return Ok(());
+        };
+        let after = range.after;
+        if let Some((next, _)) = records.next().transpose()? {
+            let from = next.bytes().into();
+            self.pending.push(RecordRange { from, ..range });
+        }
+        // A copy inside the target goes with it, and its own copies are in the first range.
+        if row.born <= after || is_inside(target, &row.to) {
+            return Ok(());
+        }
+        if !self.found.contains_key(&row.to.bucket)
+            && is_alive(rows, copy)?
+            && let Some(bucket) = BUCKETS.get(rows, &row.to.bucket)?
+        {
+            self.found.insert(row.to.bucket, bucket.bucket.name);
+        }
+        if was_copied(rows, &row.to, copy)? && self.followed.insert(copy) {
+            self.push((row.to, copy).bytes(), row.born);
+        }
+        Ok(())
+    }
+
+    /// Adds the records whose keys begin with these bytes.
+    fn push(&mut self, prefix: Vec<u8>, after: u64) {
+        // No bucket has an id that consists of FF.
+        if let Some(to) = prefix_end(&prefix) {
+            let (from, to) = (prefix.into(), to.into());
+            self.pending.push(RecordRange { from, to, after });
+        }
+    }
+}
+
+/// Whether a version that belongs to a target has a copy outside of it. A version with very many records counts as
+/// copied, even if all these copies are gone.
+pub(crate) fn has_copy(
+    rows: &impl Rows,
+    target: &DestructionTarget,
+    object: HashedObject,
+    version: VersionId,
+) -> Result<bool, StoreError> {
+    let mut search = CopySearch::default();
+    search.push((object, version).bytes(), 0);
+    for _ in 0..MAX_READ_FOR_ONE {
+        search.read_record(rows, target)?;
+        if !search.found.is_empty() || search.is_done() {
+            return Ok(!search.found.is_empty());
+        }
+    }
+    Ok(true)
+}
+
+/// The records in a stretch of the table that lead to no copy any more.
+#[derive(Debug)]
+pub struct DeadRecords {
+    /// Their keys.
+    pub keys: Vec<CopyKey>,
+    /// The row key at which the next stretch begins. `None`: this was the last one.
+    pub next: Option<Bytes>,
+}
+
+/// The dead records in the stretch that begins at a row key.
+///
+/// A record is dead when the id of its copy is forgotten, and nothing was copied from that copy. The id outlives the copy
+/// by the reclaim delay, in which a gateway may still be copying it.
+///
+/// # Errors
+/// When the store is broken.
+pub fn dead_records(rows: &impl Rows, from: &[u8]) -> Result<DeadRecords, StoreError> {
+    let end = [0xff; 9];
+    let mut dead = DeadRecords {
+        keys: Vec::new(),
+        next: None,
+    };
+    for (read, record) in COPIES
+        .entries_between(rows, from.min(&end), &end)
+        .enumerate()
+    {
+        let (key, CopyRow { to, .. }) = record?;
+        if read == MAX_READ {
+            dead.next = Some(key.bytes().into());
+            break;
+        }
+        if !VERSION_IDS.contains(rows, &key.2)? && !was_copied(rows, &to, key.2)? {
+            dead.keys.push(key);
+        }
+    }
+    Ok(dead)
+}
+
+fn is_inside(target: &DestructionTarget, object: &HashedObject) -> bool {
+    match target {
+        DestructionTarget::Dataset { .. } => false,
+        DestructionTarget::Bucket { id, .. } => object.bucket == *id,
+        DestructionTarget::Object { bucket, key, .. } => *object == HashedObject::new(*bucket, key),
+    }
+}
+
+/// Whether a bucket, a data set version or an unfinished upload has a version.
+fn is_alive(rows: &impl Rows, version: VersionId) -> Result<bool, StoreError> {
+    let row = VERSION_IDS.get(rows, &version)?;
+    Ok(row.is_some_and(|row| row.superseded.is_none() || row.kept > 0))
+}
+
+fn was_copied(
+    rows: &impl Rows,
+    object: &HashedObject,
+    version: VersionId,
+) -> Result<bool, StoreError> {
+    let first = COPIES.scan(rows, &(*object, version).bytes()).next();
+    Ok(first.transpose()?.is_some())
+}

@@ -1,0 +1,48 @@
+//! Copies of what a destruction deletes. They stay readable, so operators are told where they are.
+
+use crate::id::BucketId;
+use crate::name::BucketName;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// What no search for copies finds, for people.
+pub const UNKNOWN_COPIES: &str = "copies that clients have downloaded or uploaded again, copies that were made below \
+    feature level 8, and the objects from which the data itself was copied";
+
+/// A bucket that has a copy, in an object, a data set version or an unfinished upload.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CopyHolder {
+    /// Its name.
+    pub name: BucketName,
+    /// Its id.
+    pub id: BucketId,
+}
+
+/// `fork#17`, as `destroy begin --bucket` takes it.
+impl fmt::Display for CopyHolder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}#{}", self.name, self.id.number())
+    }
+}
+
+/// A part of the search for copies.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopyPage {
+    /// The buckets that were found. An earlier part may have had them, too.
+    pub buckets: Vec<CopyHolder>,
+    /// Where to go on. `None`: this was the last part.
+    pub next: Option<CopyPosition>,
+}
+
+/// How far a search for copies is. Only metadata servers read it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct CopyPosition(pub Bytes);
+
+/// It may contain the key of an object, so it is never printed.
+impl fmt::Debug for CopyPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("CopyPosition(..)")
+    }
+}
