@@ -133,6 +133,10 @@ impl Engine for Running {
         self.commit(WriteBatch::default(), Durability::Immediate)
     }
 
+    fn rewrite_next_slice(&self) -> Result<bool, StoreError> {
+        Err(StoreError::Engine("no benchmark rewrites the rows".into()))
+    }
+
     fn size_on_disk(&self) -> Result<u64, StoreError> {
         Ok(fs::metadata(&self.path).map_err(failed)?.len())
     }

@@ -4,10 +4,12 @@ use super::SOON;
 use super::metadata::{client_of, operator_made_in};
 use serde_json::Value;
 use std::fs;
+use std::path::Path;
 use strongroom_tests::{Joined, place, wait_until};
 
 /// Two operators destroy a bucket and what was deleted, and get a receipt that stands for itself. Earlier backups no
-/// longer open, the new one does. The root key is another one, and access keys stay.
+/// longer open, the new one does. The root key is another one, and access keys stay. No file of the metadata server has
+/// a destroyed name.
 /// Method: a cluster without other buckets, whose keys would live for hours.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn earlier_backups_do_not_open() {
@@ -45,6 +47,20 @@ async fn earlier_backups_do_not_open() {
         (&shown[0]["versions"], &shown[0]["bytes"]),
         (&2.into(), &400_000.into())
     );
+    let copy = client
+        .copy_object()
+        .bucket("corpus")
+        .key("train/small copy");
+    let put = client.put_object().bucket("corpus").key("train/small");
+    put.body(vec![7; 10].into()).send().await.unwrap();
+    copy.copy_source("corpus/train/small").send().await.unwrap();
+    let of_small = [&begin[..], &["--dry-run", "--object", "corpus/train/small"]].concat();
+    let text = String::from_utf8(cluster.command(&of_small).unwrap().stdout).unwrap();
+    assert!(
+        text.contains("stay readable in bucket corpus#") && text.contains("cannot be known"),
+        "{text}"
+    );
+    assert!(has_text(&home, "corpus"));
     let missing = [&begin[..], &["--object", "corpus/train"]].concat();
     let missing = cluster.attempt(&missing).unwrap();
     let text = String::from_utf8(missing.stderr).unwrap();
@@ -62,6 +78,9 @@ async fn earlier_backups_do_not_open() {
         String::from_utf8(status.stdout).unwrap().contains("done")
     });
 
+    for name in ["corpus", "train/", "small copy"] {
+        assert!(!has_text(&home, name), "{name}");
+    }
     let found = rehearse("before");
     let text = String::from_utf8(found.stderr).unwrap();
     assert!(
@@ -91,4 +110,19 @@ async fn earlier_backups_do_not_open() {
     });
     let left = client.list_buckets().send().await.unwrap();
     assert_eq!(left.buckets().len(), 0);
+}
+
+/// Whether a file under a folder has this text.
+fn has_text(folder: &Path, text: &str) -> bool {
+    fs::read_dir(folder).unwrap().any(|entry| {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            return has_text(&path, text);
+        }
+        // The server runs, and may have removed the file.
+        let bytes = fs::read(&path).unwrap_or_default();
+        bytes
+            .windows(text.len())
+            .any(|bytes| bytes == text.as_bytes())
+    })
 }

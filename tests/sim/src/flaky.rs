@@ -89,6 +89,10 @@ impl Engine for Losing {
         self.sled.flush()
     }
 
+    fn rewrite_next_slice(&self) -> Result<bool, StoreError> {
+        self.sled.rewrite_next_slice()
+    }
+
     fn size_on_disk(&self) -> Result<u64, StoreError> {
         self.sled.size_on_disk()
     }

@@ -17,7 +17,7 @@ use types::{BucketId, VersionId, codec};
 
 /// Calls that hand out nothing of a user's, and change nothing that a user or an operator decides. Servers make them all
 /// the time.
-const ROUTINE: [&str; 34] = [
+const ROUTINE: [&str; 35] = [
     "/metadata/open_session",
     "/metadata/renew_session",
     "/metadata/open_lease",
@@ -28,6 +28,7 @@ const ROUTINE: [&str; 34] = [
     "/metadata/buckets_named",
     "/metadata/bucket_setting",
     "/metadata/fits",
+    "/metadata/object_guards",
     "/accounts/label_names",
     "/accounts/policies",
     "/usages/bucket_usages",

@@ -1,7 +1,8 @@
 //! Destroys what was deleted: the part that needs more than rows. `leader/destruction.rs` has all steps.
 //!
-//! Every metadata server erases the earlier ring keys from its key file and its memory, and the leader notes which ones
-//! have. A server that is away does it later, since the state says from which version on ring keys are kept.
+//! Every metadata server erases the earlier ring keys from its key file and its memory, and writes its rows into new
+//! files, since the old ones still have deleted names. The leader notes which servers have done both.
+//! A server that is away does it later, since the state says from which version on ring keys are kept.
 
 use super::{Registrar, RegistrarConfig};
 use crate::peer_calls::{ERASED_PATH, RingErasure};
@@ -10,7 +11,7 @@ use metadata_raft::BackupDescription;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::DestructionCommand;
 use metadata_state::queries::ring_seals::{is_clear_before, is_ready_to_erase, open_destruction};
-use metadata_state::store::{Store, StoreError};
+use metadata_state::store::{Store, StoreError, describe};
 use metadata_state::tables::{DestructionRow, NODES, RECOVERY, RING_KEY, RingRow};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,6 +29,8 @@ const SETTLED: Duration = Duration::from_secs(15);
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a backup at a time: meanwhile this server sends no ring keys.
 const BACKUP_WAIT: Duration = Duration::from_secs(1);
+/// How long the rows are written into new files at a time, for the same reason.
+const REWRITING: Duration = Duration::from_secs(1);
 
 /// Since when this server has used its ring key.
 pub(super) struct RingKeyAge {
@@ -55,11 +58,13 @@ impl RingKeyAge {
 }
 
 impl Registrar {
-    /// Takes the next step that is due on this server.
+    /// Takes the next step that is due on this server. `rewritten_for` is the destruction for which it has written its rows
+    /// into new files.
     pub(super) async fn continue_destruction(
         &self,
         config: &RegistrarConfig,
         age: &mut RingKeyAge,
+        rewritten_for: &mut Option<u64>,
     ) -> Result<(), MetadataError> {
         let (ring, open) = self.applied(|rows| {
             let ring = RING_KEY.get(rows, &())?.unwrap_or_default();
@@ -95,6 +100,10 @@ impl Registrar {
                 self.server.propose_destruction(erase).await?;
             }
         } else if !has_old && !row.erased.iter().any(|by| by.node == own) {
+            if *rewritten_for != Some(number) && !self.rewrite_rows().await? {
+                return Ok(());
+            }
+            *rewritten_for = Some(number);
             let new_root = config.secrets.has_own_root();
             let node = own;
             let erasure = RingErasure {
@@ -122,6 +131,26 @@ impl Registrar {
     ) -> Result<T, MetadataError> {
         let read = read(&self.node().applied_rows());
         read.map_err(|error| MetadataError::Unavailable(error.to_string()))
+    }
+
+    /// Writes the rows into new files for a while. Returns whether the old files are gone.
+    async fn rewrite_rows(&self) -> Result<bool, MetadataError> {
+        let store = self.node().applied_rows();
+        let rewrite = move || {
+            let began = std::time::Instant::now();
+            while began.elapsed() < REWRITING {
+                if store.rewrite_next_slice()? {
+                    return Ok(true);
+                }
+                // Lets a batch in that waits for the slice.
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            Ok::<_, StoreError>(false)
+        };
+        match tokio::task::spawn_blocking(rewrite).await {
+            Ok(done) => done.map_err(|error| MetadataError::Unavailable(describe(&error))),
+            Err(error) => Err(MetadataError::Unavailable(error.to_string())),
+        }
     }
 
     fn erase_rings(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {

@@ -51,6 +51,7 @@ struct RingKeyDistribution {
 pub(super) async fn follow(registrar: Weak<Registrar>) {
     let mut sent = RingKeyDistribution::default();
     let mut age = RingKeyAge::default();
+    let mut rewritten_for = None;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(registrar) = registrar.upgrade() else {
@@ -65,7 +66,10 @@ pub(super) async fn follow(registrar: Weak<Registrar>) {
         if let Err(error) = registrar.record_kept_keys() {
             tracing::debug!(%error, "the kept keys cannot be read now");
         }
-        if let Err(error) = registrar.continue_destruction(&config, &mut age).await {
+        if let Err(error) = registrar
+            .continue_destruction(&config, &mut age, &mut rewritten_for)
+            .await
+        {
             tracing::warn!(%error, "what was deleted is not destroyed yet");
         }
     }

@@ -39,6 +39,13 @@ pub trait Engine: Send + Sync {
     /// When the engine fails.
     fn flush(&self) -> Result<(), StoreError>;
 
+    /// Goes on writing all rows into new files, and then removes the old files, which may still have deleted rows. Returns
+    /// whether that is done; the next call then begins again. Rows are read and written meanwhile.
+    ///
+    /// # Errors
+    /// When the new files cannot be written. The rows stay usable.
+    fn rewrite_next_slice(&self) -> Result<bool, StoreError>;
+
     /// The size of its files, in bytes.
     ///
     /// # Errors

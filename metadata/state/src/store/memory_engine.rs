@@ -65,6 +65,11 @@ impl Engine for Map {
         Ok(())
     }
 
+    fn rewrite_next_slice(&self) -> Result<bool, StoreError> {
+        // It has no files.
+        Ok(true)
+    }
+
     fn size_on_disk(&self) -> Result<u64, StoreError> {
         Ok(0)
     }

@@ -27,6 +27,7 @@ mod memory_engine;
 mod row_format;
 mod shutdown_state;
 mod sled_engine;
+mod sled_folder;
 pub mod txn;
 mod verification;
 mod write_buffer;
@@ -347,6 +348,16 @@ impl Store {
         self.engine.apply(marked)?;
         *head = StoreHead::new(mark, digest, None);
         Ok(())
+    }
+
+    /// Goes on writing all rows into new files, so that no file has a deleted row any more. Returns whether that is done.
+    /// The store is used as ever meanwhile.
+    ///
+    /// # Errors
+    /// When the store is broken, or the new files cannot be written. The next call tries again.
+    pub fn rewrite_next_slice(&self) -> Result<bool, StoreError> {
+        self.check_writable()?;
+        self.engine.rewrite_next_slice()
     }
 
     /// Computes the digest of the stored rows now.

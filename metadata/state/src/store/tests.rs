@@ -187,3 +187,63 @@ fn parts_add_up_to_their_rows() {
     ];
     assert!(found == stored(vec![ReplacementPart::Rows(added_up)]));
 }
+
+fn is_in_files(folder: &Path, text: &[u8]) -> bool {
+    fs::read_dir(folder).unwrap().any(|entry| {
+        let path = entry.unwrap().path();
+        match path.is_dir() {
+            true => is_in_files(&path, text),
+            false => fs::read(&path)
+                .unwrap()
+                .windows(text.len())
+                .any(|bytes| bytes == text),
+        }
+    })
+}
+
+/// After the rows are written again, no file has a deleted key. No row is lost, whatever is written meanwhile and
+/// whenever the store is stopped.
+/// Method: rows for several slices, with a change before and behind each slice; a stop after each number of steps.
+#[test]
+fn rewritten_files_have_no_deleted_row() {
+    const NAME: &[u8] = b"a name that must go";
+    let change = |store: &Store, key: &[u8], value: Option<Vec<u8>>| {
+        let changes = ChangeSet([(key.to_vec(), value)].into());
+        store.commit(changes, b"mark").unwrap();
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = Store::open(folder.path()).unwrap();
+    for number in 0..40_u8 {
+        change(&store, &[1, number], Some(vec![number; 4000]));
+    }
+    change(&store, NAME, Some(Vec::new()));
+    store.engine.flush().unwrap();
+    change(&store, NAME, None);
+    assert!(is_in_files(folder.path(), NAME));
+    let mut finished = 0;
+    for steps in 1..8_u8 {
+        let mut is_done = false;
+        for step in 0..steps {
+            is_done |= store.rewrite_next_slice().unwrap();
+            change(&store, &[0, steps, step], Some(vec![step]));
+            change(
+                &store,
+                &[1, 39 - step],
+                (steps % 2 == 0).then(|| vec![steps; 4000]),
+            );
+        }
+        assert!(!is_done || !is_in_files(folder.path(), NAME));
+        finished += usize::from(is_done);
+        let digest = store.running_digest();
+        assert_eq!(store.digest().unwrap(), digest);
+        store.close_clean().unwrap();
+        drop(store);
+        let (reopened, outcome) = Store::open(folder.path()).unwrap();
+        assert_eq!(
+            (outcome, reopened.digest().unwrap()),
+            (OpenOutcome::Intact, digest)
+        );
+        store = reopened;
+    }
+    assert!(finished >= 2, "a later generation is written again, too");
+}

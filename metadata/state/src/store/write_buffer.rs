@@ -123,6 +123,12 @@ impl<E: Engine> Engine for WriteBuffer<E> {
         self.engine.flush()
     }
 
+    fn rewrite_next_slice(&self) -> Result<bool, StoreError> {
+        // A gathered deletion would carry its key into the new files.
+        self.pass_on(&mut self.backlog(), WriteBatch::default())?;
+        self.engine.rewrite_next_slice()
+    }
+
     fn size_on_disk(&self) -> Result<u64, StoreError> {
         self.engine.size_on_disk()
     }

@@ -2,18 +2,102 @@
 
 use super::downtime::operator;
 use super::load::Registers;
-use super::{World, real_disks};
+use super::{CLUSTER, IDS, World, credentials, eventually, real_disks};
 use crate::fixture::profile;
+use crate::fixture::{bucket_name, key};
+use ca::Role;
+use client::{Client, MetadataRouter, NewBucket};
+use rpc::AddressResolver;
 use seal::wrap::unwrap_kek;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use strongroom_metadata::ServerConfig;
-use strongroom_metadata::tables::KEKS;
-use types::NodeId;
-use types::wire::Destructions;
-use types::wire::destruction::{DestructionRequest, DestructionStage};
+use strongroom_metadata::tables::{KEKS, TOKEN_KEYS};
+use types::wire::accounts::NewAccessKey;
+use types::wire::calls::RemoteServices;
+use types::wire::destruction::{DestructionRequest, DestructionStage, DestructionTarget};
+use types::wire::metadata::{Bucket, CopySource};
+use types::wire::roles::{FoundSession, NewSession, SessionOrigin};
+use types::wire::{AccountService, Destructions};
+use types::{Label, NodeId, TenantId};
+
+/// An object in a bucket that stays, a bucket, and an object in that bucket.
+const DESTROYED: [&str; 3] = [
+    "one-destroyed-object",
+    "whole-destroyed-bucket",
+    "its-destroyed-content",
+];
+
+async fn make_bucket(client: &Client, name: &str) -> Bucket {
+    let new = NewBucket {
+        tenant: TenantId::new(0),
+        owner: "owner".into(),
+        name: bucket_name(name),
+        label: Label::default(),
+        profile: None,
+    };
+    client.create_bucket(new).await.unwrap()
+}
+
+async fn put(client: &Client, bucket: &Bucket, name: &str, from: Option<CopySource>) -> CopySource {
+    let mut upload = client.put(bucket, key(name), None).await.unwrap();
+    if let Some(source) = from {
+        upload = upload.copied_from(source);
+    }
+    let stored = upload.finish(Default::default(), Default::default(), Default::default());
+    CopySource {
+        bucket: bucket.id,
+        key: key(name),
+        version: stored.await.unwrap().version,
+    }
+}
+
+/// What is destroyed, with a copy in the bucket `fork`. The last answer that the gateway gets names a data set version.
+async fn make_targets(client: &Client) -> Vec<DestructionTarget> {
+    let [object, bucket, content] = DESTROYED;
+    let (stays, fork) = (
+        make_bucket(client, "stays").await,
+        make_bucket(client, "fork").await,
+    );
+    let goes = make_bucket(client, bucket).await;
+    put(client, &stays, object, None).await;
+    let source = put(client, &goes, content, None).await;
+    put(client, &fork, "copy", Some(source)).await;
+    let version = client.name_dataset(&goes, 1, None).await.unwrap();
+    vec![
+        DestructionTarget::Dataset {
+            id: version.id,
+            name: version.name,
+        },
+        DestructionTarget::Object {
+            bucket: stays.id,
+            name: stays.name,
+            key: key(object),
+        },
+        DestructionTarget::Bucket {
+            id: goes.id,
+            name: goes.name,
+        },
+    ]
+}
+
+/// Whether a file under a folder has this text.
+fn has_text(folder: &Path, text: &str) -> bool {
+    std::fs::read_dir(folder).unwrap().any(|entry| {
+        let path = entry.unwrap().path();
+        match path.is_dir() {
+            true => has_text(&path, text),
+            false => {
+                String::from_utf8_lossy(&std::fs::read(&path).unwrap_or_default()).contains(text)
+            }
+        }
+    })
+}
 
 /// Bucket keys that a thief has copied open with none of the ring keys that are left on any server, and did open before.
-/// What was not deleted is read as before.
+/// What was not deleted is read as before, and sessions go on. The receipt names what was deleted and the bucket that has
+/// a copy, and no file of any server has a destroyed name.
 /// Method: three servers with real connections, whose buckets' keys are replaced within a minute.
 #[test]
 fn no_key_that_is_left_opens_an_old_one() {
@@ -28,6 +112,48 @@ fn no_key_that_is_left_opens_an_old_one() {
     world.outside.block_on(registers.write(1, 7)).unwrap();
     let (first, second) = (operator(&world, Some(1)), operator(&world, Some(2)));
     world.until_level(&first);
+    let accounts = {
+        let _inside = world.outside.enter();
+        let own = credentials(&world.authority, Role::Gateway, NodeId::new(102));
+        let addresses: Arc<dyn AddressResolver> = Arc::new(world.book.clone());
+        RemoteServices(MetadataRouter::start(&own, CLUSTER, &IDS, &addresses).unwrap())
+    };
+    eventually("there is a key for tokens", || {
+        let leader = world.hosts[world.leader()].supervised.running().unwrap();
+        TOKEN_KEYS
+            .contains(&*leader.node().applied_rows(), &1)
+            .unwrap()
+    });
+    let session = world.outside.block_on(async {
+        let user = accounts
+            .add_user("ada".to_owned(), TenantId::new(0))
+            .await
+            .unwrap()
+            .name;
+        let (label, given) = (Label::default(), None);
+        let made = accounts
+            .add_key(NewAccessKey { user, label, given })
+            .await
+            .unwrap();
+        let new = NewSession {
+            origin: SessionOrigin::Key(made.key.id),
+            role: None,
+            seconds: 3600,
+        };
+        accounts.issue_session(new).await.unwrap()
+    });
+    let targets = world.outside.block_on(make_targets(&gateway));
+    for host in &world.hosts {
+        eventually("the rows show names", || {
+            has_text(&host.folder, DESTROYED[1])
+        });
+    }
+    for (target, holders) in targets.iter().zip([1, 0, 1]) {
+        let page = world
+            .outside
+            .block_on(first.find_copies(target.clone(), None));
+        assert_eq!(page.unwrap().buckets.len(), holders, "{target}");
+    }
     let stolen: Vec<_> = {
         let leader = world.hosts[world.leader()].supervised.running().unwrap();
         let rows = leader.node().applied_rows();
@@ -51,7 +177,7 @@ fn no_key_that_is_left_opens_an_old_one() {
     assert!(opens(&world.rings));
 
     let ask = |by: &client::RemoteMetadata| {
-        let asked = by.destroy("the project has ended".to_owned(), 0, Vec::new());
+        let asked = by.destroy("the project has ended".to_owned(), 0, targets.clone());
         world.outside.block_on(asked).unwrap()
     };
     assert!(matches!(ask(&first), DestructionRequest::Waiting { .. }));
@@ -72,13 +198,29 @@ fn no_key_that_is_left_opens_an_old_one() {
     for host in &world.hosts {
         let left = host.registrar_config.secrets.rings();
         assert!(!left.is_empty() && !opens(&left));
+        for name in DESTROYED {
+            assert!(!has_text(&host.folder, name), "{name}");
+        }
     }
+    assert_eq!(done.targets, targets);
+    let found = accounts.session(session.session.credential.key.id, session.token);
+    let found = world.outside.block_on(found);
+    assert!(matches!(found, Ok(FoundSession::Active(_))), "{found:?}");
     let read = world.outside.block_on(registers.read(1)).unwrap();
     assert_eq!(read, Some(7));
     let receipt = world
         .outside
         .block_on(first.destruction_receipt(done.number));
     let receipt = receipt.unwrap();
-    assert!(receipt.contains("the project has ended"), "{receipt}");
+    let copies = r#""copies":[{"name":"fork","#;
+    for text in [
+        "the project has ended",
+        DESTROYED[0],
+        DESTROYED[1],
+        copies,
+        "below feature level 8",
+    ] {
+        assert!(receipt.contains(text), "{receipt}");
+    }
     world.outside.block_on(gateway.shutdown());
 }
