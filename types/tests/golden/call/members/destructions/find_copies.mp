@@ -1,0 +1,1 @@
+‚¦target¦Objectƒ¦bucket¤name¦corpus£key¯train/âˆ .tar¤fromÄposition
