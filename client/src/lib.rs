@@ -28,6 +28,7 @@
 //! - A commit is never repeated under another request number if it may have been executed, and a chunk id is never
 //!   written with different bytes.
 
+mod audit;
 mod background;
 mod bucket;
 mod budget;

@@ -11,7 +11,7 @@
 //! disks/         which disk is in which folder
 //! certificates/  certificates on disk: read, renewed, reported to the cluster
 //! root_key/      where the root key of a metadata server comes from
-//! *.rs           small files, logs, signals, standard output, addresses, audit records, connections to metadata servers
+//! *.rs           small files, logs, signals, standard output, addresses, connections to metadata servers
 //!                and to S3
 //! ```
 //!
@@ -23,7 +23,6 @@
 //! missing.
 
 mod admin;
-mod audit_row;
 mod background_task;
 mod backup;
 mod certificates;

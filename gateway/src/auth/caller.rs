@@ -43,6 +43,8 @@ pub(crate) struct Caller {
 pub(crate) struct CallerSession {
     /// The name of the session, if it has assumed a role.
     pub(crate) role_session: Option<String>,
+    /// Who assumed the role.
+    via: Option<String>,
     /// What this policy does not allow is denied.
     policy: Option<Arc<Policy>>,
     pub(crate) issued: WallTime,
@@ -90,6 +92,7 @@ impl Caller {
         let policy = found.policy.as_slice();
         let session = CallerSession {
             role_session: found.role_session.clone(),
+            via: found.via.clone(),
             policy: user_policies::parse_all(policy).pop(),
             issued: found.issued,
             expires: found.expires,
@@ -186,9 +189,12 @@ impl Caller {
             None => name.clone(),
             Some(session) => format!("{name}/{session}"),
         };
+        let via = self.session.as_ref().and_then(|it| it.via.clone());
         RequestOrigin {
             key,
             user,
+            via: via.unwrap_or_default(),
+            label: Some(self.label.clone()),
             ..RequestOrigin::default()
         }
     }
@@ -270,6 +276,7 @@ impl Requester {
             Self::User(caller) => caller.origin(),
             Self::Anonymous => RequestOrigin {
                 user: "anonymous".to_owned(),
+                label: Some(Label::default()),
                 ..RequestOrigin::default()
             },
         }

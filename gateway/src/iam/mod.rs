@@ -183,8 +183,8 @@ impl Iam {
             request: id.to_owned(),
             operation,
             key: signing_key(parts).unwrap_or_default(),
-            user: String::new(),
             address: client_address(parts),
+            ..RequestOrigin::default()
         };
         let origins = Origins::current();
         self.refusals.note(RefusedRequest {

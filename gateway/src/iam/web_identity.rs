@@ -76,7 +76,10 @@ pub(super) async fn assume_role(
         return Err(denied());
     }
     let new = NewSession {
-        origin: SessionOrigin::WebIdentity { tenant },
+        origin: SessionOrigin::WebIdentity {
+            tenant,
+            identity: format!("{provider}:{}", identity.subject),
+        },
         role: Some(AssumedRole {
             id: role.id,
             name: role.name,

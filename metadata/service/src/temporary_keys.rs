@@ -41,6 +41,9 @@ struct SealedSession {
     /// The access key that asked for the session, or for the one that did.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     source_key: Option<String>,
+    /// The user or web identity that asked for the session, or for the one that did.
+    #[serde(default, skip_serializing_if = "codec::is_default")]
+    via: Option<String>,
     #[serde(default, skip_serializing_if = "codec::is_default")]
     policy: Option<PolicyDocument>,
     issued: WallTime,
@@ -54,6 +57,7 @@ struct Asker {
     user: Option<(String, String)>,
     label: Label,
     source_key: Option<String>,
+    via: Option<String>,
     is_session: bool,
 }
 
@@ -98,6 +102,7 @@ impl MetadataServer {
             role_session,
             label: asker.label,
             source_key: asker.source_key,
+            via: asker.via,
             policy,
             issued,
             expires: WallTime(issued.0 + u64::from(new.seconds) * 1000),
@@ -136,6 +141,7 @@ impl MetadataServer {
                     user: Some((user.name, user.id)),
                     label: key.label,
                     source_key: Some(key.id),
+                    via: Some(key.user),
                     is_session: false,
                 })
             }
@@ -147,17 +153,23 @@ impl MetadataServer {
                 let user = found.credential.user;
                 Ok(Asker {
                     tenant: user.tenant,
+                    via: match found.role_session {
+                        Some(_) => found.via,
+                        None => Some(user.name.clone()),
+                    },
                     user: Some((user.name, user.id)),
                     label: found.credential.key.label,
                     source_key: found.source_key,
                     is_session: true,
                 })
             }
-            SessionOrigin::WebIdentity { tenant } => Ok(Asker {
+            SessionOrigin::WebIdentity { tenant, identity } => Ok(Asker {
                 tenant: *tenant,
                 user: None,
                 label: Label::default(),
                 source_key: None,
+                // The token has to stay short.
+                via: Some(identity[..identity.floor_char_boundary(512)].to_owned()),
                 is_session: false,
             }),
             _ => Err(MetadataError::NoSuchCall),
@@ -211,6 +223,7 @@ impl MetadataServer {
                 secret: session.secret,
                 policies,
             },
+            via: session.via.filter(|_| session.role_session.is_some()),
             role_session: session.role_session,
             source_key: session.source_key,
             policy: session.policy,

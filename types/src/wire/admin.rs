@@ -199,6 +199,9 @@ pub struct ServerInfo {
     pub admitted: WallTime,
     /// Whether it was removed from the cluster, so that its certificate is refused.
     pub removed: bool,
+    /// When it was removed. Earlier builds do not say it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub removed_at: Option<WallTime>,
     /// Whether it is refused since the metadata was restored, until an operator admits it again.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub held: bool,
@@ -367,7 +370,7 @@ pub trait AdminService: Send + Sync + 'static {
     fn add_member(&self, node: NodeId) -> MetadataFuture<'_, AddMemberProgress>;
 
     /// Removes a server from the metadata servers. If it leads, it first transfers leadership; then the call has to be
-    /// repeated at the next leader.
+    /// repeated at the next leader. Its audit trail is handed over before, which may take several calls as well.
     fn remove_member(&self, node: NodeId) -> MetadataFuture<'_, ()>;
 
     /// If `from` leads, transfers leadership to the voter `to`, or to the one with the most recent log. Returns the

@@ -39,7 +39,10 @@ use super::origin::{Origins, RequestOrigin};
 use super::policies::{HeldPolicy, PolicyChange, PolicyHolder, UserGroup};
 use super::recovery::{KeyFilesProof, Recovery, RecoveryPublicKey, RecoveryStatus};
 use super::roles::{FoundSession, IssuedSession, NewSession, Role};
-use super::trail::{AuditTrails, RefusedRequest, TrailAnchor, TrailPage, TrailPosition};
+use super::trail::{
+    AuditTrails, BucketReport, BucketReportPage, RefusedRequest, TrailAnchor, TrailPage,
+    TrailPosition,
+};
 use super::upkeep::{
     ChunkCoverage, ClusterHealth, CompletedRepair, DeleteTask, DiskCapacityReport, MoveTask,
     RepairTask, RunSlot, SealedAccess, UpkeepService,
@@ -343,6 +346,7 @@ calls! {
     Idempotent drop_dataset(request: DropDataset) -> ();
     ReadOnly datasets(bucket: BucketId) -> Vec<Dataset>;
     ReadOnly signed_list(dataset: BucketId, after: Option<String>) -> String;
+    ReadOnly bucket_report(request: BucketReport) -> BucketReportPage;
     ReadOnly feature_level() -> u32;
 }
 

@@ -31,6 +31,12 @@ pub struct RequestOrigin {
     /// The address of the client, or of the proxy before the gateway.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub address: String,
+    /// Who assumed the role: the name of a user, or `PROVIDER:SUBJECT` of a web identity.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub via: String,
+    /// The label of the access key; the default one for an anonymous request. `None`: the sender is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<crate::Label>,
 }
 
 /// The origins of the requests for which something is done.

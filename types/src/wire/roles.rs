@@ -87,6 +87,9 @@ pub enum SessionOrigin {
     WebIdentity {
         /// The tenant.
         tenant: TenantId,
+        /// Who it is, as `PROVIDER:SUBJECT`. Earlier builds do not say it.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        identity: String,
     },
 }
 
@@ -132,6 +135,9 @@ pub struct SessionCredential {
     pub role_session: Option<String>,
     /// The access key that asked for it, or for the session that did.
     pub source_key: Option<String>,
+    /// Who assumed the role, or the first role of a chain: the name of a user, or a web identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub via: Option<String>,
     /// A policy that limits the session: what it does not allow is denied.
     pub policy: Option<PolicyDocument>,
     /// When the session began.

@@ -84,6 +84,7 @@ fn metadata_calls(line: &Line) {
     send(line.buckets_named(name()));
     send(line.buckets());
     send(line.feature_level());
+    send(line.bucket_report(super::trail::bucket_report()));
     let [of_part, _]: [QuotaCheck; 2] = stored("fits");
     send(line.fits(of_part));
     send(line.commit_object(stored("commit-tagged")));
@@ -185,6 +186,7 @@ fn account_calls(line: &Line) {
         bucket: "corpus".into(),
         object: "a".into(),
         why: "SignatureDoesNotMatch".into(),
+        ..RefusedRequest::default()
     };
     send(line.note_refused(vec![refused], 7));
 }

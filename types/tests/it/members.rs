@@ -134,6 +134,7 @@ fn messages_stay_the_same() {
         address: None,
         admitted: WallTime(7),
         removed: true,
+        removed_at: None,
         held: false,
         label: None,
         rack: None,

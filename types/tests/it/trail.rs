@@ -4,7 +4,9 @@ use super::{golden, label, types};
 use types::wire::metadata::WallTime;
 use types::wire::origin::RequestOrigin;
 use types::wire::trail::{
-    AuditKind, AuditRecord, TrailAnchor, TrailHead, TrailPage, TrailPiece, TrailPosition,
+    AuditFilter, AuditKind, AuditRecord, AuditRow, BucketReport, BucketReportPage, GapRow,
+    Handover, HandoverPart, RefusedRequest, TrailAnchor, TrailHead, TrailPage, TrailPiece,
+    TrailPosition,
 };
 use types::{BucketId, NodeId, VersionId};
 
@@ -13,6 +15,69 @@ pub(super) fn position() -> TrailPosition {
         file: 2,
         records: 17,
     }
+}
+
+pub(super) fn bucket_report() -> BucketReport {
+    BucketReport {
+        bucket: BucketId::new(3),
+        label: label(),
+        filter: AuditFilter {
+            buckets: vec!["corpus".into()],
+            object: Some("a/b".into()),
+            user: Some("ada".into()),
+            since: WallTime(1_800_000_000_000),
+            until: Some(WallTime(1_800_000_000_009)),
+        },
+        after: Some("token".into()),
+    }
+}
+
+#[test]
+fn readers_and_handovers() {
+    let origin = RequestOrigin {
+        user: "trainer/job".into(),
+        via: "ada".into(),
+        label: Some(label()),
+        ..RequestOrigin::default()
+    };
+    let named = AuditRecord {
+        origin: origin.clone(),
+        dataset_of: Some(BucketId::new(3)),
+        covers_all: true,
+        ..AuditRecord::default()
+    };
+    let parts = [
+        HandoverPart::Pieces(vec![TrailPiece::Frame(vec![1, 2, 3])]),
+        HandoverPart::End(TrailHead::default()),
+        HandoverPart::Lost,
+    ];
+    let handed = parts.map(|part| AuditRecord {
+        handover: Some(Handover {
+            server: NodeId::new(2),
+            part,
+        }),
+        ..AuditRecord::default()
+    });
+    let page = BucketReportPage {
+        rows: vec![AuditRow::new(2, &named, "", &Default::default())],
+        not_covered: vec![GapRow {
+            server: Some(NodeId::new(2)),
+            from: Some("2027-01-15T08:00:00Z".into()),
+            until: None,
+            why: "its audit was off".into(),
+        }],
+        next: Some("token".into()),
+    };
+    golden("bucket-report-page", &page);
+    golden("audit-record-of-role", &named);
+    golden("audit-handover", &handed.to_vec());
+    let refused = RefusedRequest {
+        origin,
+        bucket_id: Some(BucketId::new(3)),
+        version: Some(VersionId::new([7; 16])),
+        ..RefusedRequest::default()
+    };
+    golden("refused-item", &refused);
 }
 
 #[test]
@@ -28,6 +93,7 @@ fn trails() {
             key: "AKIA".into(),
             user: "ada".into(),
             address: "10.0.0.7".into(),
+            ..RequestOrigin::default()
         },
         bucket: "corpus".into(),
         bucket_id: Some(BucketId::new(3)),

@@ -137,6 +137,7 @@ impl ErrorContext {
             bucket: bucket.unwrap_or_default(),
             object: object.unwrap_or_default(),
             why: error.map_or_else(|| response.status().to_string(), |it| it.code.to_owned()),
+            ..RefusedRequest::default()
         }
     }
 

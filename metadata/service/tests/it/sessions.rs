@@ -112,6 +112,38 @@ async fn found(service: &Service, issued: &IssuedSession) -> Option<SessionCrede
     }
 }
 
+/// A session of a role says who assumed it, or the first role of its chain.
+#[tokio::test]
+async fn sessions_name_who_assumed_the_role() {
+    let (service, key, role) = service().await;
+    let own = service.issue_session(of_user(&key)).await.unwrap();
+    assert_eq!(own.session.via, None);
+    let web = SessionOrigin::WebIdentity {
+        tenant: TENANT,
+        identity: "id.example.org:bob".into(),
+    };
+    for (first, via) in [
+        (SessionOrigin::Key(key), "alice"),
+        (origin(&own), "alice"),
+        (web, "id.example.org:bob"),
+    ] {
+        let first = service
+            .issue_session(assume(first, &role, 900))
+            .await
+            .unwrap();
+        let chained = service
+            .issue_session(assume(origin(&first), &role, 900))
+            .await
+            .unwrap();
+        for issued in [first, chained] {
+            assert_eq!(
+                found(&service, &issued).await.unwrap().via.as_deref(),
+                Some(via)
+            );
+        }
+    }
+}
+
 /// A session works with its own token only, and is what was issued: the label of the key that asked for it, the role's
 /// policies, and the policy that limits it.
 #[tokio::test]

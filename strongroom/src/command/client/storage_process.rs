@@ -241,6 +241,7 @@ mod tests {
             address: address.map(str::to_owned),
             admitted: WallTime(0),
             removed,
+            removed_at: None,
             held: false,
             label: None,
             rack: None,

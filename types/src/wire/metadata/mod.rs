@@ -22,6 +22,7 @@ use crate::id::{BucketId, LeaseId, NodeId, SessionId, VersionId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
 use crate::placement::GroupTable;
+use crate::wire::trail::{BucketReport, BucketReportPage};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -296,6 +297,12 @@ pub trait MetadataService: Send + Sync + 'static {
     /// The next page of the signed list of a data set version, as [`ListLine`]s. Linearizable.
     fn signed_list(&self, dataset: BucketId, after: Option<String>) -> MetadataFuture<'_, String> {
         let _ = (dataset, after);
+        unknown_call()
+    }
+
+    /// The next page of the audit's report on a bucket, for its owner.
+    fn bucket_report(&self, request: BucketReport) -> MetadataFuture<'_, BucketReportPage> {
+        drop(request);
         unknown_call()
     }
 

@@ -3,12 +3,24 @@
 //! Each server has a trail of its own, and answers for it alone. So these calls go to one server, whether it leads or
 //! not.
 
+mod merge;
+mod plain_words;
+mod report;
+mod row;
+
+pub use merge::merge_requests;
+pub use report::{AuditFilter, AuditGap, BucketReport, BucketReportPage, GapCause, GapRow};
+pub use row::{AuditRow, parse_time, shown_time};
+
 use super::metadata::{MetadataFuture, WallTime};
 use super::origin::RequestOrigin;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId, VersionId};
 use crate::label::Label;
 use serde::{Deserialize, Serialize};
+
+/// How the refusal to remove a metadata server begins while its trail is copied. The call has to be repeated.
+pub const HANDOVER_UNDER_WAY: &str = "its audit trail is being handed over";
 
 /// What a record is about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,12 +56,19 @@ pub struct AuditRecord {
     /// The id of the bucket. A later one may have the same name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket_id: Option<BucketId>,
+    /// If the bucket is a data set version: the id of the bucket that it belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dataset_of: Option<BucketId>,
     /// The label of the bucket.
     #[serde(default, skip_serializing_if = "is_default")]
     pub label: Label,
     /// The key of the object, or the prefix of a listing.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub object: String,
+    /// Whether it concerns every object that begins with `object`, also in the bucket's data set versions, as a new
+    /// label does.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub covers_all: bool,
     /// The version of the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionId>,
@@ -59,12 +78,44 @@ pub struct AuditRecord {
     /// What else the call is about: a user, an access key, a server, a disk.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub subject: String,
-    /// Why it was refused. Empty: it was not.
+    /// Why it was not done. Empty: it was done.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub refused: String,
     /// Of an outcome: what identifies its command among those of the server's run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<u64>,
+    /// A part of the trail of a server that leaves the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<Handover>,
+}
+
+impl AuditRecord {
+    /// The call of what a gateway has refused by itself.
+    pub const REFUSAL: &str = "note_refused";
+    /// The subject of the record for what a copy reads.
+    pub const COPY_SOURCE: &str = "the source of a copy";
+    /// Why a command was not done that one of two operators has asked for.
+    pub const WAITING: &str = "waits for a second operator";
+}
+
+/// What a server keeps in its own trail of a server that leaves the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Handover {
+    /// The server that leaves.
+    pub server: NodeId,
+    /// What is kept.
+    pub part: HandoverPart,
+}
+
+/// A step of a handover.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HandoverPart {
+    /// Consecutive pieces of its trail, unchanged. A handover that begins again repeats them.
+    Pieces(Vec<TrailPiece>),
+    /// It is no member any more, and its trail ended here.
+    End(TrailHead),
+    /// It is no member any more, and the rest of its trail could not be read.
+    Lost,
 }
 
 /// A request that a gateway has refused by itself.
@@ -80,6 +131,12 @@ pub struct RefusedRequest {
     pub object: String,
     /// Why, as the client was told: `SignatureDoesNotMatch`.
     pub why: String,
+    /// The id of the bucket or data set version, if the gateway has found it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket_id: Option<BucketId>,
+    /// The version of the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<VersionId>,
 }
 
 /// The state of a trail after one of its records.

@@ -1,0 +1,1 @@
+„¦originƒ¤user«trainer/job£via£ada¥labelƒ¥level¬compartments’	­releasability‘Í£why ©bucket_id§versionÄ
