@@ -347,7 +347,9 @@ impl CertificateRequest {
 /// Only servers accept connections.
 fn extended_key_usages(role: Role) -> &'static [ExtendedKeyUsagePurpose] {
     match role {
-        Role::Operator | Role::Monitor | Role::Joiner => &SERVER_AND_CLIENT_AUTH[1..],
+        Role::Operator | Role::Monitor | Role::Auditor | Role::Joiner => {
+            &SERVER_AND_CLIENT_AUTH[1..]
+        }
         Role::Metadata | Role::Storage | Role::Gateway => &SERVER_AND_CLIENT_AUTH,
     }
 }

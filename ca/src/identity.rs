@@ -40,16 +40,19 @@ pub enum Role {
     Joiner,
     /// A program that reads the state of the cluster and changes nothing.
     Monitor,
+    /// A person who reads and verifies the audit trails, and changes nothing.
+    Auditor,
 }
 
 impl Role {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Metadata,
         Self::Storage,
         Self::Gateway,
         Self::Operator,
         Self::Joiner,
         Self::Monitor,
+        Self::Auditor,
     ];
 
     /// The role's name in certificates.
@@ -61,6 +64,7 @@ impl Role {
             Self::Operator => "operator",
             Self::Joiner => "joiner",
             Self::Monitor => "monitor",
+            Self::Auditor => "auditor",
         }
     }
 }

@@ -186,6 +186,10 @@ impl TrustState {
         let accepts_new = match list.holders.get(&(role, holder.number())) {
             Some(known) if known.keys.contains(&holder.key) => return TrustStatus::Trusted,
             Some(known) => known.others,
+            // The list does not name this role as closed, because earlier builds could not read it then.
+            None if role == CertificateRole::Auditor => {
+                !list.closed.contains(&CertificateRole::Operator)
+            }
             None => !list.closed.contains(&role),
         };
         if accepts_new {
@@ -208,6 +212,7 @@ pub fn registered_role(role: Role) -> Option<CertificateRole> {
     match role {
         Role::Operator => Some(CertificateRole::Operator),
         Role::Monitor => Some(CertificateRole::Monitor),
+        Role::Auditor => Some(CertificateRole::Auditor),
         Role::Storage => Some(CertificateRole::Storage),
         Role::Gateway => Some(CertificateRole::Gateway),
         Role::Joiner => Some(CertificateRole::Joiner),
@@ -342,6 +347,7 @@ mod tests {
             (Role::Monitor, Some(2), 1, TrustStatus::Trusted),
             (Role::Monitor, Some(2), 2, TrustStatus::Unregistered),
             (Role::Monitor, Some(3), 2, TrustStatus::Unregistered),
+            (Role::Auditor, Some(2), 1, TrustStatus::Refused),
             (Role::Gateway, Some(3), 2, TrustStatus::Unregistered),
             (Role::Metadata, Some(3), 2, TrustStatus::Trusted),
         ] {

@@ -38,6 +38,7 @@
 //!         two operators approve an access key also for a user who has one, unless that key asks for it
 //!         tokens of sessions are sealed under keys of their own, which outlive a destruction
 //!         copies are recorded; what a destruction has deleted is named only in sealed rows
+//!         certificates of auditors are registered
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -115,6 +116,8 @@ pub const DESTRUCTIONS: u32 = 7;
 pub const DELETION_TARGETS: u32 = 7;
 /// Servers may stand in racks.
 pub const RACKS: u32 = 7;
+/// Certificates of auditors are registered.
+pub const AUDITORS: u32 = 8;
 /// Buckets may get another label.
 pub const RELABELLING: u32 = 7;
 /// There may be a recovery key, and backups carry keys and settings.

@@ -1,4 +1,4 @@
-//! `strongroom certificate`: makes the certificate of a server, an operator or a monitor.
+//! `strongroom certificate`: makes the certificate of a server, an operator, a monitor or an auditor.
 //!
 //! It needs no running cluster, only the data folder with the authority's key: that of `strongroom dev` for servers (in
 //! other clusters they join with tokens), that of a metadata server for operators and monitors. No running server makes
@@ -24,7 +24,7 @@ use types::NodeId;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The data folder with the cluster's authority; for an operator or a monitor, that of a metadata server
+    /// The data folder with the cluster's authority; for an operator, a monitor or an auditor, that of a metadata server
     #[arg(
         long,
         value_name = "DIR",
@@ -36,13 +36,13 @@ pub(crate) struct Options {
     #[arg(long, value_name = "ROLE")]
     role: IssuedRole,
     /// The server's id from `strongroom node add`; or the number of the operator, where the first one has 1, or of the
-    /// monitor
+    /// monitor or auditor
     #[arg(long, value_name = "N")]
     node: NodeId,
     /// A name or IP address that operators or S3 clients use for the server; can be repeated
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     name: Vec<String>,
-    /// Days for which the certificate of an operator or a monitor is valid; commands renew an operator's in time
+    /// Days for which the certificate of an operator, a monitor or an auditor is valid; commands renew an operator's in time
     #[arg(long, value_name = "DAYS", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..=825))]
     days: u32,
     /// The PEM file for key and certificate, which only its owner can read
@@ -57,6 +57,7 @@ enum IssuedRole {
     Gateway,
     Operator,
     Monitor,
+    Auditor,
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
@@ -75,6 +76,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
             person_certificate(&options, Role::Operator)?,
         ),
         IssuedRole::Monitor => (Role::Monitor, person_certificate(&options, Role::Monitor)?),
+        IssuedRole::Auditor => (Role::Auditor, person_certificate(&options, Role::Auditor)?),
     };
     files::write(&options.out, pem.as_bytes(), FileAccess::Private)?;
     let (out, node) = (options.out.display(), node.number());
@@ -114,7 +116,7 @@ fn person_certificate(options: &Options, role: Role) -> Result<String> {
     Ok(format!("{}{}", issued.key_pem, issued.certificate_pem))
 }
 
-/// Issues the certificate of an operator or a monitor.
+/// Issues the certificate of an operator, a monitor or an auditor.
 fn issue(home: &ServerFolder, role: Role, number: NodeId, days: u32) -> Result<CertificateAndKey> {
     let keys = crate::role::block_on(root_key::open(home, Patience::Command))?;
     let provider = seal::provider::default();

@@ -1,4 +1,4 @@
-//! `strongroom operator`: lists the certificates of operators and monitors, and revokes them. `strongroom certificate`
+//! `strongroom operator`: lists the certificates of operators, monitors and auditors, and revokes them. `strongroom certificate`
 //! makes them.
 
 use super::{write_json, write_line};
@@ -20,7 +20,7 @@ pub(crate) struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// List the certificates of operators and monitors
+    /// List the certificates of operators, monitors and auditors
     Ls,
     /// Revoke all certificates of an operator, for good
     Rm {
@@ -29,6 +29,9 @@ enum Action {
         /// The number is a monitor's
         #[arg(long)]
         monitor: bool,
+        /// The number is an auditor's
+        #[arg(long, conflicts_with = "monitor")]
+        auditor: bool,
     },
 }
 
@@ -50,10 +53,15 @@ pub(crate) fn run(options: Options) -> Result<()> {
             rows.extend(known.iter().map(row));
             write_line(&table(&rows))
         }
-        Action::Rm { number, monitor } => {
-            let (role, name) = match monitor {
-                true => (CertificateRole::Monitor, "monitor"),
-                false => (CertificateRole::Operator, "operator"),
+        Action::Rm {
+            number,
+            monitor,
+            auditor,
+        } => {
+            let (role, name) = match (monitor, auditor) {
+                (true, _) => (CertificateRole::Monitor, "monitor"),
+                (_, true) => (CertificateRole::Auditor, "auditor"),
+                _ => (CertificateRole::Operator, "operator"),
             };
             ask_metadata(target, async |servers: &RemoteMetadata| {
                 let withdrawn = servers.withdraw_operator(role, number).await;
@@ -67,6 +75,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
 fn row(known: &CertificateInfo) -> Vec<String> {
     let role = match known.role {
         CertificateRole::Monitor => "monitor",
+        CertificateRole::Auditor => "auditor",
         _ => "operator",
     };
     let withdrawn = known.withdrawn.map(|at| format!("withdrawn {}", date(at)));

@@ -41,12 +41,14 @@ pub enum CertificateRole {
     Joiner,
     /// A metadata server.
     Metadata,
+    /// An auditor, who may read and verify the audit trails. Needs feature level 8.
+    Auditor,
 }
 
 impl CertificateRole {
     /// Whether its holders are people or their programs, which may have several certificates.
     pub fn is_person(self) -> bool {
-        matches!(self, Self::Operator | Self::Monitor)
+        matches!(self, Self::Operator | Self::Monitor | Self::Auditor)
     }
 }
 

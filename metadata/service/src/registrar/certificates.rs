@@ -26,8 +26,16 @@ impl Registrar {
 
     async fn certificate(&self, command: CertificateCommand) -> Result<(), MetadataError> {
         // A server of an earlier build could no longer read the log.
-        if self.server.read(feature_level::of_cluster).await? < feature_level::CERTIFICATES {
+        let level = self.server.read(feature_level::of_cluster).await?;
+        if level < feature_level::CERTIFICATES {
             return Err(Refusal::LevelTooLow.into());
+        }
+        if let CertificateCommand::Note { role, .. } | CertificateCommand::Withdraw { role, .. } =
+            command
+            && role == CertificateRole::Auditor
+            && level < feature_level::AUDITORS
+        {
+            return Err(MetadataError::LevelTooLow(feature_level::AUDITORS));
         }
         self.propose(ClusterCommand::Certificate(command)).await?;
         self.learn();
@@ -211,7 +219,7 @@ fn first_use(role: CertificateRole, number: u64) -> AllowedHolder {
     }
 }
 
-/// The certificates of operators and monitors.
+/// The certificates of operators, monitors and auditors.
 pub(super) fn read_operators(store: &Store) -> Result<Vec<CertificateInfo>, StoreError> {
     let mut known: Vec<CertificateInfo> = all(store).collect::<Result<_, _>>()?;
     known.retain(|info| info.role.is_person());

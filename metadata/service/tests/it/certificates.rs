@@ -2,7 +2,9 @@
 
 use crate::fixture::Machine;
 use strongroom_metadata::apply::MAX_RENEWED_CERTIFICATES;
-use strongroom_metadata::command::{CertificateCommand, CertificateEvidence, ClusterCommand as C};
+use strongroom_metadata::command::{
+    CertificateCommand, CertificateEvidence, ClusterCommand as C, Command, RaiseLevel,
+};
 use strongroom_metadata::tables::CERTIFICATES;
 use strongroom_metadata::{Refusal, Reply};
 use types::wire::admin::ServerRole;
@@ -37,6 +39,19 @@ pub(crate) fn withdraw(machine: &Machine, number: u64) -> Reply {
         role,
         number,
     }))
+}
+
+/// A server of an earlier build could not read the row of an auditor.
+#[test]
+fn auditors_need_their_feature_level() {
+    for (level, expected) in [(7, Reply::Refused(Refusal::LevelTooLow)), (8, Reply::Done)] {
+        let machine = Machine::new();
+        machine.apply(Command::Raise(RaiseLevel { level }));
+        assert_eq!(
+            note(&machine, Role::Auditor, 1, 1, CertificateEvidence::Made),
+            expected
+        );
+    }
 }
 
 /// Lets a server join, and removes it.

@@ -194,13 +194,14 @@ impl TrustRow {
 }
 
 /// How row keys name roles.
-const ROLES: [(u8, CertificateRole); 6] = [
+const ROLES: [(u8, CertificateRole); 7] = [
     (1, CertificateRole::Operator),
     (2, CertificateRole::Monitor),
     (3, CertificateRole::Storage),
     (4, CertificateRole::Gateway),
     (5, CertificateRole::Joiner),
     (6, CertificateRole::Metadata),
+    (7, CertificateRole::Auditor),
 ];
 
 impl TableKey for CertificateRole {

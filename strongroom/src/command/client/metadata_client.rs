@@ -6,7 +6,7 @@ use crate::files;
 use crate::metadata_connection::connect_metadata;
 use crate::role::credentials;
 use anyhow::{Context, Result, ensure};
-use ca::{CertificateRequest, Credentials, Identity, PeerCertificate};
+use ca::{CertificateRequest, Credentials, Identity, PeerCertificate, Role};
 use client::{MetadataRouter, RemoteMetadata};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -81,7 +81,9 @@ async fn renew_operator(
     credentials: &Credentials,
     servers: &RemoteMetadata,
 ) -> Result<()> {
-    if PeerCertificate::parse(&credentials.certificate())?.remaining > RENEW_BELOW {
+    let own = PeerCertificate::parse(&credentials.certificate())?;
+    // An auditor's access ends with the certificate.
+    if own.remaining > RENEW_BELOW || own.identity.role == Role::Auditor {
         return Ok(());
     }
     let request = CertificateRequest::generate()?;

@@ -35,6 +35,11 @@ pub(in crate::apply) fn apply(
     command: &CertificateCommand,
 ) -> ApplyResult {
     level_checks::require_cluster_level(txn, feature_level::CERTIFICATES)?;
+    let (CertificateCommand::Note { role, .. } | CertificateCommand::Withdraw { role, .. }) =
+        *command;
+    if role == Role::Auditor {
+        level_checks::require_cluster_level(txn, feature_level::AUDITORS)?;
+    }
     match *command {
         CertificateCommand::Note {
             role,
