@@ -43,7 +43,7 @@ mod temporary_keys;
 mod upkeep;
 mod usage;
 
-pub use audit::{AuditConfig, AuditMode, AuditSink};
+pub use audit::{AuditConfig, AuditMode, AuditSink, RecordSelection, TrailCheck, TrailReading};
 pub use endpoint::{replica, replica_supervisor, request_router};
 pub use keyring::sealed_values;
 pub use objects::write_condition;

@@ -5,6 +5,7 @@
 //! | `/raft/ring` | [`RingKeyTransfer`] | nothing, once it is durable |
 //! | `/raft/learnt` | [`KeyDisclosure`] | nothing, once it is in the log |
 //! | `/raft/trail`, `/raft/trail-begins` | [`TrailEnd`] | nothing, once it is in the log |
+//! | `/raft/trail-page` | [`TrailPageRequest`] | [`PeerPage`], from every server |
 //! | `/raft/erased` | [`RingErasure`] | nothing, once it is in the log |
 
 use metadata_raft::PeerChannel;
@@ -15,20 +16,22 @@ use types::codec;
 use types::id::NodeId;
 use types::wire::certificates::KeyDigest;
 use types::wire::destruction::ErasedBy;
-use types::wire::trail::TrailHead;
+use types::wire::trail::{TrailHead, TrailPage, TrailPosition};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 pub(crate) const RING_PATH: &str = "/raft/ring";
 pub(crate) const KEY_DISCLOSURE_PATH: &str = "/raft/learnt";
 pub(crate) const TRAIL_PATH: &str = "/raft/trail";
 pub(crate) const TRAIL_BEGINS_PATH: &str = "/raft/trail-begins";
+pub(crate) const TRAIL_PAGE_PATH: &str = "/raft/trail-page";
 pub(crate) const ERASED_PATH: &str = "/raft/erased";
 /// All of them.
-pub(crate) const PEER_PATHS: [&str; 5] = [
+pub(crate) const PEER_PATHS: [&str; 6] = [
     RING_PATH,
     KEY_DISCLOSURE_PATH,
     TRAIL_PATH,
     TRAIL_BEGINS_PATH,
+    TRAIL_PAGE_PATH,
     ERASED_PATH,
 ];
 
@@ -58,6 +61,22 @@ pub(crate) struct KeyDisclosure {
 pub(crate) struct TrailEnd {
     pub(crate) node: NodeId,
     pub(crate) head: TrailHead,
+}
+
+/// Asks a server for a page of its audit trail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TrailPageRequest {
+    pub(crate) from: Option<TrailPosition>,
+    /// Whether it first stops to answer calls that need a record, or begins again. `None`: neither.
+    pub(crate) close: Option<bool>,
+}
+
+/// A page of a server's audit trail.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PeerPage {
+    pub(crate) page: TrailPage,
+    /// Of a server that has stopped to answer: whether its archive and its syslog server have all its records.
+    pub(crate) is_exported: bool,
 }
 
 /// A metadata server has erased ring keys for a destruction, which the leader notes.

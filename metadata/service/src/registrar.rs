@@ -19,6 +19,7 @@ mod destruction_calls;
 mod downtime;
 mod enrolment;
 mod label_names;
+mod member_removal;
 mod readmission;
 mod recovery;
 mod ring_key_rotation;
@@ -184,7 +185,7 @@ impl Drop for Registrar {
     }
 }
 
-fn read_servers(store: &Store) -> Result<Vec<ServerInfo>, StoreError> {
+pub(crate) fn read_servers(store: &Store) -> Result<Vec<ServerInfo>, StoreError> {
     let info = |row: Result<(NodeId, NodeRow), StoreError>| {
         let (node, row) = row?;
         Ok(ServerInfo {
@@ -193,6 +194,7 @@ fn read_servers(store: &Store) -> Result<Vec<ServerInfo>, StoreError> {
             address: row.address,
             admitted: row.admitted,
             removed: row.removed.is_some(),
+            removed_at: row.removed,
             held: row.held,
             label: row.label,
             rack: row.rack,

@@ -13,6 +13,7 @@
 //! | frames moved or repeated | a frame counts other records before it |
 //! | the end cut off | a known end is not reached |
 
+use serde::{Deserialize, Serialize};
 use types::wire::trail::TrailHead;
 
 /// A frame of the trail.
@@ -91,7 +92,7 @@ fn hash(plain: &[u8]) -> [u8; 32] {
 }
 
 /// Where a trail is not what it was.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("record {record}: {what}")]
 pub struct ChainBreak {
     /// The first record that is wrong or missing, counted from 1.
@@ -101,7 +102,7 @@ pub struct ChainBreak {
 }
 
 /// Verifies a trail, frame by frame.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ChainCheck {
     head: TrailHead,
     /// Records before the last frame.
@@ -137,6 +138,19 @@ impl ChainCheck {
             begins,
             ..self
         }
+    }
+
+    /// Adds an end that the trail had, unless it was reached.
+    pub fn expect(&mut self, head: TrailHead) {
+        if head.records > self.head.records {
+            let at = self.known.partition_point(|it| it.records <= head.records);
+            self.known.insert(at, head);
+        }
+    }
+
+    /// The end of what was read.
+    pub fn head(&self) -> TrailHead {
+        self.head
     }
 
     /// How many records were read, with those that are missing.

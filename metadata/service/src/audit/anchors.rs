@@ -1,6 +1,7 @@
 //! Ends of the audit trails in the log of the metadata servers: whoever cuts off or rewrites one server's trail would
 //! have to change the rows of all of them.
 
+use super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART};
 use super::{AuditMode, CallAudit};
 use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
 use crate::registrar::DowntimeOperator;
@@ -27,17 +28,19 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(3600);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl MetadataServer {
-    /// Opens the audit of the server `node`, for the rest of its life.
-    pub(crate) async fn start_audit(&self, audit: CallAudit, node: NodeId) {
+    /// Opens the audit for the rest of this run. `has_run`: the server may have answered calls in an earlier one.
+    pub(crate) async fn start_audit(&self, audit: CallAudit, has_run: bool) {
+        let node = audit.node;
         let call = match audit.mode {
-            AuditMode::On => "audit_on",
-            AuditMode::Off => "audit_off",
+            AuditMode::On => AUDIT_ON,
+            AuditMode::Off => AUDIT_OFF,
         };
         let start = AuditRecord {
             time: self.log.wall_now(),
             kind: AuditKind::Command,
             call: call.to_owned(),
-            caller: format!("metadata {}", node.get()),
+            caller: audit.own_name(),
+            subject: if has_run { RESTART } else { FIRST_START }.to_owned(),
             ..AuditRecord::default()
         };
         // A full disk does not stop the server from starting. It stops every call that must be recorded.
@@ -127,6 +130,22 @@ impl MetadataServer {
         self.propose(Command::Cluster(command)).await.map(drop)
     }
 
+    /// The last anchor of each server's trail.
+    pub(super) async fn anchors(&self) -> Result<Vec<TrailAnchor>, MetadataError> {
+        let rows = self.read(|store| {
+            let rows = TRAIL_ANCHORS.entries(store, &[]);
+            rows.collect::<Result<Vec<_>, _>>()
+        });
+        let anchors = rows.await?.into_iter().map(|(node, row)| TrailAnchor {
+            node,
+            head: row.head,
+            noted: row.noted,
+            lost: row.lost,
+            begins: row.begins,
+        });
+        Ok(anchors.collect())
+    }
+
     /// Removes files whose records are all older than so many days of running time. The log notes it first: a trail that
     /// begins later than the log says is not whole.
     async fn trim_trail(&self, node: NodeId, days: u64) -> Result<(), MetadataError> {
@@ -166,17 +185,12 @@ impl MetadataServer {
     }
 }
 
-/// For operators.
+/// For operators and auditors.
 impl AuditTrails for DowntimeOperator {
     fn trail(&self, from: Option<TrailPosition>) -> MetadataFuture<'_, TrailPage> {
         Box::pin(async move {
-            let Some(audit) = self.server().audit.get() else {
-                return Ok(TrailPage::default());
-            };
-            let page = audit.trail.read(from).await;
-            let mut page = page.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
-            page.on = audit.mode == AuditMode::On;
-            if from.is_none() {
+            let mut page = self.server().own_trail_page(from).await?;
+            if from.is_none() && self.server().audit.get().is_some() {
                 let checkpoint = TrailCheckpoint {
                     audit_records: page.head.records,
                     hash: hex::encode(page.head.hash),
@@ -191,19 +205,6 @@ impl AuditTrails for DowntimeOperator {
     }
 
     fn trail_anchors(&self) -> MetadataFuture<'_, Vec<TrailAnchor>> {
-        Box::pin(async move {
-            let rows = self.server().read(|store| {
-                let rows = TRAIL_ANCHORS.entries(store, &[]);
-                rows.collect::<Result<Vec<_>, _>>()
-            });
-            let anchors = rows.await?.into_iter().map(|(node, row)| TrailAnchor {
-                node,
-                head: row.head,
-                noted: row.noted,
-                lost: row.lost,
-                begins: row.begins,
-            });
-            Ok(anchors.collect())
-        })
+        Box::pin(self.server().anchors())
     }
 }

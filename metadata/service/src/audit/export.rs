@@ -8,7 +8,7 @@ use std::error::Error;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::sleep;
 use types::codec;
 use types::wire::trail::AuditRecord;
 
@@ -33,6 +33,9 @@ pub trait AuditSink: Send + 'static {
         before: u64,
         records: &'s [AuditRecord],
     ) -> BoxFuture<'s, Result<(), String>>;
+
+    /// Sends the records that wait for others. The server is about to leave the cluster.
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), String>>;
 }
 
 impl MetadataServer {
@@ -55,10 +58,11 @@ async fn export(server: Arc<MetadataServer>, mut sink: Box<dyn AuditSink>) {
         return;
     };
     let mut outage = Outage::new(sink.name());
+    lock(&audit.exported).insert(sink.name(), 0);
     loop {
         let Err(error) = export_until_error(audit, &mut *sink, &mut outage).await;
         outage.note(&*error);
-        tokio::time::sleep(RETRY_INTERVAL).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -67,23 +71,32 @@ async fn export_until_error(
     sink: &mut dyn AuditSink,
     outage: &mut Outage,
 ) -> Result<Infallible, Box<dyn Error + Send + Sync>> {
-    let arrived = sink.resume(audit.trail.head().records);
-    let mut follower = audit.trail.follow(arrived);
+    let mut sent = sink.resume(audit.trail.head().records);
+    let mut follower = audit.trail.follow(sent);
+    let mut closed = audit.closed_until.subscribe();
     loop {
         let (before, records) = {
             // It goes on between two checks: to find a place in a long trail takes longer.
             let mut next = pin!(follower.next());
             loop {
-                match timeout(CHECK_INTERVAL, &mut next).await {
-                    Ok(next) => break next?,
-                    Err(_) => sink.send(0, &[]).await?,
+                tokio::select! {
+                    biased;
+                    next = &mut next => break next?,
+                    Ok(()) = closed.changed() => {
+                        sink.flush().await?;
+                        lock(&audit.exported).insert(sink.name(), sent);
+                    }
+                    () = sleep(CHECK_INTERVAL) => sink.send(0, &[]).await?,
                 }
                 outage.end();
             }
         };
         let records = records.iter().map(|record| codec::decode(record));
-        let records = records.collect::<Result<Vec<AuditRecord>, _>>()?;
+        let mut records = records.collect::<Result<Vec<AuditRecord>, _>>()?;
+        // The server that has handed its trail over has sent those records itself.
+        records.iter_mut().for_each(|record| record.handover = None);
         sink.send(before, &records).await?;
+        sent = before + records.len() as u64;
         outage.end();
     }
 }

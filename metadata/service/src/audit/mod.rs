@@ -13,35 +13,44 @@
 //! request it was. Who called is what the certificate says.
 
 mod anchors;
+mod bucket_report;
+mod buckets;
+mod coverage;
+mod data_events;
 mod export;
+mod handover;
+mod outcome;
+mod reading;
+mod selection;
 mod subject;
 
 pub use export::AuditSink;
+pub use reading::{TrailCheck, TrailReading};
+pub use selection::RecordSelection;
 
 use crate::server::{MetadataServer, lock};
+use buckets::{BucketFinder, NamedBucket};
 use ca::{Identity, Role};
+use handover::HandoverProgress;
 use metadata_raft::trail::{AuditTrail, TrailError};
-use metadata_state::queries::datasets::shown_bucket;
-use metadata_state::store::Store;
 use serde::Deserialize;
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use subject::{CallSubject, call_class};
+use tokio::sync::watch;
+use tokio::time::Instant;
 use types::wire::metadata::MetadataError;
 use types::wire::trail::{AuditKind, AuditRecord};
-use types::{BucketId, ByteCount, ByteOffset, Label, VersionId, codec};
+use types::{BucketId, ByteCount, ByteOffset, NodeId, VersionId, codec};
 
-/// Buckets whose names are remembered. Then all are forgotten, and read again.
-const MAX_NAMES: usize = 10_000;
+/// Disclosures of access keys that are remembered. Then all are forgotten, and recorded again.
+const MAX_DISCLOSURES: usize = 10_000;
 /// A gateway asks for the access keys in use twice a second. For so long, only the first time is recorded.
 const DISCLOSURE_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a call waits for its record.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The name and the label of a bucket.
-type NamedBucket = Arc<(String, Label)>;
 
 /// Whether a server with an audit trail records calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,14 +73,21 @@ pub struct AuditConfig {
 /// Records calls.
 pub(crate) struct CallAudit {
     trail: AuditTrail,
+    node: NodeId,
     mode: AuditMode,
     keep_days: Option<u64>,
     /// Forgotten together with [`MetadataServer::buckets`], because labels can change.
-    names: Arc<Mutex<HashMap<BucketId, NamedBucket>>>,
+    names: Arc<Mutex<HashMap<BucketId, Arc<NamedBucket>>>>,
     /// Since when, and which gateway has got which access key since.
     disclosed: Mutex<(Instant, HashSet<(String, String)>)>,
     /// The number of the next command of this run.
     commands: AtomicU64,
+    /// Until when no call is answered that needs a record, because the trail is handed over.
+    closed_until: watch::Sender<Option<Instant>>,
+    /// How many records each sink has sent when it was last flushed.
+    exported: Mutex<HashMap<&'static str, u64>>,
+    /// The trail that this server takes over.
+    handover: tokio::sync::Mutex<Option<HandoverProgress>>,
 }
 
 /// A call whose record is not complete yet.
@@ -97,15 +113,19 @@ struct FoundVersion {
 }
 
 impl CallAudit {
-    pub(crate) fn new(trail: AuditTrail, config: AuditConfig) -> Self {
+    pub(crate) fn new(trail: AuditTrail, config: AuditConfig, node: NodeId) -> Self {
         Self {
             trail,
+            node,
             mode: config.mode,
             keep_days: config.keep_days,
             names: Arc::default(),
             disclosed: Mutex::new((Instant::now(), HashSet::new())),
             // Commands of different runs are told apart by the time at which the run began.
             commands: AtomicU64::new(metadata_raft::time::wall_now().0 << 20),
+            closed_until: watch::Sender::new(None),
+            exported: Mutex::default(),
+            handover: tokio::sync::Mutex::default(),
         }
     }
 
@@ -124,7 +144,8 @@ impl CallAudit {
             return Ok(None);
         };
         let name = path.rsplit('/').next().unwrap_or(path);
-        let subjects = CallSubject::of_call(path, name, body)?;
+        let mut subjects = CallSubject::of_call(path, name, body)?;
+        server.name_data(path, body, &mut subjects).await?;
         let who = match caller.node.is_some() || caller.role == Role::Operator {
             true => format!("{} {}", caller.role, caller.number()),
             false => caller.role.to_string(),
@@ -139,33 +160,14 @@ impl CallAudit {
         }
         let command =
             (kind == AuditKind::Command).then(|| self.commands.fetch_add(1, Ordering::Relaxed));
-        let mut records = Vec::with_capacity(subjects.len());
-        for subject in subjects {
-            let named = match subject.bucket {
-                Some(bucket) => self.bucket(server, bucket).await?,
-                None => None,
-            };
-            let (bucket, label) = match named {
-                Some(named) => (*named).clone(),
-                None => (subject.bucket_name, Label::default()),
-            };
-            records.push(AuditRecord {
-                time: server.log.wall_now(),
-                kind,
-                call: name.to_owned(),
-                caller: who.clone(),
-                origin: subject.origin.unwrap_or_default(),
-                bucket,
-                bucket_id: subject.bucket,
-                label,
-                object: subject.object,
-                version: subject.version,
-                subject: subject.text,
-                refused: subject.refused,
-                command,
-                ..AuditRecord::default()
-            });
-        }
+        let common = AuditRecord {
+            kind,
+            call: name.to_owned(),
+            caller: who,
+            command,
+            ..AuditRecord::default()
+        };
+        let records = self.records_of(server, &common, subjects).await?;
         if kind == AuditKind::Command {
             self.append(&records).await?;
         }
@@ -173,6 +175,43 @@ impl CallAudit {
             records,
             disclosure,
         }))
+    }
+
+    /// A record for each subject, with what they have in common.
+    async fn records_of(
+        &self,
+        server: &MetadataServer,
+        common: &AuditRecord,
+        subjects: Vec<CallSubject>,
+    ) -> Result<Vec<AuditRecord>, MetadataError> {
+        let mut buckets = BucketFinder::new(self, server);
+        let mut records = Vec::with_capacity(subjects.len());
+        for subject in subjects {
+            let bucket = buckets.find(&subject).await?;
+            let mut record = AuditRecord {
+                time: server.log.wall_now(),
+                origin: subject.origin.unwrap_or_default(),
+                // A record with an id claims to know the label of the name that it has.
+                bucket_id: subject.bucket.filter(|_| subject.bucket_name.is_empty()),
+                bucket: subject.bucket_name,
+                object: subject.object,
+                covers_all: subject.covers_all,
+                version: subject.version,
+                subject: subject.text,
+                refused: subject.refused,
+                ..common.clone()
+            };
+            if let Some(bucket) = bucket {
+                record.bucket = match subject.new_dataset {
+                    Some(number) => format!("{}--v{number}", bucket.name),
+                    None => bucket.name.clone(),
+                };
+                (record.bucket_id, record.dataset_of) = (Some(bucket.id), bucket.dataset_of);
+                record.label.clone_from(&bucket.label);
+            }
+            records.push(record);
+        }
+        Ok(records)
     }
 
     /// Completes the record of a call by its encoded answer.
@@ -198,7 +237,7 @@ impl CallAudit {
                 kind: AuditKind::Outcome,
                 call: first.call.clone(),
                 caller: first.caller.clone(),
-                refused: refusal(answer),
+                refused: outcome::of_command(&first.call, answer),
                 command: first.command,
                 ..AuditRecord::default()
             };
@@ -217,7 +256,7 @@ impl CallAudit {
         }
         .map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         if results.is_empty() {
-            let refused = refusal(answer);
+            let refused = outcome::refusal(answer);
             // What a gateway has refused has its reason already.
             for record in records.iter_mut().filter(|it| it.refused.is_empty()) {
                 record.refused.clone_from(&refused);
@@ -240,45 +279,40 @@ impl CallAudit {
     }
 
     async fn append(&self, records: &[AuditRecord]) -> Result<(), MetadataError> {
+        self.check_open()?;
         let records = records.iter().map(codec::encode).collect();
         let written = tokio::time::timeout(WRITE_TIMEOUT, self.trail.append(records)).await;
         match written {
             Ok(written) => written.map_err(|error: TrailError| error.to_string()),
             Err(_) => Err("the audit trail is too slow".to_owned()),
         }
-        .map_err(MetadataError::Unavailable)
+        .map_err(MetadataError::Unavailable)?;
+        // Whatever is answered was durable before the trail was closed, and so is handed over.
+        self.check_open()
+    }
+
+    fn check_open(&self) -> Result<(), MetadataError> {
+        match *self.closed_until.borrow() {
+            Some(until) if Instant::now() < until => {
+                let text = "this server hands over its audit trail";
+                Err(MetadataError::Unavailable(text.to_owned()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The caller in the records of what this server does by itself.
+    fn own_name(&self) -> String {
+        format!("metadata {}", self.node.get())
     }
 
     /// Whether it was recorded a while ago that a gateway has got this access key.
     fn has_disclosed(&self, disclosure: &(String, String)) -> bool {
         let mut disclosed = lock(&self.disclosed);
-        if disclosed.0.elapsed() > DISCLOSURE_INTERVAL || disclosed.1.len() >= MAX_NAMES {
+        if disclosed.0.elapsed() > DISCLOSURE_INTERVAL || disclosed.1.len() >= MAX_DISCLOSURES {
             *disclosed = (Instant::now(), HashSet::new());
         }
         disclosed.1.contains(disclosure)
-    }
-
-    async fn bucket(
-        &self,
-        server: &MetadataServer,
-        id: BucketId,
-    ) -> Result<Option<NamedBucket>, MetadataError> {
-        if let Some(known) = lock(&self.names).get(&id) {
-            return Ok(Some(Arc::clone(known)));
-        }
-        let names = Arc::clone(&self.names);
-        // The label is kept while it is read. So it cannot return after a batch has changed it.
-        let read = move |store: &Store| {
-            let bucket = shown_bucket(store, id)?;
-            let named = bucket.map(|bucket| Arc::new((bucket.name.into(), bucket.label)));
-            let mut names = lock(&names);
-            if names.len() >= MAX_NAMES {
-                names.clear();
-            }
-            names.extend(named.clone().map(|named| (id, named)));
-            Ok(named)
-        };
-        server.read(read).await
     }
 
     /// Forgets the names and labels of buckets.
@@ -309,6 +343,27 @@ impl MetadataServer {
         }
     }
 
+    /// Records that a destruction has deleted its targets.
+    pub(crate) async fn record_deleted_targets(&self, number: u64) {
+        let Some(audit) = self.audit.get().filter(|audit| audit.mode == AuditMode::On) else {
+            return;
+        };
+        let common = AuditRecord {
+            kind: AuditKind::Command,
+            call: "delete_targets".to_owned(),
+            caller: audit.own_name(),
+            ..AuditRecord::default()
+        };
+        let recorded = async {
+            let subjects = self.destruction_subjects(number, "has deleted it").await?;
+            let records = audit.records_of(self, &common, subjects).await?;
+            audit.append(&records).await
+        };
+        if let Err(error) = recorded.await {
+            tracing::warn!(number, %error, "the audit has the request for a destruction, but not when it deleted");
+        }
+    }
+
     /// Completes the record of a call. Returns the encoded answer that may leave: an error if this one is not recorded.
     pub(crate) async fn finish_audit(&self, call: Option<AuditedCall>, answer: Vec<u8>) -> Vec<u8> {
         let (Some(call), Some(audit)) = (call, self.audit.get()) else {
@@ -319,9 +374,4 @@ impl MetadataServer {
             Err(error) => codec::encode(&Err::<(), _>(error)),
         }
     }
-}
-
-fn refusal(answer: &[u8]) -> String {
-    let refused = types::wire::calls::response_error(answer);
-    refused.map_or_else(String::new, |error| error.to_string())
 }

@@ -8,7 +8,7 @@ use types::wire::calls::{
 };
 use types::wire::metadata::{MetadataError, MetadataService, ObjectVersion};
 use types::wire::origin::RequestOrigin;
-use types::wire::trail::{AuditKind, RefusedRequest};
+use types::wire::trail::{AuditKind, AuditRecord, RefusedRequest};
 use types::wire::{
     AccountService, AdminService, Approvals, AuditTrails, Destructions, DowntimeService,
     LabelNames, Recovery, UsageService,
@@ -78,9 +78,13 @@ pub(super) fn call_class(path: &str) -> Option<AuditKind> {
 pub(super) struct CallSubject {
     pub(super) origin: Option<RequestOrigin>,
     pub(super) bucket: Option<BucketId>,
-    /// The name of a bucket that has no id yet.
+    /// The name of a bucket that has no id yet, or may have none any more.
     pub(super) bucket_name: String,
+    /// The number of the data set version that the call makes of the bucket.
+    pub(super) new_dataset: Option<u32>,
     pub(super) object: String,
+    /// As in [`AuditRecord`].
+    pub(super) covers_all: bool,
     pub(super) version: Option<VersionId>,
     pub(super) text: String,
     /// Why a gateway has refused it.
@@ -167,7 +171,9 @@ impl CallSubject {
 fn refused_subjects(refused: RefusedRequests) -> Vec<CallSubject> {
     let of_request = |request: RefusedRequest| CallSubject {
         origin: Some(request.origin),
+        bucket: request.bucket_id,
         bucket_name: request.bucket,
+        version: request.version,
         object: request.object,
         refused: request.why,
         ..CallSubject::default()
@@ -204,13 +210,13 @@ fn object_subjects(arguments: ObjectArguments) -> Vec<CallSubject> {
     subject.version = version.or(subject.version);
     let mut subjects = vec![subject];
     subjects.extend(source.map(|source| CallSubject {
-        text: "the source of a copy".to_owned(),
+        text: AuditRecord::COPY_SOURCE.to_owned(),
         ..CallSubject::from(*source)
     }));
     subjects
 }
 
-/// The arguments in words.
+/// The arguments without secrets. Reports put them into plain words.
 fn describe(service: &str, name: &str, body: &[u8]) -> Option<String> {
     match service {
         METADATA_PREFIX => <dyn MetadataService>::describe(name, body),
@@ -231,9 +237,12 @@ fn describe(service: &str, name: &str, body: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use types::LabelCatalogue;
     use types::wire::calls::calls;
+    use types::wire::trail::AuditRow;
 
-    /// Every call that is recorded can be read, and those about buckets and objects name them.
+    /// Every call that is recorded can be read, and those about buckets and objects name them. Its arguments
+    /// are shown in plain words.
     /// Method: the golden arguments of each call.
     #[test]
     fn records_name_what_a_call_is_about() {
@@ -250,6 +259,16 @@ mod tests {
                 !all || subjects.iter().all(is_named),
                 "{path}: {subjects:?}"
             );
+            for subject in subjects {
+                let record = AuditRecord {
+                    subject: subject.text,
+                    ..AuditRecord::default()
+                };
+                let detail = AuditRow::new(1, &record, "", &LabelCatalogue::default()).detail;
+                let is_plain =
+                    !detail.contains(['{', '(', '[', '"', '_']) && !detail.contains("None");
+                assert!(is_plain && !detail.contains("secret"), "{path}: {detail}");
+            }
             recorded += 1;
         }
         assert!(recorded > 50, "{recorded} calls are recorded");

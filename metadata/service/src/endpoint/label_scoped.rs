@@ -31,7 +31,7 @@ use types::wire::metadata::{
 use types::wire::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyUses, NewNamedKey};
 use types::wire::policies::{HeldPolicy, PolicyChange, PolicyHolder, UserGroup};
 use types::wire::roles::{FoundSession, IssuedSession, NewSession, Role, SessionCredential};
-use types::wire::trail::RefusedRequest;
+use types::wire::trail::{BucketReport, BucketReportPage, RefusedRequest};
 use types::wire::usage::{
     BucketKeyVersions, BucketUsage, Quota, QuotaChange, QuotaCheck, QuotaHolder, TenantUsage,
 };
@@ -230,6 +230,17 @@ impl MetadataService for LabelScoped {
         async move {
             let bucket = self.read(bucket).await?;
             self.server.datasets(bucket).await
+        }
+        .boxed()
+    }
+
+    fn bucket_report(&self, mut request: BucketReport) -> MetadataFuture<'_, BucketReportPage> {
+        async move {
+            if !self.covers(&request.label) {
+                self.unscoped().await?;
+            }
+            request.bucket = self.read(request.bucket).await?;
+            self.server.report_on_bucket(request).await
         }
         .boxed()
     }

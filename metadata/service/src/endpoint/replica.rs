@@ -110,10 +110,10 @@ impl Replica {
             Some((disk, config_of_trail)) => {
                 let (storage, size) = (config.secrets.storage.clone(), config.raft.log_file);
                 let opened = AuditTrail::open(disk, provider, storage, size).await;
-                Some(CallAudit::new(
-                    opened.map_err(ReplicaError::Trail)?,
-                    config_of_trail,
-                ))
+                let opened = opened.map_err(ReplicaError::Trail)?;
+                let has_run = metadata_raft::log_exists(&*log).await;
+                let has_run = has_run.map_err(ReplicaError::Disk)?;
+                Some((CallAudit::new(opened, config_of_trail, node), has_run))
             }
             None => None,
         };
@@ -160,8 +160,8 @@ impl Replica {
         let keys = Keyring::new(config.provider, rings);
         let server = MetadataServer::start(Arc::clone(&raft), keys, config.service);
         server.sign_with(config.credentials.clone());
-        if let Some(audit) = trail {
-            server.start_audit(audit, node).await;
+        if let Some((audit, has_run)) = trail {
+            server.start_audit(audit, has_run).await;
         }
         let trust = config.credentials.trust();
         let registrar = Registrar::start(Arc::clone(&server), raft, config.registrar_config, trust);

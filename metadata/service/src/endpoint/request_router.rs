@@ -5,8 +5,8 @@
 //! /metadata/…, /accounts/…, /usages/…    from gateways, up to their label (`label_scoped.rs`), and metadata servers
 //! /upkeep/…                              from storage servers about their own disks (`node_scoped.rs`);
 //!                                        from metadata servers; from gateways: `GATEWAY_UPKEEP_PATHS`
-//! /members/…                             from operators; from monitors: `MONITOR_PATHS`
-//! /members/trails/…                      the same, answered by every server for its own audit trail
+//! /members/…                             from operators; from monitors: `MONITOR_PATHS`; from auditors: `AUDITOR_PATHS`
+//! /members/trails/…                      from operators and auditors, answered by every server for its own audit trail
 //! /enrolment/…                           from holders of a token, to join; from all others, about their certificates
 //! /leader, /certificates                 from all of these; every server answers them
 //! ```
@@ -24,13 +24,14 @@ use crate::endpoint::label_scoped::LabelScoped;
 use crate::endpoint::node_scoped::NodeScoped;
 use crate::peer_calls::{
     ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS, RING_PATH, RingKeyTransfer,
-    TRAIL_BEGINS_PATH, TRAIL_PATH,
+    TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
 use crate::registrar::{CallerEnrolment, DowntimeOperator, Registrar, RegistrarConfig};
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use metadata_raft::{Network, RaftCallHandler};
+use metadata_state::feature_level;
 use rpc::{CallResponse, ChannelBinding, Request, Service, StatusCode, make_response};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -44,6 +45,7 @@ use types::wire::calls::{
     answer_members, answer_metadata, answer_recovery, answer_trails, answer_upkeep, answer_usages,
     calls, is_read_only, response_error,
 };
+use types::wire::certificates::CertificateRole;
 use types::wire::metadata::MetadataError;
 
 /// Longest call. One call completes an upload of ten thousand parts.
@@ -58,6 +60,7 @@ pub const ADMITTED_ROLES: &[Role] = &[
     Role::Operator,
     Role::Joiner,
     Role::Monitor,
+    Role::Auditor,
 ];
 
 /// What gateways may ask of the upkeep service: where disks are, and how safe the data is.
@@ -71,6 +74,14 @@ const MONITOR_PATHS: [&str; 6] = [
     "/members/held",
     "/members/slots",
     "/members/downtimes/cluster_time",
+];
+/// What auditors may ask. These calls change nothing.
+const AUDITOR_PATHS: [&str; 5] = [
+    "/members/members",
+    "/members/servers",
+    "/members/labels/labels",
+    "/members/trails/trail",
+    "/members/trails/trail_anchors",
 ];
 /// The only call for servers that join.
 const ENROL_PATH: &str = "/enrolment/enrol";
@@ -179,6 +190,7 @@ fn is_allowed(role: Role, path: &str) -> bool {
         Role::Storage => of_server || path.starts_with(UPKEEP_PREFIX),
         Role::Operator => path == RENEW_PATH || path.starts_with(MEMBERS_PREFIX),
         Role::Monitor => path == RENEW_PATH || MONITOR_PATHS.contains(&path),
+        Role::Auditor => AUDITOR_PATHS.contains(&path),
         Role::Joiner => path == ENROL_PATH,
         _ => false,
     }
@@ -224,7 +236,23 @@ async fn serve(
         return make_response(StatusCode::OK, codec::encode(&told));
     }
     if path == CERTIFICATES_PATH {
-        return make_response(StatusCode::OK, codec::encode(&trust.current()));
+        let mut list = trust.current();
+        if caller.role != Role::Metadata {
+            // Other servers admit no auditors, and their earlier builds could not read the list.
+            let holders = &mut list.admitted.holders;
+            holders.retain(|holder| holder.role != CertificateRole::Auditor);
+        }
+        return make_response(StatusCode::OK, codec::encode(&list));
+    }
+    if path == TRAIL_PAGE_PATH {
+        let page = match codec::decode(body) {
+            Ok(request) => server.trail_page_for_peer(request).await,
+            Err(error) => Err(MetadataError::Malformed(error.to_string())),
+        };
+        return match page {
+            Ok(page) => make_response(StatusCode::OK, codec::encode(&page)),
+            Err(error) => make_response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+        };
     }
     if path == RING_PATH {
         let taken = codec::decode::<RingKeyTransfer>(body)
@@ -239,6 +267,17 @@ async fn serve(
     let of_every_server = path.starts_with(TRAILS_PREFIX);
     if !leads && !is_read_only(path) && !of_every_server {
         return misdirected(node.leadership());
+    }
+    let is_member = |caller: &Identity| node.membership().1.contains_key(&caller.number());
+    if [TRAIL_PATH, TRAIL_BEGINS_PATH].contains(&path) && !is_member(caller) {
+        // The last anchor of a former member vouches for the trail that it has handed over.
+        return make_response(StatusCode::FORBIDDEN, "this server is no member");
+    }
+    if caller.role == Role::Auditor
+        && let Err(error) = server.require_level(feature_level::AUDITORS).await
+    {
+        // Below that level its certificate could not be revoked.
+        return make_response(StatusCode::OK, codec::encode(&Err::<(), _>(error)));
     }
     if path.starts_with("/raft/") {
         return match note_for_peer(server, path, body).await {

@@ -50,6 +50,7 @@ impl MetadataServer {
         self.forget_buckets();
         if !deletes {
             tracing::warn!(number, "what the operators have named is deleted");
+            self.record_deleted_targets(number).await;
         }
         Ok(())
     }

@@ -179,10 +179,7 @@ impl Registrar {
     async fn remove(&self, node: NodeId) -> Result<(), MetadataError> {
         let (_, members) = self.node().membership();
         if members.contains_key(&node.get()) {
-            self.node()
-                .remove_member(node)
-                .await
-                .map_err(membership_error)?;
+            self.remove_with_trail(node).await?;
             tracing::info!(%node, "the metadata server was taken out");
         } else {
             self.row(node).await?;
@@ -205,10 +202,7 @@ impl Registrar {
     async fn revoke(&self, node: NodeId) -> Result<(), MetadataError> {
         // Its membership ends first, since as a member it could still act.
         if self.node().membership().1.contains_key(&node.get()) {
-            self.node()
-                .remove_member(node)
-                .await
-                .map_err(membership_error)?;
+            self.remove_at_once(node).await?;
         }
         self.server.revoke_server(node).await?;
         self.learn();
@@ -289,7 +283,7 @@ impl Registrar {
     }
 }
 
-fn membership_error(error: MembershipError) -> MetadataError {
+pub(super) fn membership_error(error: MembershipError) -> MetadataError {
     match error {
         MembershipError::Refused(text) => MetadataError::MembersUnchanged(text),
         MembershipError::Unavailable(text) => MetadataError::Unavailable(text),

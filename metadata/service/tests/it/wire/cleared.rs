@@ -27,7 +27,7 @@ use types::{ByteCount, Label, NodeId, ObjectKey, TenantId};
 const NOBODYS: BucketId = BucketId::new(999);
 const TENANT: TenantId = TenantId::new(1);
 
-fn level(level: u16) -> Label {
+pub(super) fn level(level: u16) -> Label {
     Label {
         level,
         ..Label::default()
@@ -38,7 +38,11 @@ fn key() -> ObjectKey {
     "object".to_owned().try_into().unwrap()
 }
 
-fn gateway(world: &World, node: u64, label: Option<Label>) -> (Arc<RemoteMetadata>, Arc<Client>) {
+pub(super) fn gateway(
+    world: &World,
+    node: u64,
+    label: Option<Label>,
+) -> (Arc<RemoteMetadata>, Arc<Client>) {
     let node = NodeId::new(node);
     let identity = Identity::server(CLUSTER, Role::Gateway, node).with_label(label);
     let credentials = world.authority.credentials(&identity, &[]).unwrap();

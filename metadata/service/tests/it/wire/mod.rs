@@ -5,6 +5,7 @@
 //! case, because a leader that was cut off still answers them.
 
 mod approvals;
+mod audit;
 mod certificates;
 mod cleared;
 mod destruction;
@@ -39,7 +40,8 @@ use strongroom_metadata::replica_supervisor::{ReplicaState, StartReplica};
 use strongroom_metadata::server_secrets::{SecretsFile, ServerSecrets};
 use strongroom_metadata::store::{OpenOutcome, Store};
 use strongroom_metadata::{
-    RegistrarConfig, Replica, ReplicaConfig, ReplicaSupervisor, ServerConfig, feature_level,
+    AuditConfig, AuditMode, RegistrarConfig, Replica, ReplicaConfig, ReplicaSupervisor,
+    ServerConfig, feature_level,
 };
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -103,6 +105,15 @@ impl World {
         disks: &LogDisk,
         tune: impl Fn(&mut NodeConfig),
     ) -> Self {
+        Self::start_all(service, disks, tune, false)
+    }
+
+    pub(crate) fn start_all(
+        service: ServerConfig,
+        disks: &LogDisk,
+        tune: impl Fn(&mut NodeConfig),
+        is_audited: bool,
+    ) -> Self {
         let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
         let folder = TempDir::new().unwrap();
         let outside = threads(2, "outside");
@@ -137,11 +148,18 @@ impl World {
                 registrar_config: Some(Arc::clone(&registrar_config)),
             };
             let (disks, log) = (Arc::clone(disks), own.join("log"));
+            let trail = is_audited.then(|| {
+                std::fs::create_dir_all(own.join("audit")).unwrap();
+                let disk = disk::open(&own.join("audit"), EngineChoice::Auto).unwrap();
+                let (mode, keep_days) = (AuditMode::On, None);
+                (disk, AuditConfig { mode, keep_days })
+            });
             let start: StartReplica = Box::new(move || {
+                let trail = trail.clone();
                 let (config, disk) = (config.clone(), disks(id, &log));
                 async move {
                     let disk = disk.map_err(strongroom_metadata::ReplicaError::Disk)?;
-                    Replica::start(config, disk).await
+                    Replica::start_audited(config, disk, trail).await
                 }
                 .boxed()
             });

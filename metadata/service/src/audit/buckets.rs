@@ -1,0 +1,109 @@
+//! Finds the name and the label of the bucket that a call is about.
+
+use super::CallAudit;
+use super::subject::CallSubject;
+use crate::server::{MetadataServer, lock};
+use metadata_state::queries::datasets::shown_bucket;
+use metadata_state::store::Store;
+use std::collections::HashMap;
+use std::sync::Arc;
+use types::wire::metadata::{Bucket, MetadataError};
+use types::{BucketId, BucketName, Label};
+
+/// Buckets whose names are remembered. Then all are forgotten, and read again.
+const MAX_NAMES: usize = 10_000;
+
+/// What a record says of a bucket.
+pub(super) struct NamedBucket {
+    pub(super) id: BucketId,
+    pub(super) name: String,
+    pub(super) label: Label,
+    pub(super) dataset_of: Option<BucketId>,
+}
+
+impl From<Bucket> for NamedBucket {
+    fn from(bucket: Bucket) -> Self {
+        Self {
+            id: bucket.id,
+            name: bucket.name.into(),
+            label: bucket.label,
+            dataset_of: bucket.dataset.map(|source| source.bucket),
+        }
+    }
+}
+
+/// Finds the buckets of one call. It may have thousands of subjects, so no row is read twice.
+pub(super) struct BucketFinder<'a> {
+    audit: &'a CallAudit,
+    server: &'a MetadataServer,
+    missing: Vec<BucketId>,
+    by_name: HashMap<BucketName, Vec<Arc<NamedBucket>>>,
+}
+
+impl<'a> BucketFinder<'a> {
+    pub(super) fn new(audit: &'a CallAudit, server: &'a MetadataServer) -> Self {
+        Self {
+            audit,
+            server,
+            missing: Vec::new(),
+            by_name: HashMap::new(),
+        }
+    }
+
+    /// The bucket of a subject. `None`: it has none, or there is no such bucket.
+    pub(super) async fn find(
+        &mut self,
+        subject: &CallSubject,
+    ) -> Result<Option<Arc<NamedBucket>>, MetadataError> {
+        let reader = subject.origin.as_ref().and_then(|it| it.label.as_ref());
+        match (subject.bucket, reader) {
+            (Some(id), _) => self.with_id(id).await,
+            (None, Some(reader)) if !subject.refused.is_empty() => {
+                self.with_name(&subject.bucket_name, reader).await
+            }
+            (None, _) => Ok(None),
+        }
+    }
+
+    async fn with_id(&mut self, id: BucketId) -> Result<Option<Arc<NamedBucket>>, MetadataError> {
+        if let Some(known) = lock(&self.audit.names).get(&id) {
+            return Ok(Some(Arc::clone(known)));
+        }
+        if self.missing.contains(&id) {
+            return Ok(None);
+        }
+        let names = Arc::clone(&self.audit.names);
+        // The label is kept while it is read. So it cannot return after a batch has changed it.
+        let read = move |store: &Store| {
+            let named = shown_bucket(store, id)?.map(|bucket| Arc::new(NamedBucket::from(bucket)));
+            let mut names = lock(&names);
+            if names.len() >= MAX_NAMES {
+                names.clear();
+            }
+            names.extend(named.clone().map(|named| (id, named)));
+            Ok(named)
+        };
+        let named = self.server.read(read).await?;
+        self.missing.extend(named.is_none().then_some(id));
+        Ok(named)
+    }
+
+    /// The bucket that a refused request has meant, if its sender sees only one with that name.
+    async fn with_name(
+        &mut self,
+        name: &str,
+        reader: &Label,
+    ) -> Result<Option<Arc<NamedBucket>>, MetadataError> {
+        let Ok(name) = BucketName::try_from(name.to_owned()) else {
+            return Ok(None);
+        };
+        if !self.by_name.contains_key(&name) {
+            let named = self.server.buckets_named(name.clone()).await?;
+            let named = named.into_iter().map(|bucket| Arc::new(bucket.into()));
+            self.by_name.insert(name.clone(), named.collect());
+        }
+        let named = self.by_name[&name].iter();
+        let mut seen = named.filter(|bucket| reader.dominates(&bucket.label));
+        Ok(seen.next().filter(|_| seen.next().is_none()).cloned())
+    }
+}

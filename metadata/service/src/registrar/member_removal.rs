@@ -1,0 +1,39 @@
+//! Takes a server out of the metadata servers. Its audit trail is handed over first.
+
+use super::Registrar;
+use super::admin_calls::membership_error;
+use crate::server::run_to_completion;
+use std::sync::Arc;
+use types::NodeId;
+use types::wire::metadata::MetadataError;
+use types::wire::trail::HandoverPart;
+
+impl Registrar {
+    /// Removes a member. A leader only hands over its leadership, and the next one removes it.
+    pub(super) async fn remove_with_trail(&self, node: NodeId) -> Result<(), MetadataError> {
+        let (server, raft) = (Arc::clone(&self.server), Arc::clone(self.node()));
+        if node == raft.id() {
+            return raft.remove_member(node).await.map_err(membership_error);
+        }
+        run_to_completion(async move {
+            let end = server.take_over_trail(&raft, node).await?;
+            if let Err(error) = raft.remove_member(node).await {
+                if end != HandoverPart::Lost {
+                    server.cancel_handover(&raft, node).await;
+                }
+                return Err(membership_error(error));
+            }
+            server.record_departure(node, end).await;
+            Ok(())
+        })
+        .await
+    }
+
+    /// Removes a member that is in foreign hands. Nothing waits for it, and nothing that it says is kept.
+    pub(super) async fn remove_at_once(&self, node: NodeId) -> Result<(), MetadataError> {
+        let removed = self.node().remove_member(node).await;
+        removed.map_err(membership_error)?;
+        self.server.record_departure(node, HandoverPart::Lost).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,336 @@
+//! What the audit records of calls over the network, and who gets which report.
+
+use super::cleared::{gateway, level};
+use super::downtime::operator;
+use super::{CLUSTER, IDS, World, credentials, eventually, real_disks};
+use ca::{Identity, Role};
+use client::{Client, NewBucket, RemoteMetadata};
+use rpc::{AddressResolver, Channel};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use strongroom_metadata::{RecordSelection, ServerConfig, TrailReading};
+use types::wire::calls::{CERTIFICATES_PATH, VersionedAllowlist, calls};
+use types::wire::certificates::CertificateRole;
+use types::wire::destruction::DestructionTarget;
+use types::wire::labels::Relabel;
+use types::wire::metadata::{Bucket, MetadataError};
+use types::wire::origin::RequestOrigin;
+use types::wire::trail::{
+    AuditFilter, AuditRow, BucketReport, HANDOVER_UNDER_WAY, RefusedRequest, TrailPage,
+};
+use types::wire::{
+    AccountService, AdminService, AuditTrails, Destructions, LabelNames, MetadataService,
+};
+use types::{Label, LabelCatalogue, NodeId, TenantId, codec};
+
+fn audited() -> World {
+    let service = ServerConfig::new(crate::fixture::profile());
+    let world = World::start_all(service, &real_disks(), |_| {}, true);
+    world.until_level(&operator(&world, None));
+    world
+}
+
+async fn bucket(client: &Client, name: &str, at: u16) -> Bucket {
+    let new = NewBucket {
+        tenant: TenantId::new(1),
+        owner: "owner".into(),
+        name: name.to_owned().try_into().unwrap(),
+        label: level(at),
+        profile: None,
+    };
+    client.create_bucket(new).await.unwrap()
+}
+
+/// An item of a batch that a gateway has refused.
+fn refused(user: &str, label: Option<Label>, bucket: &str, object: &str) -> RefusedRequest {
+    RefusedRequest {
+        origin: RequestOrigin {
+            request: "1".into(),
+            operation: "BatchGetObjects".into(),
+            user: user.into(),
+            label,
+            ..RequestOrigin::default()
+        },
+        bucket: bucket.into(),
+        object: object.into(),
+        why: "AccessDenied".into(),
+        ..RefusedRequest::default()
+    }
+}
+
+/// Calls one server with a certificate. Returns the status and the answer.
+fn call(world: &World, role: Role, server: NodeId, path: &str) -> (u16, Vec<u8>) {
+    let nothing = codec::encode(&BTreeMap::<String, u8>::new());
+    call_with(world, role, server, path, nothing)
+}
+
+fn call_with(
+    world: &World,
+    role: Role,
+    server: NodeId,
+    path: &str,
+    body: Vec<u8>,
+) -> (u16, Vec<u8>) {
+    let own = credentials(&world.authority, role, NodeId::new(7));
+    let addresses: Arc<dyn AddressResolver> = Arc::new(world.book.clone());
+    let server = Identity::server(CLUSTER, Role::Metadata, server);
+    let _inside = world.outside.enter();
+    let channel = Channel::new(&own, server, addresses).unwrap();
+    let body = rpc::full_body(body);
+    let (status, answer) = world.outside.block_on(channel.call(path, body)).unwrap();
+    (status.as_u16(), answer.to_vec())
+}
+
+/// The report that an operator gets.
+fn report(world: &World, bucket: &str, object: Option<&str>, user: Option<&str>) -> Vec<AuditRow> {
+    let filter = AuditFilter {
+        buckets: vec![bucket.into()],
+        object: object.map(Into::into),
+        user: user.map(Into::into),
+        ..AuditFilter::default()
+    };
+    let mut reading = TrailReading::new(&IDS, &[], &[], &BTreeMap::new());
+    let mut found = RecordSelection::default();
+    for server in IDS {
+        let (_, page) = call(world, Role::Operator, server, "/members/trails/trail");
+        let page: Result<TrailPage, MetadataError> = codec::decode(&page).unwrap();
+        let mut take = |server, record| found.add(server, record, |it| filter.wants(it));
+        for piece in page.unwrap().pieces {
+            reading.read(server, &piece, &mut take).unwrap();
+        }
+    }
+    found.into_rows(&LabelCatalogue::default())
+}
+
+fn first_page(bucket: &Bucket, at: u16) -> BucketReport {
+    BucketReport {
+        bucket: bucket.id,
+        label: level(at),
+        filter: AuditFilter::default(),
+        after: None,
+    }
+}
+
+/// The rows that the owner gets with a key at a level, and the number of pages.
+async fn owners(remote: &RemoteMetadata, bucket: &Bucket, at: u16) -> (Vec<AuditRow>, usize) {
+    let (mut rows, mut pages, mut request) = (Vec::new(), 0, first_page(bucket, at));
+    loop {
+        let page = remote.bucket_report(request.clone()).await.unwrap();
+        assert_eq!(page.not_covered, []);
+        rows.extend(page.rows);
+        (pages, request.after) = (pages + 1, page.next);
+        if request.after.is_none() {
+            return (rows, pages);
+        }
+    }
+}
+
+/// Refused items are in every report on their object, data set and user. The owner gets those whose reader its key
+/// dominates, page by page, and only through a gateway that serves the key's label.
+/// Method: thousands of items of a data set version, by name; readers at two levels and one without a label; another
+/// bucket with the same name.
+#[test]
+fn owners_get_the_readers_that_their_key_dominates() {
+    let world = audited();
+    let (remote, client) = gateway(&world, 8, None);
+    let (bound, _) = gateway(&world, 9, Some(level(1)));
+    world.outside.block_on(async {
+        let (low, high) = (
+            bucket(&client, "corpus", 1).await,
+            bucket(&client, "corpus", 3).await,
+        );
+        client.name_dataset(&low, 1, None).await.unwrap();
+        for part in 0..4 {
+            let keys = (0..3000).map(|item| format!("{part}/{item}"));
+            let items = keys.map(|key| refused("ada", Some(level(1)), "corpus--v1", &key));
+            remote.note_refused(items.collect(), 0).await.unwrap();
+        }
+        let of = |bucket: &Bucket, request| RefusedRequest {
+            bucket_id: Some(bucket.id),
+            ..request
+        };
+        let others = vec![
+            of(&low, refused("spy", Some(level(3)), "corpus", "a")),
+            of(&low, refused("unlabelled", None, "corpus", "a")),
+            of(&high, refused("elsewhere", Some(level(3)), "corpus", "a")),
+            refused("ambiguous", Some(level(3)), "corpus", "a"),
+        ];
+        remote.note_refused(others, 0).await.unwrap();
+
+        let users = |rows: &[AuditRow]| {
+            rows.iter()
+                .map(|row| row.user.clone())
+                .collect::<BTreeSet<_>>()
+        };
+        let (rows, pages) = owners(&bound, &low, 1).await;
+        let objects: BTreeSet<&str> = rows.iter().map(|row| &*row.object).collect();
+        assert_eq!(
+            (rows.len(), objects.len(), pages > 1),
+            (12_000, 12_000, true)
+        );
+        assert_eq!(users(&rows), ["ada".into()].into());
+        let (rows, _) = owners(&remote, &low, 3).await;
+        assert_eq!(users(&rows), ["ada".into(), "spy".into()].into());
+
+        let above = bound.bucket_report(first_page(&low, 3)).await;
+        assert!(
+            matches!(above, Err(MetadataError::Malformed(_))),
+            "{above:?}"
+        );
+        for gateway in [&bound, &remote] {
+            let hidden = gateway.bucket_report(first_page(&high, 1)).await;
+            assert_eq!(hidden, Err(MetadataError::NoSuchBucket));
+        }
+        let after = remote
+            .bucket_report(first_page(&low, 3))
+            .await
+            .unwrap()
+            .next;
+        assert!(after.is_some());
+        let request = BucketReport {
+            after,
+            ..first_page(&high, 3)
+        };
+        let foreign = remote.bucket_report(request).await;
+        assert!(
+            matches!(foreign, Err(MetadataError::Malformed(_))),
+            "{foreign:?}"
+        );
+    });
+    let [row] = &report(&world, "corpus", Some("2/17"), Some("ada"))[..] else {
+        panic!("an item has one row");
+    };
+    let facts = [&row.bucket, &row.result, &row.label, &row.access];
+    assert_eq!(facts, ["corpus--v1", "AccessDenied", "level 1", "read"]);
+}
+
+/// A server hands over a trail of several pages, and answers nothing afterwards that would be missing from it.
+/// Method: 18 MB of records at a follower; the owner's report after its removal.
+#[test]
+fn long_trails_are_handed_over() {
+    #[derive(serde::Serialize)]
+    struct Refusals {
+        requests: Vec<RefusedRequest>,
+        more: u64,
+    }
+    let world = audited();
+    let (remote, client) = gateway(&world, 8, None);
+    let corpus = world.outside.block_on(bucket(&client, "corpus", 0));
+    let follower = IDS[(world.leader() + 1) % 3];
+    let note = |part: u32| {
+        let keys = (0..1000).map(|item| format!("{part}/{item:01000}"));
+        let requests = keys
+            .map(|key| refused("ada", Some(level(0)), "corpus", &key))
+            .collect();
+        let body = codec::encode(&Refusals { requests, more: 0 });
+        call_with(
+            &world,
+            Role::Gateway,
+            follower,
+            "/accounts/note_refused",
+            body,
+        )
+        .0
+    };
+    for part in 0..16 {
+        assert_eq!(note(part), 200);
+    }
+    // These servers did not join with tokens, so only its anchor says that it was one of them.
+    let first = operator(&world, None);
+    eventually("its trail is anchored", || {
+        let anchors = world.outside.block_on(first.trail_anchors()).unwrap();
+        anchors.iter().any(|anchor| anchor.node == follower)
+    });
+    eventually("it is removed", || {
+        match world.outside.block_on(first.remove_member(follower)) {
+            Err(MetadataError::MembersUnchanged(text)) if text.starts_with(HANDOVER_UNDER_WAY) => {
+                false
+            }
+            removed => removed.map(|()| true).unwrap(),
+        }
+    });
+    assert_eq!(note(16), 421);
+    let (rows, _) = world.outside.block_on(owners(&remote, &corpus, 0));
+    let objects: BTreeSet<&str> = rows.iter().map(|row| &*row.object).collect();
+    assert_eq!((rows.len(), objects.len()), (16_000, 16_000));
+    assert!(rows.iter().all(|row| row.server == follower.get()));
+}
+
+/// The report on an object has its new labels, the data set versions that name it, and its destruction, in plain words.
+/// What one operator has asked for is not done.
+#[test]
+fn reports_on_data_have_labels_versions_and_destructions() {
+    let world = audited();
+    let (_, client) = gateway(&world, 8, None);
+    let operators = [operator(&world, Some(1)), operator(&world, Some(2))];
+    world.outside.block_on(async {
+        let corpus = bucket(&client, "corpus", 2).await;
+        for (number, prefix) in [(1, "train/"), (2, "test/")] {
+            let prefix = prefix.to_owned().try_into().unwrap();
+            client
+                .name_dataset(&corpus, number, Some(&prefix))
+                .await
+                .unwrap();
+        }
+        for operator in &operators {
+            let change = Relabel {
+                bucket: corpus.id,
+                from: level(2),
+                to: level(1),
+                reason: "released".into(),
+            };
+            operator.relabel(change).await.unwrap();
+        }
+        for operator in &operators {
+            let (id, name) = (corpus.id, corpus.name.clone());
+            let targets = vec![DestructionTarget::Bucket { id, name }];
+            operator.destroy("ended".into(), 0, targets).await.unwrap();
+        }
+    });
+    let shown = |bucket| {
+        let rows = report(&world, bucket, Some("train/a"), None).into_iter();
+        rows.map(|row| format!("{}: {}", row.detail, row.result))
+            .collect::<Vec<_>>()
+    };
+    eventually("the bucket is deleted", || shown("corpus").len() >= 6);
+    let done = world.outside.block_on(operators[0].destructions()).unwrap();
+    let expected = [
+        "names the data set version v1: done",
+        "changes the label from level 2 to level 1; reason: released: waits for a second operator",
+        "changes the label from level 2 to level 1; reason: released: done",
+        "destruction after 0 d; reason: ended: waits for a second operator",
+        "destruction after 0 d; reason: ended: done",
+        &format!("destruction {} has deleted it: done", done[0].number),
+    ];
+    assert_eq!(shown("corpus"), expected);
+    assert_eq!(shown("corpus--v1"), expected);
+}
+
+/// An auditor reads trails, and what is needed to verify them. Gateways of earlier builds never hear of auditors.
+/// Method: every call that there is.
+#[test]
+fn auditors_only_read() {
+    let world = audited();
+    let leader = IDS[world.leader()];
+    let paths = calls().map(|(path, _)| path);
+    let open = paths.filter(|path| call(&world, Role::Auditor, leader, path).0 != 403);
+    let expected = [
+        "/members/members",
+        "/members/servers",
+        "/members/labels/labels",
+        "/members/trails/trail",
+        "/members/trails/trail_anchors",
+    ];
+    assert_eq!(open.collect::<Vec<_>>(), expected);
+
+    let first = operator(&world, None);
+    let withdrawn = first.withdraw_operator(CertificateRole::Auditor, 3);
+    world.outside.block_on(withdrawn).unwrap();
+    let (_, told) = call(&world, Role::Gateway, leader, CERTIFICATES_PATH);
+    let told: VersionedAllowlist = codec::decode(&told).unwrap();
+    let known = world.hosts[world.leader()].trust.current();
+    for (list, is_told) in [(known, true), (told, false)] {
+        let mut roles = list.admitted.holders.iter().map(|holder| holder.role);
+        assert_eq!(roles.any(|role| role == CertificateRole::Auditor), is_told);
+    }
+}
