@@ -65,16 +65,16 @@ async fn read_until_archived(client: &Client, auditor: &Client) -> Vec<Value> {
     archived_once(auditor, |rows| rows.iter().any(|row| row["request"] == *id)).await
 }
 
-/// Kills a metadata server and starts it again. It then writes a file each second.
+/// Kills a metadata server and starts it again.
 fn restart(cluster: &mut Joined, at: usize) {
     let (_, server) = &mut cluster.metadata[at];
-    server.set("STRONGROOM_TEST_ARCHIVE", "1");
     server.kill().unwrap();
     server.start().unwrap();
 }
 
-/// Turns the archive on for all metadata servers. Its user has no key yet.
-fn turn_on(cluster: &mut Joined) {
+/// Turns the archive on for all metadata servers. Its user has no key yet. Servers after the first `hurried` ones write
+/// a file only every hour.
+fn turn_on(cluster: &mut Joined, hurried: usize) {
     let gateway = cluster.gateway.address("s3-tls").unwrap();
     let lines = format!(
         "audit_archive = \"https://{gateway}/{ARCHIVE}\"\naudit_archive_user = \"auditor\""
@@ -83,6 +83,9 @@ fn turn_on(cluster: &mut Joined) {
     for at in 0..cluster.metadata.len() {
         let name = format!("metadata-{at}");
         cluster.configure(&name, "metadata", &lines).unwrap();
+        if at < hurried {
+            cluster.metadata[at].1.set("STRONGROOM_TEST_ARCHIVE", "1");
+        }
         restart(cluster, at);
     }
 }
@@ -97,18 +100,20 @@ fn new_auditor(cluster: &Joined) -> Client {
 
 /// The archive has what a report has, each record once: also those from before it existed, from while it could not be
 /// written, and from before a kill. Nobody removes its files, and nobody below its label sees them.
-/// Method: turn it on before its user has a key; kill the metadata server between two reads; compare with the report.
+/// Method: another user has a lower bucket with its name; turn it on before its user has a key;
+/// kill the metadata server between two reads; compare with the report.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_archive_has_every_record_once() {
     let mut cluster = Joined::start_on("joined-audit-archive", AUDITED, 1, 1, 1).unwrap();
     block_in_place(|| cluster.serve_tls()).unwrap();
     let client = client_of(&cluster, &cluster.gateway);
     make_bucket(&client, BUCKET).await;
+    make_bucket(&client, ARCHIVE).await;
     support::put(&client, BUCKET, "é", content(100))
         .await
         .unwrap();
     let auditor = block_in_place(|| {
-        turn_on(&mut cluster);
+        turn_on(&mut cluster, 1);
         wait_until("the failure is shown", SOON, || {
             let failing = cluster.metadata_metric(0, "strongroom_audit_export_failing");
             failing.is_ok_and(|failing| failing == 1.0)
@@ -128,8 +133,11 @@ async fn the_archive_has_every_record_once() {
         let number = row.as_object_mut().unwrap().remove("record").unwrap();
         assert!(numbers.insert(number.as_u64()), "{number} is there twice");
     }
-    rows.retain(|row| row["bucket"] == BUCKET);
+    // A report has no row for the data keys of a request.
+    let is_compared = |row: &Value| row["bucket"] == BUCKET && row["call"] != "issue_blobs";
+    rows.retain(is_compared);
     let mut reported = block_in_place(|| report(&cluster, &["--dataset", BUCKET]));
+    reported.retain(is_compared);
     for row in &mut reported {
         row.as_object_mut().unwrap().remove("time");
     }
@@ -146,19 +154,23 @@ async fn the_archive_has_every_record_once() {
     let refused = support::refusal(removal.send().await.unwrap_err());
     assert!(refused.is(403, "AccessDenied"), "{refused:?}");
     let hidden = client.list_objects_v2().bucket(ARCHIVE).send().await;
-    assert!(support::refusal(hidden.unwrap_err()).is(404, "NoSuchBucket"));
+    assert_eq!(hidden.unwrap().contents(), [], "it is the lower bucket");
 }
 
-/// Followers archive their records, too.
+/// Followers archive their records, too. A server that is removed does so before it leaves.
 /// Method: each of three servers has recorded its own starts; the archive must get those of all.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_archive_their_records() {
     let mut cluster = Joined::start_on("joined-audit-followers", AUDITED, 3, 1, 1).unwrap();
     let auditor = block_in_place(|| {
         cluster.serve_tls().unwrap();
-        turn_on(&mut cluster);
+        turn_on(&mut cluster, 2);
         wait_until("a server leads", SOON, || cluster.leader().is_ok());
-        new_auditor(&cluster)
+        let auditor = new_auditor(&cluster);
+        let last = cluster.metadata[2].0.to_string();
+        cluster.command(&["metadata", "remove", &last]).unwrap();
+        cluster.metadata[2].1.kill().unwrap();
+        auditor
     });
     let servers: BTreeSet<u64> = cluster.metadata.iter().map(|(id, _)| *id).collect();
     archived_once(&auditor, |rows| {

@@ -14,7 +14,6 @@
 
 use super::ArrivedCount;
 use super::parquet_file::{self, ArchivedRecord};
-use crate::audit_row::{AuditRow, shown_time};
 use crate::s3_endpoint::{S3Endpoint, S3Refusal};
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
@@ -32,7 +31,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use types::wire::accounts::{AccessKeyState, Credential};
 use types::wire::metadata::WallTime;
-use types::wire::trail::{AuditKind, AuditRecord};
+use types::wire::trail::{AuditKind, AuditRecord, AuditRow, shown_time};
 use types::wire::{AccountService, MetadataService};
 use types::{BucketName, Label, LabelCatalogue, NodeId};
 
@@ -110,7 +109,11 @@ impl ArchiveSink {
 
     /// Takes the next records. While a file cannot be written, it takes none.
     async fn add(&mut self, before: u64, records: &[AuditRecord]) -> Result<()> {
-        self.write_due().await?;
+        let wait_ms = match self.is_caught_up {
+            true => longest_wait_ms(),
+            false => u64::MAX,
+        };
+        self.write_due(wall_now(), wait_ms).await?;
         self.waiting
             .extend((before + 1..).zip(records.iter().cloned()));
         let is_new = |record: &AuditRecord| wall_now().0.abs_diff(record.time.0) < OUTCOME_WAIT_MS;
@@ -118,14 +121,9 @@ impl ArchiveSink {
         Ok(())
     }
 
-    /// Writes the files that are due.
-    async fn write_due(&mut self) -> Result<()> {
-        let wait_ms = if self.is_caught_up {
-            longest_wait_ms()
-        } else {
-            u64::MAX
-        };
-        while let count @ 1.. = due(&self.waiting, wall_now(), wait_ms) {
+    /// Writes the files that are due, if records wait so long for others.
+    async fn write_due(&mut self, now: WallTime, wait_ms: u64) -> Result<()> {
+        while let count @ 1.. = due(&self.waiting, now, wait_ms) {
             self.write(count).await?;
             self.arrived.save(self.waiting[count - 1].0)?;
             self.waiting.drain(..count);
@@ -148,11 +146,39 @@ impl ArchiveSink {
         let day: String = shown_time(first.time).chars().take(10).collect();
         let name = format!("day={day}/server-{server}-{number:012}.parquet");
         let gateway = S3Endpoint::of_cluster(self.config.gateway.clone(), &self.ca, &key)?;
-        let stored = self.store(&gateway, &name, file.into()).await;
-        stored.with_context(|| format!("writing {name} as the user {}", self.config.user))
+        let stored = async {
+            self.create_bucket(&gateway, &key.key.label).await?;
+            self.store(&gateway, &name, file.into()).await
+        };
+        stored
+            .await
+            .with_context(|| format!("writing {name} as the user {}", self.config.user))
     }
 
-    /// Stores a locked file. Creates the bucket if it is missing.
+    /// Creates the bucket, unless there is one at the archive's label. A gateway cannot tell: it would answer for a lower
+    /// bucket with that name, which anybody can create.
+    async fn create_bucket(&self, gateway: &S3Endpoint, label: &Label) -> Result<()> {
+        let named = self
+            .server
+            .buckets_named(self.config.bucket.clone())
+            .await?;
+        if named.iter().all(|bucket| bucket.label != *label) {
+            let bucket = self.config.bucket.as_str();
+            let locked = [("x-amz-bucket-object-lock-enabled", "true")];
+            let created = gateway.send_with(&Method::PUT, bucket, &[], &locked, Bytes::new());
+            if let Err(error) = created.await {
+                // Another metadata server may have been faster.
+                let status = error.downcast_ref::<S3Refusal>().map(|it| it.status);
+                ensure!(
+                    status == Some(StatusCode::CONFLICT),
+                    error.context("creating the bucket")
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores a locked file.
     async fn store(&self, gateway: &S3Endpoint, name: &str, file: Bytes) -> Result<()> {
         let bucket = self.config.bucket.as_str();
         let path = format!("{bucket}/{name}");
@@ -163,17 +189,8 @@ impl ArchiveSink {
             ("x-amz-object-lock-mode", "COMPLIANCE"),
             ("x-amz-object-lock-retain-until-date", &until),
         ];
-        let put = || gateway.send_with(&Method::PUT, &path, &[], &headers, file.clone());
-        let Err(error) = put().await else {
-            return Ok(());
-        };
-        if error.downcast_ref::<S3Refusal>().map(|it| it.status) != Some(StatusCode::NOT_FOUND) {
-            return Err(error);
-        }
-        let locked = [("x-amz-bucket-object-lock-enabled", "true")];
-        let created = gateway.send_with(&Method::PUT, bucket, &[], &locked, Bytes::new());
-        created.await.context("creating the bucket")?;
-        put().await.map(drop)
+        let put = gateway.send_with(&Method::PUT, &path, &[], &headers, file);
+        put.await.map(drop)
     }
 
     /// An active access key of the user. It is looked up for each file, so it can be replaced at any time.
@@ -221,6 +238,16 @@ impl AuditSink for ArchiveSink {
         async move {
             let added = self.add(before, records).await;
             added.map_err(|error| format!("audit_archive, {}: {error:#}", self.config.gateway))
+        }
+        .boxed()
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), String>> {
+        async move {
+            // No outcome is to come any more.
+            let later = WallTime(wall_now().0 + OUTCOME_WAIT_MS);
+            let written = self.write_due(later, 0).await;
+            written.map_err(|error| format!("audit_archive, {}: {error:#}", self.config.gateway))
         }
         .boxed()
     }
@@ -286,6 +313,11 @@ impl LabelCover {
     }
 }
 
+/// Whether the details of a record may be above its bucket's label: a new label, or the reason of an operator.
+fn may_name_more(record: &AuditRecord) -> bool {
+    ["relabel", "raise_label", "destroy"].contains(&record.call.as_str())
+}
+
 /// The rows of the first records. A command's row has its outcome, which has no row of its own.
 fn rows(
     server: u64,
@@ -299,7 +331,10 @@ fn rows(
     let records = records.filter(|(_, record)| record.kind != AuditKind::Outcome);
     let archived = records.map(|(number, record)| {
         let result = match record.command {
-            Some(command) => outcomes.get(&command).copied().unwrap_or("not known"),
+            Some(command) => outcomes
+                .get(&command)
+                .copied()
+                .unwrap_or(AuditRow::NOT_KNOWN),
             None => &record.refused,
         };
         let mut row = AuditRow::new(server, record, result, names);
@@ -314,9 +349,11 @@ fn rows(
             for text in named.into_iter().filter(|text| !text.is_empty()) {
                 WITHHELD.clone_into(text);
             }
-            if !["", "not known"].contains(&result) {
+            if !["", AuditRow::NOT_KNOWN, AuditRecord::WAITING].contains(&result) {
                 "refused".clone_into(&mut row.result);
             }
+        } else if !cover.is_highest && may_name_more(record) {
+            WITHHELD.clone_into(&mut row.detail);
         }
         ArchivedRecord {
             number: *number,
@@ -426,6 +463,21 @@ mod tests {
                 .iter()
                 .map(|it| format!("{}: {}", it.row.bucket, it.row.result));
             assert_eq!(rows.collect::<Vec<_>>(), expected);
+        }
+    }
+
+    /// The record of a higher label for a bucket does not tell a lower archive that label.
+    #[test]
+    fn new_labels_above_the_archive_are_withheld() {
+        let mut waiting = trail(&[(0, Command, 7)]);
+        waiting[0].1.call = "relabel".into();
+        waiting[0].1.bucket_id = Some(BucketId::new(1));
+        waiting[0].1.subject = "to SECRET".into();
+        for (is_highest, expected) in [(false, WITHHELD), (true, "to SECRET")] {
+            let label = Label::default();
+            let cover = LabelCover { label, is_highest };
+            let rows = rows(1, &waiting, 1, &cover, &LabelCatalogue::default());
+            assert_eq!(rows[0].row.detail, expected);
         }
     }
 

@@ -1,6 +1,5 @@
 //! Audit records as a Parquet file. `docs/audit.md` has the columns.
 
-use crate::audit_row::AuditRow;
 use anyhow::{Context, Result};
 use parquet::basic::Compression;
 use parquet::data_type::{ByteArray, ByteArrayType, Int64Type};
@@ -9,6 +8,7 @@ use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter};
 use parquet::schema::parser::parse_message_type;
 use std::sync::Arc;
 use types::wire::metadata::WallTime;
+use types::wire::trail::AuditRow;
 
 /// Readers skip whole groups by the least and the greatest value of a column.
 const ROWS_IN_GROUP: usize = 20_000;
@@ -47,6 +47,9 @@ const COLUMNS: [(&str, Column); AuditRow::FIELDS.len() + 1] = [
     ("caller", Column::Text(|row| &row.caller)),
     ("server", Column::Number(|record| Some(record.row.server))),
     ("record", Column::Number(|record| Some(record.number))),
+    ("via", Column::Text(|row| &row.via)),
+    ("access", Column::Text(|row| &row.access)),
+    ("call", Column::Text(|row| &row.call)),
 ];
 
 /// The file with these records, sorted by bucket and object: who has read one is in few places.
@@ -108,7 +111,8 @@ mod tests {
     /// Reports and the archive have the same columns.
     #[test]
     fn columns_are_those_of_reports() {
-        let names = COLUMNS.each_ref().map(|(name, _)| *name);
-        assert_eq!(names[..AuditRow::FIELDS.len()], AuditRow::FIELDS);
+        let names = COLUMNS.iter().map(|(name, _)| *name);
+        let names: Vec<&str> = names.filter(|name| *name != "record").collect();
+        assert_eq!(names, AuditRow::FIELDS);
     }
 }

@@ -9,7 +9,6 @@
 //! everything since is sent again. A file remembers how many have arrived.
 
 use super::ArrivedCount;
-use crate::audit_row::AuditRow;
 use crate::role::process_config::certificate_chain;
 use anyhow::{Context, Result, bail};
 use futures::FutureExt;
@@ -31,7 +30,7 @@ use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use types::wire::AccountService;
-use types::wire::trail::{AuditKind, AuditRecord};
+use types::wire::trail::{AuditKind, AuditRecord, AuditRow};
 use types::{HostAddress, Label, LabelCatalogue, NodeId};
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -210,6 +209,11 @@ impl AuditSink for SyslogSink {
             sent.map_err(|error| format!("audit_syslog, {address}: {error:#}"))
         }
         .boxed()
+    }
+
+    /// No record waits for others.
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), String>> {
+        self.send(0, &[])
     }
 }
 
