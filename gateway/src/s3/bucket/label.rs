@@ -6,7 +6,8 @@
 //! The user needs an access key that covers the new label. Otherwise the bucket would be lost to its owner, and the answer
 //! could tell whether a name is known or taken up there. All such labels are answered alike.
 
-use crate::auth::action::PUT_BUCKET_POLICY;
+use super::audit_report::{AuditQuery, audit_report};
+use crate::auth::action::{LIST_BUCKET, PUT_BUCKET_POLICY};
 use crate::auth::caller::Requester;
 use crate::auth::label_names;
 use crate::query::{has_parameter, query_parameter};
@@ -74,6 +75,7 @@ impl S3Route for LabelRoute {
         _: &mut Extensions,
     ) -> bool {
         (*method == Method::PUT && has_parameter(uri, PARAMETER)
+            || *method == Method::GET && has_parameter(uri, "audit")
             || *method == Method::DELETE && has_parameter(uri, "owner-only"))
             && matches!(
                 parse_target(&self.domains, headers, uri),
@@ -82,10 +84,23 @@ impl S3Route for LabelRoute {
     }
 
     async fn check_access(&self, request: &mut S3Request<Body>) -> S3Result<()> {
-        check_routed("PutBucketLabel", request)
+        match request.method {
+            Method::GET => check_routed("GetBucketAudit", request),
+            _ => check_routed("PutBucketLabel", request),
+        }
     }
 
     async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
+        if request.method == Method::GET {
+            let (query, permission) = (AuditQuery::parse(&request.uri)?, LIST_BUCKET.on_bucket());
+            let bucket =
+                requested_bucket(&self.adapter, &self.domains, &request, permission).await?;
+            let caller = self.adapter.caller(&request.extensions).await?;
+            if !caller.owns(&bucket) {
+                return Err(s3s::S3ErrorCode::AccessDenied.into());
+            }
+            return audit_report(&self.adapter.client, &bucket, caller.label(), query).await;
+        }
         let permission = PUT_BUCKET_POLICY.on_bucket();
         let bucket = requested_bucket(&self.adapter, &self.domains, &request, permission).await?;
         if request.method == Method::DELETE {

@@ -1,5 +1,6 @@
 //! Operations on buckets, and their listings.
 
+mod audit_report;
 pub(crate) mod buckets;
 mod continuation_token;
 mod entry;
