@@ -13,7 +13,12 @@ use strongroom_wire::{Ask, Reply, encode};
 over_both!(a_role_opens_what_its_user_may_not);
 
 /// A request to IAM or STS.
-async fn call(at: SocketAddr, key: &Key, service: &str, parameters: &[(&str, &str)]) -> Reply {
+pub(crate) async fn call(
+    at: SocketAddr,
+    key: &Key,
+    service: &str,
+    parameters: &[(&str, &str)],
+) -> Reply {
     let pair = |(name, value): &(&str, &str)| format!("{name}={}", encode(value, ""));
     let form: Vec<String> = parameters.iter().map(pair).collect();
     let mut request = Ask::new("POST", "/", &key.id, &key.secret).body(form.join("&"));
@@ -22,7 +27,7 @@ async fn call(at: SocketAddr, key: &Key, service: &str, parameters: &[(&str, &st
 }
 
 /// The client, but with the credentials in an answer of STS.
-fn with_session(client: &Client, answer: &Reply) -> Client {
+pub(crate) fn with_session(client: &Client, answer: &Reply) -> Client {
     let text = |name: &str| answer.all(name).concat();
     let credentials = Credentials::new(
         text("AccessKeyId"),

@@ -47,7 +47,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Remove a member; a leader hands over first
+    /// Remove a member; it hands over its audit trail first, and its leadership if it leads
     Remove {
         /// The server, as `strongroom metadata status` shows it
         node: NodeId,
@@ -109,7 +109,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Some(Action::Add { node, target }) => add(node, &target),
         Some(Action::Remove { node, target }) => {
             ask_metadata(&target, async |servers: &RemoteMetadata| {
-                let removed = AdminService::remove_member(servers, node).await;
+                let removed = super::audit::remove_member(servers, node).await;
                 removed.with_context(|| format!("removing {node}"))
             })?;
             report_change(&target, node, "is no longer a metadata server")

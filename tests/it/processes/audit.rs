@@ -1,5 +1,7 @@
 //! The audit trail: who read what, proven.
 
+mod readers;
+
 use super::metadata::client_of;
 use super::{SOON, content};
 use crate::support::{self, make_bucket};
@@ -195,6 +197,10 @@ async fn the_audit_says_who_did_what() {
         assert_eq!(code, Some(0), "{text}");
         assert!(text.contains("whole"), "{text}");
     });
+    readers::a_request_is_one_row_for_each_object(&cluster, &client).await;
+    readers::roles_hide_no_user(&cluster, &client).await;
+    readers::owners_get_their_report(&cluster).await;
+    block_in_place(|| readers::auditors_get_reports(&cluster));
 }
 
 /// A syslog server that can be away.
@@ -338,8 +344,10 @@ async fn read_on(client: Client, stop: Arc<AtomicBool>, count: Arc<AtomicU64>) -
     answered
 }
 
-/// `kill -9` at any moment leaves trails that are whole, and no answered read lacks its record.
-/// Method: reads all the time while each of three metadata servers is killed in turn; compare the ids of the requests.
+/// `kill -9` at any moment leaves trails that are whole, and no answered read lacks its record, also after its server
+/// was removed. A lost server can be removed, and reports name it.
+/// Method: reads all the time while each of three metadata servers is killed in turn, and the leader is removed; compare
+/// the ids of the requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kills_lose_no_record_of_an_answered_read() {
     let mut cluster = Joined::start_on("joined-audit-kill", AUDITED, 3, 1, 1).unwrap();
@@ -366,6 +374,13 @@ async fn kills_lose_no_record_of_an_answered_read() {
                 count.load(Ordering::Relaxed) > before + 10
             });
         }
+        wait_until("all servers answer", SOON, || verify(&cluster).0 == Some(0));
+        let new = cluster.join_metadata().unwrap().to_string();
+        cluster.command(&["metadata", "add", &new]).unwrap();
+        let (leader, mut server) = cluster.metadata.remove(cluster.leader().unwrap());
+        let leader = leader.to_string();
+        cluster.command(&["metadata", "remove", &leader]).unwrap();
+        server.kill().unwrap();
     });
     stop.store(true, Ordering::Relaxed);
     let mut answered = BTreeSet::new();
@@ -374,7 +389,12 @@ async fn kills_lose_no_record_of_an_answered_read() {
     }
     assert!(answered.len() > 50, "{} reads", answered.len());
     block_in_place(|| {
-        wait_until("all servers answer", SOON, || verify(&cluster).0 == Some(0));
+        let (code, text) = verify(&cluster);
+        assert_eq!(code, Some(0), "{text}");
+        assert!(
+            text.contains("whole, handed to server") && !text.contains("no member"),
+            "{text}"
+        );
         let rows = report(&cluster, &["--object", "corpus/small"]);
         let recorded: BTreeSet<&str> = rows
             .iter()
@@ -385,6 +405,30 @@ async fn kills_lose_no_record_of_an_answered_read() {
             .filter(|id| !recorded.contains(id.as_str()))
             .collect();
         assert_eq!(missing, [] as [&String; 0], "of {}", answered.len());
+
+        let follower = (cluster.leader().unwrap() + 1) % 3;
+        let (lost, mut server) = cluster.metadata.remove(follower);
+        server.kill().unwrap();
+        let gap = format!("not covered: server {lost}, from ");
+        let (code, text) = verify(&cluster);
+        assert!(
+            code == Some(1) && text.contains(&gap) && text.contains("does not answer"),
+            "{text}"
+        );
+        cluster
+            .command(&["metadata", "remove", &lost.to_string()])
+            .unwrap();
+        let (code, text) = verify(&cluster);
+        assert!(
+            code == Some(0) && text.contains("MISSING") && text.contains(&gap),
+            "{text}"
+        );
+        let named = |further: &[&str]| {
+            let arguments = [&["audit", "report", "--csv"], further].concat();
+            let output = cluster.command(&arguments).unwrap();
+            String::from_utf8(output.stderr).unwrap().contains(&gap)
+        };
+        assert!(named(&["--object", "corpus/small"]) && !named(&["--since", "0m"]));
     });
 }
 

@@ -1,18 +1,24 @@
 //! `strongroom audit`: proves that the audit trails of the metadata servers are whole, and answers who did what.
 
 mod checkpoints;
+mod handover;
+mod owner_report;
 mod reader;
 mod report;
+
+pub(super) use handover::remove_member;
 
 use super::{write_json, write_line};
 use crate::command::client::admin_client::Target;
 use crate::command::output::display::{date, table};
-use anyhow::{Result, bail};
+use anyhow::Result;
 use checkpoints::Checkpoints;
-use reader::{TrailCheck, read_trails};
-use report::{Filter, ReportArgs};
-use serde_json::json;
+use metadata::TrailCheck;
+use reader::{VerifiedTrails, read_trails};
+use report::ReportArgs;
+use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use types::wire::trail::GapRow;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -24,7 +30,8 @@ pub(crate) struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Prove that no record of any metadata server was changed, removed, moved or cut off; else name the first one
+    /// Prove that no record of any metadata server was changed, removed, moved or cut off; else name the first one. Also name
+    /// the times and servers that no trail covers
     Verify {
         /// Also prove that the trails still have what their servers signed in this earlier output of `verify --json`
         #[arg(long, value_name = "FILE")]
@@ -39,14 +46,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
     let Options { target, action } = options;
     match action {
         Action::Verify { earlier } => verify(&target, earlier.as_deref()),
-        Action::Report(arguments) => {
-            let filter = Filter::new(&arguments)?;
-            let mut found = report::Report::new(filter);
-            let add = |server, record| found.add(server, record);
-            let checks = read_trails(&target, &Checkpoints::new(), add)?;
-            found.print(&target, arguments.csv)?;
-            refuse_broken(&checks)
-        }
+        Action::Report(arguments) => report::run(&target, &arguments),
     }
 }
 
@@ -55,69 +55,79 @@ fn verify(target: &Target, earlier: Option<&Path>) -> Result<()> {
         Some(file) => checkpoints::read(file, &target.profile()?.ca)?,
         None => Checkpoints::new(),
     };
-    let checks = read_trails(target, &earlier, |_, _| ())?;
-    for server in earlier.keys().map(|server| server.get()) {
-        if checks.iter().all(|check| check.server != server) {
+    let trails = read_trails(target, &earlier, |_, _| ())?;
+    for server in earlier.keys() {
+        let has_left = |check: &TrailCheck| !check.is_member && !check.is_complete;
+        let check = trails.checks.iter().find(|check| check.server == *server);
+        if check.is_none_or(has_left) {
             eprintln!(
-                "strongroom: metadata server {server} has left the cluster: its trail was not verified"
+                "strongroom: metadata server {} has left the cluster: its trail was not verified",
+                server.get()
             );
         }
     }
+    let (members, former): (Vec<_>, Vec<_>) = trails.checks.iter().partition(|it| it.is_member);
+    let checks = members.into_iter().chain(former);
     if target.json {
-        let servers = checks.iter().map(|check| {
-            let broken = check.broken.as_ref();
-            json!({
-                "server": check.server,
-                "on": check.on,
-                "records": check.records,
-                "removed": check.removed,
-                "first": check.first,
-                "last": check.last,
-                "anchored": check.anchored,
-                "checkpoint": check.checkpoint,
-                "whole": broken.is_none(),
-                "first_bad_record": broken.map(|broken| broken.record),
-                "what": broken.map(|broken| &broken.what),
-            })
-        });
+        let servers = checks.map(|check| to_json(check, &trails));
         write_json(&servers.collect::<Vec<_>>())?;
     } else {
         let heading = [
             "server", "audit", "records", "from", "until", "anchored", "",
         ];
         let mut rows = vec![heading.map(str::to_owned).to_vec()];
-        rows.extend(checks.iter().map(|check| {
-            let at = |time: Option<_>| time.map(date).unwrap_or_default();
-            vec![
-                check.server.to_string(),
-                if check.on { "on" } else { "off" }.to_owned(),
-                check.records.to_string(),
-                at(check.first),
-                at(check.last),
-                check.anchored.to_string(),
-                match &check.broken {
-                    None if check.removed > 0 => {
-                        format!("whole, without {} older records", check.removed)
-                    }
-                    None => "whole".to_owned(),
-                    Some(_) => "NOT WHOLE".to_owned(),
-                },
-            ]
-        }));
+        rows.extend(checks.map(line));
         write_line(&table(&rows))?;
+        for gap in &trails.gaps {
+            write_line(&GapRow::from(gap).to_string())?;
+        }
     }
-    refuse_broken(&checks)
+    trails.refuse_broken()
 }
 
-/// Fails if a trail is not whole, so that scripts notice it.
-fn refuse_broken(checks: &[TrailCheck]) -> Result<()> {
-    let broken = checks.iter().filter_map(|check| {
-        let broken = check.broken.as_ref()?;
-        Some(format!("server {}, {broken}", check.server))
-    });
-    let broken: Vec<String> = broken.collect();
-    match broken.is_empty() {
-        true => Ok(()),
-        false => bail!("the audit trail is not whole: {}", broken.join("; ")),
-    }
+fn to_json(check: &TrailCheck, trails: &VerifiedTrails) -> Value {
+    let broken = check.broken.as_ref();
+    let gaps = trails.gaps.iter().filter(|gap| gap.server == check.server);
+    json!({
+        "server": check.server,
+        "member": check.is_member,
+        "handed_to": check.heir,
+        "on": check.on,
+        "records": check.records,
+        "removed": check.removed,
+        "first": check.first,
+        "last": check.last,
+        "anchored": check.anchored,
+        "checkpoint": trails.checkpoints.get(&check.server),
+        "whole": broken.is_none() && check.is_complete,
+        "first_bad_record": broken.map(|broken| broken.record),
+        "what": broken.map(|broken| &broken.what),
+        "not_covered": gaps.map(GapRow::from).collect::<Vec<_>>(),
+    })
+}
+
+fn line(check: &TrailCheck) -> Vec<String> {
+    let at = |time: Option<_>| time.map(date).unwrap_or_default();
+    let state = match (check.is_member, check.is_complete) {
+        (false, _) => "left",
+        (true, false) => "?",
+        (true, true) if check.on => "on",
+        (true, true) => "off",
+    };
+    let verdict = match (&check.broken, check.heir) {
+        (Some(_), _) => "NOT WHOLE".to_owned(),
+        _ if !check.is_complete => "MISSING".to_owned(),
+        _ if check.removed > 0 => format!("whole, without {} older records", check.removed),
+        (None, Some(heir)) => format!("whole, handed to server {}", heir.number()),
+        (None, None) => "whole".to_owned(),
+    };
+    vec![
+        check.server.number(),
+        state.to_owned(),
+        check.records.to_string(),
+        at(check.first),
+        at(check.last),
+        check.anchored.to_string(),
+        verdict,
+    ]
 }

@@ -8,34 +8,28 @@ use crate::command::client::admin_client::Target;
 use crate::command::client::metadata_client::ask_metadata;
 use crate::metadata_connection::{MEMBERS, address_book};
 use crate::role::credentials;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ca::{Credentials, Identity, Role};
 use client::RemoteMetadata;
 use futures::future::BoxFuture;
-use metadata::raft::trail::chain::{ChainBreak, ChainCheck};
+use metadata::{TrailCheck, TrailReading};
 use rpc::Channel;
 use std::collections::BTreeMap;
 use types::wire::calls::{Call, RemoteServices, Transport};
-use types::wire::metadata::{MetadataError, WallTime};
-use types::wire::trail::{AuditRecord, TrailAnchor, TrailHead, TrailPiece};
+use types::wire::metadata::MetadataError;
+use types::wire::trail::{AuditGap, AuditRecord, GapCause};
 use types::wire::{AdminService, AuditTrails};
-use types::{HostAddress, NodeId, codec};
+use types::{HostAddress, NodeId};
 
-/// What is known of one server's trail.
-pub(super) struct TrailCheck {
-    pub(super) server: u64,
-    pub(super) on: bool,
-    pub(super) records: u64,
-    pub(super) first: Option<WallTime>,
-    pub(super) last: Option<WallTime>,
-    /// How many older records were removed as planned.
-    pub(super) removed: u64,
-    /// How many of the records the log of the metadata servers vouches for.
-    pub(super) anchored: u64,
-    /// Its end, signed by the server.
-    pub(super) checkpoint: Option<String>,
-    /// What is wrong first.
-    pub(super) broken: Option<ChainBreak>,
+/// What is known of all trails.
+pub(super) struct VerifiedTrails {
+    /// One for each server that is or was a metadata server.
+    pub(super) checks: Vec<TrailCheck>,
+    pub(super) gaps: Vec<AuditGap>,
+    /// The end of each member's trail, signed by the member.
+    pub(super) checkpoints: BTreeMap<NodeId, String>,
+    /// Why trails of members could not be read.
+    pub(super) failures: Vec<String>,
 }
 
 /// Calls one server, whether it leads or not.
@@ -62,39 +56,55 @@ impl Transport for OneServer {
     }
 }
 
-/// Verifies the trails of all metadata servers, and hands each record to `take`, with the number of its server.
+/// Verifies the trails of all metadata servers, and hands each record to `take`, with the server that has recorded it.
 pub(super) fn read_trails(
     target: &Target,
     earlier: &Checkpoints,
-    mut take: impl FnMut(u64, AuditRecord),
-) -> Result<Vec<TrailCheck>> {
+    mut take: impl FnMut(NodeId, AuditRecord),
+) -> Result<VerifiedTrails> {
     let profile = target.profile()?;
     ask_metadata(target, async |servers: &RemoteMetadata| {
         let own = credentials(&profile.operator, &profile.operator, &profile.ca)?;
         let anchors = servers.trail_anchors().await;
         let anchors = anchors.context("asking for the known ends of the audit trails")?;
-        let mut checks = Vec::new();
-        for member in servers.members().await.context("asking for the servers")? {
+        let members = servers.members().await.context("asking for the members")?;
+        let all = servers.servers().await.context("asking for the servers")?;
+        let nodes: Vec<NodeId> = members.iter().map(|member| member.node).collect();
+        let mut reading = TrailReading::new(&nodes, &all, &anchors, earlier);
+        let (mut checkpoints, mut failures) = (BTreeMap::new(), Vec::new());
+        for member in members {
             let (node, address) = (member.node, &member.address);
-            let anchor = anchors.iter().find(|anchor| anchor.node == node);
-            let signed = earlier.get(&node).copied();
-            let check = read_trail(&own, node, address, anchor, signed, &mut take).await;
-            checks.push(check.with_context(|| {
-                format!("reading the audit trail of metadata server {node} at {address}")
-            })?);
+            match read_trail(&own, node, address, &mut reading, &mut take).await {
+                Ok(checkpoint) => checkpoints.extend(checkpoint.map(|text| (node, text))),
+                Err(error) => {
+                    reading.give_up(node);
+                    failures.push(format!(
+                        "reading the audit trail of metadata server {} at {address}: {error:#}",
+                        node.number()
+                    ));
+                }
+            }
         }
-        Ok(checks)
+        reading.finish();
+        let mut gaps = reading.take_gaps();
+        gaps.retain(|gap| gap.cause != GapCause::NoLabels);
+        Ok(VerifiedTrails {
+            checks: reading.into_checks(),
+            gaps,
+            checkpoints,
+            failures,
+        })
     })
 }
 
+/// Reads the trail of a member, and returns its checkpoint.
 async fn read_trail(
     own: &Credentials,
     node: NodeId,
     address: &str,
-    anchor: Option<&TrailAnchor>,
-    signed: Option<TrailHead>,
-    take: &mut impl FnMut(u64, AuditRecord),
-) -> Result<TrailCheck> {
+    reading: &mut TrailReading,
+    take: &mut impl FnMut(NodeId, AuditRecord),
+) -> Result<Option<String>> {
     let address: HostAddress = address.parse().context("reading its address")?;
     let cluster = Identity::from_certificate(&own.certificate())?.cluster;
     let peer = Identity::server(cluster, Role::Metadata, node);
@@ -102,43 +112,35 @@ async fn read_trail(
     let server = RemoteServices(OneServer(Channel::new(own, peer, addresses)?));
 
     let mut page = server.trail(None).await?;
-    let known = anchor.map(|anchor| [Some(anchor.head), anchor.lost]);
-    let known = known.into_iter().flatten().flatten();
-    let begins = anchor.map_or_else(TrailHead::default, |anchor| anchor.begins);
-    let mut check = ChainCheck::new(known.chain(signed).chain([page.head])).from(begins);
-    let mut found = TrailCheck {
-        server: node.get(),
-        removed: begins.records,
-        on: page.on,
-        records: 0,
-        first: None,
-        last: None,
-        anchored: anchor.map_or(0, |anchor| anchor.head.records),
-        checkpoint: page.checkpoint.take(),
-        broken: None,
-    };
+    reading.begin(node, &page);
+    let checkpoint = page.checkpoint.take();
     loop {
-        for piece in std::mem::take(&mut page.pieces) {
-            let broken = match &piece {
-                TrailPiece::Damage(what) => Some(check.damage(what)),
-                TrailPiece::Frame(plain) => {
-                    let (frame, broken) = check.next(plain);
-                    for record in frame.into_iter().flat_map(|frame| frame.records) {
-                        let record: AuditRecord =
-                            codec::decode(record).context("reading a record")?;
-                        found.first.get_or_insert(record.time);
-                        found.last = Some(record.time);
-                        found.records += 1;
-                        take(node.get(), record);
-                    }
-                    broken
-                }
-            };
-            found.broken = found.broken.or(broken);
+        for piece in &page.pieces {
+            reading
+                .read(node, piece, take)
+                .context("reading a record")?;
         }
         let Some(next) = page.next else { break };
         page = server.trail(Some(next)).await?;
     }
-    found.broken = found.broken.or(check.finish().err());
-    Ok(found)
+    reading.end(node);
+    Ok(checkpoint)
+}
+
+impl VerifiedTrails {
+    /// Fails if a trail is not whole or a member does not answer, so that scripts notice it.
+    pub(super) fn refuse_broken(&self) -> Result<()> {
+        let broken = self.checks.iter().filter_map(|check| {
+            let broken = check.broken.as_ref()?;
+            Some(format!("server {}, {broken}", check.server.get()))
+        });
+        let broken: Vec<String> = broken.collect();
+        ensure!(
+            broken.is_empty(),
+            "the audit trail is not whole: {}",
+            broken.join("; ")
+        );
+        ensure!(self.failures.is_empty(), "{}", self.failures.join("; "));
+        Ok(())
+    }
 }

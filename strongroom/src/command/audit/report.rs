@@ -1,182 +1,149 @@
 //! Who did what: selects records and prints them as a table, JSON or CSV.
 
 use super::super::{write_json, write_line};
-use crate::audit_row::AuditRow;
+use super::checkpoints::Checkpoints;
+use super::owner_report::ask_gateway;
+use super::reader::read_trails;
 use crate::command::client::admin_client::Target;
 use crate::command::client::label_names::all_names;
 use crate::command::output::csv_text::csv_line;
 use crate::command::output::display::{size, table};
 use anyhow::{Context, Result, ensure};
-use std::collections::HashMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use metadata::RecordSelection;
+use metadata::apply::DAY_MS;
+use metadata::raft::time::wall_now;
 use types::wire::metadata::WallTime;
-use types::wire::trail::{AuditKind, AuditRecord};
-use types::{Label, LabelCatalogue};
+use types::wire::trail::{AuditFilter, AuditRow, GapRow, parse_time};
 
 #[derive(clap::Args)]
 pub(super) struct ReportArgs {
     /// Only this object; also as versions of data sets show it
     #[arg(long, value_name = "BUCKET/KEY")]
     object: Option<String>,
-    /// Only this user, role, session of a role, or access key: `ada`, `trainer`, `trainer/job-17`, `operator 1`
+    /// Only this user, role, session of a role, or access key: `ada`, `trainer`, `trainer/job-17`, `operator 1`. A user
+    /// includes the roles that they have assumed
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// Only this bucket with its data set versions, or only one version: `corpus`, `corpus--v3`
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, visible_alias = "bucket", value_name = "NAME")]
     dataset: Option<String>,
     /// Only from then on: `2026-12-24`, `2026-12-24T18:00:00Z`, or how long ago: `90m`, `12h`, `30d`
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
+    /// Only before then, written like --since; a date includes that day
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// Only reads: objects, listings, tags, and the sources of copies
+    #[arg(long)]
+    reads: bool,
+    /// Ask a gateway as the owner of the bucket, with the access key and the endpoint that AWS clients use [default: if
+    /// there is no profile]
+    #[arg(long)]
+    as_owner: bool,
     /// Print the records as CSV
     #[arg(long)]
-    pub(super) csv: bool,
+    csv: bool,
 }
 
-/// Which records are wanted.
-#[derive(Debug, Default)]
-pub(super) struct Filter {
-    object: Option<(String, String)>,
-    user: Option<String>,
-    dataset: Option<String>,
-    since: WallTime,
+/// Prints the report, and what it cannot cover.
+pub(super) fn run(target: &Target, arguments: &ReportArgs) -> Result<()> {
+    ensure!(!(target.json && arguments.csv), "choose --json or --csv");
+    let filter = arguments.filter(wall_now())?;
+    let endpoints = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"];
+    let has_endpoint = endpoints
+        .iter()
+        .any(|name| std::env::var_os(name).is_some());
+    if arguments.as_owner || (has_endpoint && !target.file().exists()) {
+        let (rows, gaps) = ask_gateway(&filter)?;
+        print(target, arguments, rows, &gaps)?;
+        eprintln!(
+            "this report has only requests whose label your access key dominates, and no commands of operators"
+        );
+        return Ok(());
+    }
+    let mut found = RecordSelection::default();
+    let add = |server, record| found.add(server, record, |record| filter.wants(record));
+    let trails = read_trails(target, &Checkpoints::new(), add)?;
+    let gaps = trails.gaps.iter().filter(|gap| filter.suffers_from(gap));
+    let gaps: Vec<GapRow> = gaps.map(GapRow::from).collect();
+    print(
+        target,
+        arguments,
+        found.into_rows(&all_names(target)?),
+        &gaps,
+    )?;
+    trails.refuse_broken()
 }
 
-impl Filter {
-    pub(super) fn new(arguments: &ReportArgs) -> Result<Self> {
-        let object = arguments.object.as_deref().map(|object| {
+impl ReportArgs {
+    fn filter(&self, now: WallTime) -> Result<AuditFilter> {
+        let object = self.object.as_deref().map(|object| {
             let object = object.strip_prefix("s3://").unwrap_or(object);
             let (bucket, key) = object.split_once('/').context("--object is BUCKET/KEY")?;
             ensure!(!key.is_empty(), "--object is BUCKET/KEY");
             Ok((bucket.to_owned(), key.to_owned()))
         });
-        let since = arguments.since.as_deref().map(|since| {
-            parse_since(since, SystemTime::now())
-                .with_context(|| format!("--since {since} is no time such as 2026-12-24 or 30d"))
-        });
-        Ok(Self {
-            object: object.transpose()?,
-            user: arguments.user.clone(),
-            dataset: arguments.dataset.clone(),
-            since: since.transpose()?.unwrap_or(WallTime(0)),
-        })
-    }
-
-    fn wants(&self, record: &AuditRecord) -> bool {
-        let of_bucket = |name: &str| is_of(&record.bucket, name);
-        let user = &record.origin.user;
-        let is_user = |name: &str| {
-            let of_role = user.strip_prefix(name);
-            record.origin.key == name
-                || of_role.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-                || (user.is_empty() && record.caller == name)
+        let (bucket, object) = object.transpose()?.unzip();
+        let time = |option: &str, text: &Option<String>, into_day_ms| {
+            let time = text.as_deref().map(|text| {
+                parse_moment(text, now, into_day_ms).with_context(|| {
+                    format!("{option} {text} is no time such as 2026-12-24 or 30d")
+                })
+            });
+            time.transpose()
         };
-        record.time >= self.since
-            && self
-                .object
-                .as_ref()
-                .is_none_or(|(bucket, key)| of_bucket(bucket) && record.object == *key)
-            && self.dataset.as_deref().is_none_or(of_bucket)
-            && self.user.as_deref().is_none_or(is_user)
-    }
-}
-
-/// Whether a bucket is `name`, or a data set version of it.
-fn is_of(bucket: &str, name: &str) -> bool {
-    let Some(rest) = bucket.strip_prefix(name) else {
-        return false;
-    };
-    let version = rest.strip_prefix("--v");
-    rest.is_empty()
-        || version.is_some_and(|number| {
-            !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
+        let since = time("--since", &self.since, 0)?.unwrap_or_default();
+        let until = time("--until", &self.until, DAY_MS)?;
+        ensure!(
+            until.is_none_or(|until| until > since),
+            "--until must be later than --since"
+        );
+        Ok(AuditFilter {
+            buckets: bucket.into_iter().chain(self.dataset.clone()).collect(),
+            object,
+            user: self.user.clone(),
+            since,
+            until,
         })
+    }
 }
 
-/// A date, a moment, or how long ago.
-fn parse_since(text: &str, now: SystemTime) -> Option<WallTime> {
-    let millis = |time: OffsetDateTime| {
-        let millis = time.unix_timestamp_nanos() / 1_000_000;
-        u64::try_from(millis).ok().map(WallTime)
-    };
-    if let Ok(time) = OffsetDateTime::parse(text, &Rfc3339) {
-        return millis(time);
+/// A moment, how long ago, or a date. A date means the moment so far into its day.
+fn parse_moment(text: &str, now: WallTime, into_day_ms: u64) -> Option<WallTime> {
+    if let Some(time) = parse_time(text) {
+        return Some(time);
     }
-    if let Ok(day) = OffsetDateTime::parse(&format!("{text}T00:00:00Z"), &Rfc3339) {
-        return millis(day);
+    if let Some(day) = parse_time(&format!("{text}T00:00:00Z")) {
+        return Some(WallTime(day.0 + into_day_ms));
     }
-    let seconds = match text.chars().last()? {
-        'm' => 60,
-        'h' => 3600,
-        'd' => 24 * 3600,
+    let unit_ms = match text.chars().last()? {
+        'm' => 60_000,
+        'h' => 3_600_000,
+        'd' => DAY_MS,
         _ => return None,
     };
     let count: u64 = text[..text.len() - 1].parse().ok()?;
-    let ago = Duration::from_secs(count.checked_mul(seconds)?);
-    let since = now.checked_sub(ago)?.duration_since(UNIX_EPOCH).ok()?;
-    Some(WallTime(u64::try_from(since.as_millis()).ok()?))
+    now.0.checked_sub(count.checked_mul(unit_ms)?).map(WallTime)
 }
 
-/// The records that are wanted.
-pub(super) struct Report {
-    filter: Filter,
-    found: Vec<(u64, AuditRecord)>,
-    /// Of the commands among them, by server and number: why they were refused, or an empty text. `None`: not known.
-    outcomes: HashMap<(u64, u64), Option<String>>,
-}
-
-impl Report {
-    pub(super) fn new(filter: Filter) -> Self {
-        Self {
-            filter,
-            found: Vec::new(),
-            outcomes: HashMap::new(),
-        }
+/// Programs read JSON and CSV, so there the gaps go to standard error.
+fn print(
+    target: &Target,
+    arguments: &ReportArgs,
+    mut rows: Vec<AuditRow>,
+    gaps: &[GapRow],
+) -> Result<()> {
+    if arguments.reads {
+        rows.retain(|row| row.access == AuditRow::READ);
     }
-
-    pub(super) fn add(&mut self, server: u64, record: AuditRecord) {
-        match (record.kind, record.command) {
-            (AuditKind::Outcome, Some(command)) => {
-                if let Some(outcome) = self.outcomes.get_mut(&(server, command)) {
-                    *outcome = Some(record.refused);
-                }
-            }
-            (_, command) if self.filter.wants(&record) => {
-                if let Some(command) = command {
-                    self.outcomes.insert((server, command), None);
-                }
-                self.found.push((server, record));
-            }
-            _ => {}
+    if target.json {
+        write_json(&rows)?;
+    } else if arguments.csv {
+        write_line(&csv_line(AuditRow::FIELDS))?;
+        for row in &rows {
+            write_line(&csv_line(row.cells().iter().map(String::as_str)))?;
         }
-    }
-
-    pub(super) fn print(mut self, target: &Target, csv: bool) -> Result<()> {
-        self.found.sort_by_key(|(_, record)| record.time);
-        let has_labels = self
-            .found
-            .iter()
-            .any(|(_, record)| record.label != Label::default());
-        let names = match has_labels {
-            true => all_names(target)?,
-            false => LabelCatalogue::default(),
-        };
-        let rows = self.found.iter();
-        let rows: Vec<AuditRow> = rows
-            .map(|(server, record)| self.row(*server, record, &names))
-            .collect();
-        if target.json {
-            ensure!(!csv, "choose --json or --csv");
-            return write_json(&rows);
-        }
-        if csv {
-            write_line(&csv_line(AuditRow::FIELDS))?;
-            for row in &rows {
-                write_line(&csv_line(row.cells().iter().map(String::as_str)))?;
-            }
-            return Ok(());
-        }
+    } else {
         let heading = [
             "time",
             "user",
@@ -185,40 +152,41 @@ impl Report {
             "object",
             "bytes",
             "result",
+            "detail",
         ];
         let mut lines = vec![heading.map(str::to_owned).to_vec()];
         lines.extend(rows.into_iter().map(line));
-        write_line(&table(&lines))
+        write_line(&table(&lines))?;
     }
-
-    fn row(&self, server: u64, record: &AuditRecord, names: &LabelCatalogue) -> AuditRow {
-        let result = match (record.kind, record.command) {
-            (AuditKind::Command, Some(command)) => match self.outcomes.get(&(server, command)) {
-                Some(Some(refused)) => refused,
-                _ => "not known",
-            },
-            _ => &record.refused,
-        };
-        AuditRow::new(server, record, result, names)
+    for gap in gaps {
+        match target.json || arguments.csv {
+            true => eprintln!("{gap}"),
+            false => write_line(&gap.to_string())?,
+        }
     }
+    Ok(())
 }
 
 /// A row for people. Control characters in names must not reach the terminal.
 fn line(row: AuditRow) -> Vec<String> {
-    let object = match (row.bucket.is_empty(), row.object.is_empty()) {
-        (true, _) => row.detail,
-        (false, true) => row.bucket,
-        (false, false) => format!("{}/{}", row.bucket, row.object),
+    let object = match row.object.is_empty() {
+        true => row.bucket,
+        false => format!("{}/{}", row.bucket, row.object),
+    };
+    let user = match row.via.is_empty() {
+        true => row.user,
+        false => format!("{} as {}", row.via, row.user),
     };
     let bytes = row.bytes.map_or_else(String::new, size);
     let cells = [
         row.time,
-        row.user,
+        user,
         row.address,
         row.operation,
         object,
         bytes,
         row.result,
+        row.detail,
     ];
     let printable = |cell: String| {
         let shown = |character: char| match character.is_control() {
@@ -233,11 +201,10 @@ fn line(row: AuditRow) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::origin::RequestOrigin;
 
     #[test]
     fn times_are_read() {
-        let now = UNIX_EPOCH + Duration::from_secs(1_800_000_000);
+        let now = WallTime(1_800_000_000_000);
         for (text, expected) in [
             ("2026-12-24", Some(1_798_070_400_000)),
             ("2026-12-24T18:00:00Z", Some(1_798_135_200_000)),
@@ -251,79 +218,9 @@ mod tests {
             ("5 days", None),
             ("2026-13-01", None),
         ] {
-            assert_eq!(parse_since(text, now), expected.map(WallTime), "{text}");
+            assert_eq!(parse_moment(text, now, 0), expected.map(WallTime), "{text}");
         }
-    }
-
-    /// A command shows what became of it, however many others came between. Commands of different servers may have the
-    /// same number.
-    #[test]
-    fn commands_show_their_outcome() {
-        let record = |kind, command, refused: &str| AuditRecord {
-            kind,
-            command: Some(command),
-            refused: refused.into(),
-            ..AuditRecord::default()
-        };
-        let mut report = Report::new(Filter::default());
-        for command in 1..=3 {
-            report.add(4, record(AuditKind::Command, command, ""));
-        }
-        report.add(4, record(AuditKind::Outcome, 1, ""));
-        report.add(4, record(AuditKind::Outcome, 2, "no such bucket"));
-        report.add(5, record(AuditKind::Outcome, 3, ""));
-        let rows = report.found.iter();
-        let results: Vec<String> = rows
-            .map(|(server, record)| report.row(*server, record, &LabelCatalogue::default()))
-            .map(|row| row.result)
-            .collect();
-        assert_eq!(results, ["done", "no such bucket", "not known"]);
-    }
-
-    /// A record counts for its object, also when it was read through a data set version, and for its user.
-    #[test]
-    fn records_are_selected() {
-        let record = |bucket: &str, object: &str, user: &str| AuditRecord {
-            time: WallTime(5),
-            bucket: bucket.into(),
-            object: object.into(),
-            origin: RequestOrigin {
-                user: user.into(),
-                key: "AKIA".into(),
-                ..RequestOrigin::default()
-            },
-            caller: "operator 1".into(),
-            ..AuditRecord::default()
-        };
-        let object = |bucket: &str, key: &str| Filter {
-            object: Some((bucket.into(), key.into())),
-            ..Filter::default()
-        };
-        let user = |name: &str| Filter {
-            user: Some(name.into()),
-            ..Filter::default()
-        };
-        for (filter, found, expected) in [
-            (object("corpus", "a"), record("corpus", "a", "x"), true),
-            (object("corpus", "a"), record("corpus--v3", "a", "x"), true),
-            (object("corpus", "a"), record("corpus--vx", "a", "x"), false),
-            (object("corpus", "a"), record("corpus2", "a", "x"), false),
-            (object("corpus--v3", "a"), record("corpus", "a", "x"), false),
-            (object("corpus", "a"), record("corpus", "a/b", "x"), false),
-            (user("ada"), record("b", "", "ada"), true),
-            (user("trainer"), record("b", "", "trainer/job"), true),
-            (user("ad"), record("b", "", "ada"), false),
-            (user("operator 1"), record("b", "", ""), true),
-            (user("operator 1"), record("b", "", "ada"), false),
-            (user("AKIA"), record("b", "", "ada"), true),
-            (user("AKI"), record("b", "", "ada"), false),
-        ] {
-            assert_eq!(filter.wants(&found), expected, "{filter:?} {found:?}");
-        }
-        let later = Filter {
-            since: WallTime(6),
-            ..Filter::default()
-        };
-        assert!(!later.wants(&record("b", "", "x")));
+        let end = parse_moment("2026-12-23", now, DAY_MS);
+        assert_eq!(end, Some(WallTime(1_798_070_400_000)));
     }
 }
