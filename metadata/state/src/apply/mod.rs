@@ -48,6 +48,7 @@ pub use crate::apply::namespace::sessions::{
 pub use crate::apply::namespace::sweep::PARTS_PER_SWEEP;
 pub use crate::apply::namespace::target_deletion::deletion_obstacle;
 pub use crate::apply::namespace::uploads::MAX_MANIFEST_ROWS;
+pub(crate) use crate::apply::namespace::uploads::fence_uploads;
 pub use crate::apply::namespace::usage::exceeded_quota;
 pub use crate::apply::namespace::usage_count::{MAX_ROWS_PER_COUNT, MIN_ROWS_PER_COUNT};
 pub use cluster::MAX_GROUPS;

@@ -11,7 +11,7 @@
 //! not write any more. Multipart uploads end for the same reason. What is stored is sealed again in the background, as
 //! when a key is replaced. Until then, the row says which label a version of the key belongs to.
 
-use super::namespace::{next_revision, sessions, uploads};
+use super::namespace::{sessions, uploads};
 use super::{ApplyResult, cluster, level_checks};
 use crate::command::RelabelBucket;
 use crate::feature_level;
@@ -92,8 +92,7 @@ fn relabel(
     row.live_keks = vec![command.kek_version];
     row.rotated_ms = sessions::cluster_time_ms(txn)?;
     BUCKETS.put(txn, &row.bucket.id, &row);
-    let revision = next_revision(txn)?;
-    uploads::fence(txn, row.bucket.id, revision)
+    uploads::fence_uploads(txn, row.bucket.id)
 }
 
 /// The names of the bucket and of its data set versions, which have its label.

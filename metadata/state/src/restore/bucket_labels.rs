@@ -5,6 +5,7 @@
 use super::bucket_closings::{BucketInRestore, remove_setting};
 use super::bucket_report::{BucketChange, ClosedBecause};
 use super::bucket_sealer::BucketSealer;
+use crate::apply::fence_uploads;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
@@ -75,7 +76,7 @@ fn covering_label(one: &Label, other: &Label) -> Option<Label> {
     (label.dominates(one) && label.dominates(other)).then_some(label)
 }
 
-/// As the command does it: a new label comes with a new key, and the leader seals the rows again.
+/// As the command does it: a new label comes with a new key and ends all uploads. The leader seals the rows again.
 fn relabel(
     txn: &mut Txn<'_>,
     row: &mut BucketRow,
@@ -96,7 +97,7 @@ fn relabel(
     row.kek_version = version;
     row.live_keks = vec![version];
     row.rotated_ms = CLOCK.get(txn, &())?.unwrap_or_default().now_ms;
-    Ok(())
+    fence_uploads(txn, id)
 }
 
 /// Enters the names of a bucket and of its data set versions at its label. If one is taken, all get other names.

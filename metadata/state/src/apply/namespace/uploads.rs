@@ -282,13 +282,10 @@ pub(in crate::apply) fn clear_bucket(txn: &mut Txn<'_>, bucket: BucketId) -> App
     Ok(Reply::Done)
 }
 
-/// Ends the uploads into a bucket that gets another label at a revision. Their writers chose the earlier label for
+/// Ends the uploads into a bucket that gets another label. Their writers chose the earlier label for
 /// them, and nobody has seen them who decided about the new one.
-pub(in crate::apply) fn fence(
-    txn: &mut Txn<'_>,
-    bucket: BucketId,
-    before: u64,
-) -> Result<(), StoreError> {
+pub(crate) fn fence_uploads(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
+    let before = super::next_revision(txn)?;
     let first = UPLOADS.scan(txn, &bucket.bytes()).next().transpose()?;
     if first.is_some() && feature_level::of_namespace(txn)? >= feature_level::FENCED_UPLOADS {
         let next = bucket.bytes().into();
