@@ -35,7 +35,7 @@ struct Destroy {
 }
 
 #[derive(Deserialize)]
-struct RotateKey {
+struct OfBucket {
     bucket: BucketId,
 }
 
@@ -92,8 +92,12 @@ impl MetadataServer {
                 self.destruction_subjects(argument(body)?, "is cancelled")
                     .await?
             }
+            "/members/recovery/release_restored_bucket" => {
+                let bucket = decode::<OfBucket>(body)?.bucket;
+                vec![whole(bucket, "opens the bucket after a restore".to_owned())]
+            }
             "/usages/rotate_key" => {
-                first.bucket = Some(decode::<RotateKey>(body)?.bucket);
+                first.bucket = Some(decode::<OfBucket>(body)?.bucket);
                 "replaces the key of the bucket".clone_into(&mut first.text);
                 return Ok(());
             }
