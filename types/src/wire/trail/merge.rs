@@ -17,7 +17,8 @@ const WRITING_CALLS: [&str; 5] = [
 ];
 
 /// Merges the rows that have the same request, object and version. Each stays where the first of them was.
-pub fn merge_requests(rows: Vec<AuditRow>) -> Vec<AuditRow> {
+pub fn merge_requests(mut rows: Vec<AuditRow>) -> Vec<AuditRow> {
+    name_versions_of_sources(&mut rows);
     let groups = groups(&rows);
     let mut rows: Vec<Option<AuditRow>> = rows.into_iter().map(Some).collect();
     let merged = groups.into_iter().filter_map(|group| {
@@ -25,6 +26,35 @@ pub fn merge_requests(rows: Vec<AuditRow>) -> Vec<AuditRow> {
         merge(parts.collect())
     });
     merged.collect()
+}
+
+/// A copy out of a data set version looks its source up there, and then refers to the bytes in the version's bucket. Both
+/// are one read of that version.
+fn name_versions_of_sources(rows: &mut [AuditRow]) {
+    let read_of = |row: &AuditRow, bucket: &str| {
+        let [request, caller, user, key, _] = request_of(row);
+        [request, caller, user, key, bucket, &row.object].map(str::to_owned)
+    };
+    let is_source = |row: &AuditRow| row.access == AuditRow::READ && row.call.starts_with("copy_");
+    let copies: HashSet<&str> = rows
+        .iter()
+        .filter(|row| is_source(row))
+        .map(|row| row.request.as_str())
+        .collect();
+    let mut versions = HashMap::new();
+    for row in rows
+        .iter()
+        .filter(|row| !row.request.is_empty() && copies.contains(row.request.as_str()))
+    {
+        if let Some((bucket, _)) = row.bucket.rsplit_once("--v") {
+            versions.insert(read_of(row, bucket), row.bucket.clone());
+        }
+    }
+    for row in rows.iter_mut().filter(|row| is_source(row)) {
+        if let Some(version) = versions.get(&read_of(row, &row.bucket)) {
+            row.bucket.clone_from(version);
+        }
+    }
 }
 
 /// The positions of the rows that belong together.
@@ -162,6 +192,22 @@ mod tests {
             result: fields[6].into(),
             ..AuditRow::default()
         }
+    }
+
+    /// A copy out of a data set version is one read, of that version.
+    #[test]
+    fn a_copy_reads_its_version_once() {
+        let lookup = AuditRow {
+            bucket: "corpus--v1".into(),
+            ..row("1 lookup read a v 0+9 done")
+        };
+        let target = row("1 copy_object change b w - done");
+        let parts = vec![
+            lookup.clone(),
+            row("1 copy_object read a v - not shareable"),
+            target.clone(),
+        ];
+        assert_eq!(merge_requests(parts), [lookup, target]);
     }
 
     /// A request has one row for each object, which says what became of it. Other requests keep theirs.
