@@ -25,7 +25,9 @@ pub struct GatewayConfig {
     pub region: Option<String>,
     /// `bucket.domain` names a bucket for each of these domains. Path style always works.
     pub domains: Vec<String>,
-    /// Whether forms may be signed with Signature Version 2. Other requests never may.
+    /// Whether requests, presigned URLs and forms may be signed with Signature Version 2. A FIPS build refuses to start with it.
+    pub signature_v2: bool,
+    /// Whether forms alone may.
     pub signature_v2_forms: bool,
     /// Identity providers whose tokens count, with where their keys are.
     pub identity_providers: Vec<IdentityProvider>,

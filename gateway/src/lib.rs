@@ -4,9 +4,9 @@
 //!
 //! ```text
 //! http/      accepts connections, and limits their number, memory and time
-//! auth/      finds the access key, checks what s3s does not check in a signature, and decides who may do what
-//! (s3s)      checks the signature, and parses the operation and its input
-//! s3/        refuses what is not implemented, runs the operation over the crate `client`, verifies checksums (`checksum/`)
+//! auth/      verifies the signature, and has the rules of who may do what
+//! s3/        finds the operation, decides its accesses at the gate, runs it over the crate `client`, and verifies
+//!            checksums (`checksum/`)
 //! events/    keeps events about changes until their targets accept them
 //! http/      sends the response
 //! ```
@@ -31,6 +31,7 @@ mod auth;
 mod checksum;
 mod config;
 mod direct_client;
+mod error_details;
 mod events;
 mod http;
 mod iam;
@@ -60,6 +61,7 @@ pub use http::limits::Limits;
 pub use http::listener::StartError;
 pub use http::tls_endpoint::TlsEndpoint;
 pub use policy::{Finding, FindingKind};
+pub use s3::operations::operation_names;
 pub use server::{AdminServer, Gateway, GatewayAddresses};
 pub use text::{TextError, TextReader, decode_text};
 

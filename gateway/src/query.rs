@@ -1,26 +1,44 @@
 //! Queries of URLs, and percent-encoding.
 
-use http::Uri;
+/// The parameters of a query, decoded like a form: a plus is a space. Sorted by name, as signatures need them.
+#[derive(Debug, Default)]
+pub(crate) struct Query(Vec<(String, String)>);
 
-/// The parameters of a query. Names are decoded, values are as they were sent.
-pub(crate) fn query_parameters(query: &str) -> impl Iterator<Item = (String, &str)> {
-    query.split('&').map(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (percent_decode(name), value)
-    })
-}
+impl Query {
+    /// Reads the part of a URL after the question mark.
+    pub(crate) fn parse(query: Option<&str>) -> Self {
+        let decode = |text: &str| percent_decode(&text.replace('+', " "));
+        let pairs = query.unwrap_or_default().split('&');
+        let mut pairs: Vec<_> = pairs
+            .filter(|pair| !pair.is_empty())
+            .map(|pair| {
+                let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+                (decode(name), decode(value))
+            })
+            .collect();
+        pairs.sort_by(|(name, _), (other, _)| name.cmp(other));
+        Self(pairs)
+    }
 
-/// The decoded value of the first parameter with this name.
-pub(crate) fn query_parameter(uri: &Uri, name: &str) -> Option<String> {
-    let (_, value) = query_parameters(uri.query()?).find(|(known, _)| known == name)?;
-    Some(percent_decode(value))
-}
+    /// All names and values.
+    pub(crate) fn pairs(&self) -> &[(String, String)] {
+        &self.0
+    }
 
-/// Whether a query has a parameter whose name is sent exactly so, without percent-encoding.
-pub(crate) fn has_parameter(uri: &Uri, name: &str) -> bool {
-    let query = uri.query().unwrap_or_default();
-    let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
-    names.any(|known| known == name)
+    /// The values of all parameters with this name.
+    pub(crate) fn all<'q>(&'q self, name: &str) -> impl Iterator<Item = &'q str> {
+        let named = self.0.iter().filter(move |(known, _)| known == name);
+        named.map(|(_, value)| value.as_str())
+    }
+
+    /// The value of the first parameter with this name.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.all(name).next()
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.get(name).is_some()
+    }
 }
 
 /// Undoes percent-encoding. Malformed sequences stay as they are.

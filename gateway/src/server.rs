@@ -9,46 +9,27 @@ use crate::auth::authenticator::Authenticator;
 use crate::auth::identity_keys::IdentityKeys;
 use crate::auth::refusal_log::RefusalLog;
 use crate::auth::region::{DEFAULT_REGION, is_region};
-use crate::auth::signing_date;
 use crate::config::GatewayConfig;
 use crate::events::object_events::Notifications;
 use crate::http::limits::Limits;
-use crate::http::listener::{ClientConnection, HttpListener, RunningListeners, StartError};
+use crate::http::listener::{HttpListener, RunningListeners, StartError};
 use crate::http::request_body::RequestBody;
 use crate::http::tls_endpoint::TlsEndpoint;
 use crate::iam::Iam;
-use crate::s3::Adapter;
-use crate::s3::bucket::label::LabelRoute;
-use crate::s3::cors::Cors;
-use crate::s3::dataset::DatasetRoute;
-use crate::s3::encryption::customer_key::EncryptedConnection;
-use crate::s3::post::FormUploads;
-use crate::s3::request::request_guard::{RequestGuard, S3S_DOCUMENT_BYTES};
-use crate::s3::request::virtual_host::Domains;
-use crate::s3::route::batch_route::BatchRoute;
-use crate::s3::route::document_reader::DocumentReader;
-use crate::s3::route::document_route::DocumentRoute;
-use crate::s3::route::rewritten_reads::RewrittenReads;
-use crate::s3::route::routes::S3Routes;
-use crate::s3::route::service::S3Frontend;
-use crate::s3::route::settings::SettingsRoute;
+use crate::s3::frontend::S3Frontend;
+use crate::s3::protocol::virtual_host::Domains;
 use ca::PeerCertificate;
 use client::Client;
 use futures::future::BoxFuture;
 use http::Request;
 use hyper::service::service_fn;
 use hyper_util::service::TowerToHyperService;
-use s3s::config::{S3Config, S3ConfigProvider, StaticConfigProvider};
-use s3s::service::{S3Service, S3ServiceBuilder};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-
-/// s3s holds a signed chunk until its signature is checked. Longer chunks are refused.
-const MAX_SIGNED_CHUNK_BYTES: usize = 8 << 20;
 
 /// Where a gateway listens. The system has chosen each port that was configured as 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -83,58 +64,41 @@ impl Gateway {
         Box::pin(async move {
             let limits = config.limits.clone();
             let region = config.region.clone();
-            let public_buckets = config.sharing.public_buckets;
             if let Some(region) = region.as_ref().filter(|region| !is_region(region)) {
                 let region = region.clone();
                 return Err(StartError::Region { region });
             }
             let domains = Domains::new(&config.domains)
                 .map_err(|(domain, source)| StartError::Domain { domain, source })?;
-            let cors = Cors::new(Arc::clone(&client), authenticator.clone(), domains.clone());
-            let forms = FormUploads::new(
-                authenticator.clone(),
-                domains.clone(),
-                region.clone(),
-                config.signature_v2_forms,
-            );
-            let of_events = region.as_deref().unwrap_or(DEFAULT_REGION);
+            if config.signature_v2 && seal::provider::is_fips() {
+                return Err(StartError::SignatureV2);
+            }
             let datasets = Arc::clone(&client);
+            let of_events = region.as_deref().unwrap_or(DEFAULT_REGION);
             let notifications = Notifications::start(config.events.take(), &client, of_events)
                 .map_err(StartError::Events)?;
-            let s3 = build_s3_service(
-                &config,
-                client,
-                authenticator.clone(),
-                domains,
-                notifications,
-            );
             let (refusals, refusals_reported) = RefusalLog::start(authenticator.accounts());
             let identity_keys = IdentityKeys::new(std::mem::take(&mut config.identity_providers));
-            let frontend = Arc::new(S3Frontend::new(
-                s3,
-                forms,
-                Iam::new(
-                    authenticator.clone(),
-                    limits.clone(),
-                    identity_keys,
-                    refusals,
-                    region.clone(),
-                ),
-                cors,
-                region,
-                public_buckets,
+            let iam = Iam::new(
+                authenticator.clone(),
                 limits.clone(),
+                identity_keys,
+                refusals,
+                region,
+            );
+            let frontend = Arc::new(S3Frontend::new(
+                &config,
+                domains,
+                client,
+                iam,
+                notifications,
             ));
             let drain = DrainSignal::default();
             let draining = drain.clone();
-            let s3 = service_fn(move |mut request: Request<RequestBody>| {
-                let connection = request.extensions().get::<ClientConnection>();
-                if config.behind_tls_proxy || connection.is_some_and(|client| client.is_secure) {
-                    request.extensions_mut().insert(EncryptedConnection);
-                }
+            let s3 = service_fn(move |request: Request<RequestBody>| {
                 let (frontend, draining) = (Arc::clone(&frontend), draining.clone());
                 async move {
-                    let mut response = frontend.handle(request).await?;
+                    let mut response = frontend.handle(request).await;
                     draining.close_if_draining(&mut response);
                     Ok::<_, Infallible>(response)
                 }
@@ -254,52 +218,4 @@ impl AdminServer {
     pub async fn shutdown(self) {
         self.listeners.shutdown().await;
     }
-}
-
-fn build_s3_service(
-    config: &GatewayConfig,
-    client: Arc<Client>,
-    authenticator: Authenticator,
-    domains: Domains,
-    notifications: Notifications,
-) -> S3Service {
-    let mut s3s = S3Config::default();
-    s3s.aws_chunked_stream_max_chunk_size = MAX_SIGNED_CHUNK_BYTES;
-    s3s.xml_max_body_size = S3S_DOCUMENT_BYTES;
-    // Each route has limits of its own.
-    s3s.custom_route_max_body_size = None;
-    // s3s reads the body of an STS request before it checks the signature.
-    s3s.sig_v4_allowed_services = vec!["s3".into()];
-    // Otherwise `x-id` in a query would override headers: a copy could be taken for an upload.
-    s3s.operation_id_routing = false;
-    s3s.allow_post_signature = false;
-    // `signed_headers` checks it: the header may have been filled in from `Date`.
-    s3s.unsigned_amz_header_allowlist = vec![signing_date::AMZ_DATE.into()];
-    let adapter = Adapter::new(
-        client,
-        authenticator.clone(),
-        config.region.clone(),
-        config.sharing,
-        config.limits.signed_streams,
-        notifications,
-    );
-    let s3s: Arc<dyn S3ConfigProvider> = Arc::new(StaticConfigProvider::new(Arc::new(s3s)));
-    let documents = Arc::new(DocumentReader::new(config.limits.document_memory));
-    let routes = S3Routes {
-        batches: BatchRoute::new(adapter.clone(), domains.clone(), Arc::clone(&documents)),
-        documents: DocumentRoute::new(adapter.clone(), domains.clone(), documents),
-        rewritten_reads: RewrittenReads::new(adapter.clone(), domains.clone(), Arc::clone(&s3s)),
-        datasets: DatasetRoute::new(adapter.clone(), domains.clone()),
-        labels: LabelRoute::new(adapter.clone(), domains.clone(), authenticator.accounts()),
-        bucket_settings: SettingsRoute::new(adapter.clone(), domains.clone()),
-    };
-    let mut builder = S3ServiceBuilder::new(adapter);
-    builder.set_auth(authenticator);
-    builder.set_access(RequestGuard);
-    builder.set_route(routes);
-    builder.set_config(s3s);
-    if !domains.is_empty() {
-        builder.set_host(domains);
-    }
-    builder.build()
 }

@@ -29,6 +29,10 @@ pub struct Attributes {
     /// Its access control list. `None`: nobody but its owner has a permission by a list.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub acl: Option<Acl>,
+    /// Of an open multipart upload: what it was begun with, as far as policies can ask for it. Gateways write and read
+    /// this text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub begun_with: Option<String>,
 }
 
 /// The standard content headers.

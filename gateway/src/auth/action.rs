@@ -1,15 +1,13 @@
 //! The actions of S3, by the names that policies use.
 
-use crate::auth::caller::Access;
 use types::wire::metadata::ObjectVersion;
 
-/// What an operation does, and to which object.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Permission<'k> {
-    /// The action.
-    pub(crate) action: Action,
-    /// The key of the object. `None`: the bucket itself.
-    pub(crate) key: Option<&'k str>,
+/// What an operation does to a bucket or to its objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ActionKind {
+    Read,
+    /// Change or delete.
+    Write,
 }
 
 /// An action of S3.
@@ -18,41 +16,42 @@ pub(crate) struct Action {
     /// Its name in policies.
     pub(crate) name: &'static str,
     /// Whether it changes anything.
-    pub(crate) access: Access,
+    pub(crate) kind: ActionKind,
+    /// Whether only the owner of a bucket may do it, whatever policies allow to others.
+    pub(crate) is_for_owner: bool,
 }
 
 impl Action {
     /// An action that reads.
     pub(crate) const fn read(name: &'static str) -> Self {
-        let access = Access::Read;
-        Self { name, access }
+        Self {
+            name,
+            kind: ActionKind::Read,
+            is_for_owner: false,
+        }
     }
 
     /// An action that changes something.
     pub(crate) const fn write(name: &'static str) -> Self {
-        let access = Access::Write;
-        Self { name, access }
+        Self {
+            name,
+            kind: ActionKind::Write,
+            is_for_owner: false,
+        }
+    }
+
+    /// The same action, for the owner of a bucket alone.
+    pub(crate) const fn for_owner(self) -> Self {
+        Self {
+            is_for_owner: true,
+            ..self
+        }
     }
 
     /// Whether it reads or changes the policy of a bucket.
     pub(crate) fn manages_policy(self) -> bool {
-        [GET_BUCKET_POLICY, PUT_BUCKET_POLICY, DELETE_BUCKET_POLICY].contains(&self)
-    }
-
-    /// The action on an object.
-    pub(crate) fn on(self, key: &str) -> Permission<'_> {
-        Permission {
-            action: self,
-            key: Some(key),
-        }
-    }
-
-    /// The action on a bucket.
-    pub(crate) fn on_bucket(self) -> Permission<'static> {
-        Permission {
-            action: self,
-            key: None,
-        }
+        let managing = [GET_BUCKET_POLICY, PUT_BUCKET_POLICY, DELETE_BUCKET_POLICY];
+        managing.iter().any(|action| action.name == self.name)
     }
 }
 
@@ -76,6 +75,7 @@ macro_rules! actions {
 
 actions! {
     write ABORT_MULTIPART_UPLOAD = "AbortMultipartUpload";
+    write CREATE_BUCKET = "CreateBucket";
     write DELETE_BUCKET = "DeleteBucket";
     write DELETE_BUCKET_POLICY = "DeleteBucketPolicy";
     write DELETE_OBJECT = "DeleteObject";
@@ -84,7 +84,9 @@ actions! {
     write DELETE_OBJECT_VERSION_TAGGING = "DeleteObjectVersionTagging";
     read GET_BUCKET_ACL = "GetBucketAcl";
     read GET_BUCKET_LOCATION = "GetBucketLocation";
+    read GET_BUCKET_LOGGING = "GetBucketLogging";
     read GET_BUCKET_POLICY = "GetBucketPolicy";
+    read GET_BUCKET_POLICY_STATUS = "GetBucketPolicyStatus";
     read GET_BUCKET_TAGGING = "GetBucketTagging";
     read GET_BUCKET_VERSIONING = "GetBucketVersioning";
     read GET_OBJECT = "GetObject";
@@ -96,11 +98,13 @@ actions! {
     read GET_OBJECT_VERSION_ACL = "GetObjectVersionAcl";
     read GET_OBJECT_VERSION_ATTRIBUTES = "GetObjectVersionAttributes";
     read GET_OBJECT_VERSION_TAGGING = "GetObjectVersionTagging";
+    read LIST_ALL_MY_BUCKETS = "ListAllMyBuckets";
     read LIST_BUCKET = "ListBucket";
     read LIST_BUCKET_MULTIPART_UPLOADS = "ListBucketMultipartUploads";
     read LIST_BUCKET_VERSIONS = "ListBucketVersions";
     read LIST_MULTIPART_UPLOAD_PARTS = "ListMultipartUploadParts";
     write PUT_BUCKET_ACL = "PutBucketAcl";
+    write PUT_BUCKET_OWNERSHIP_CONTROLS = "PutBucketOwnershipControls";
     write PUT_BUCKET_POLICY = "PutBucketPolicy";
     write PUT_BUCKET_TAGGING = "PutBucketTagging";
     write PUT_BUCKET_VERSIONING = "PutBucketVersioning";

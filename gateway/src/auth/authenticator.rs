@@ -17,7 +17,6 @@
 use crate::auth::caller::Caller;
 use crate::auth::session_tokens::SessionTokens;
 use crate::auth::user_directory::UserDirectory;
-use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::collections::HashMap;
 use std::fmt;
@@ -36,8 +35,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Cached keys. An entry takes some hundred bytes, and anybody can send made-up ids.
 const MAX_ENTRIES: usize = 10_000;
 
-/// The access keys of the cluster. s3s takes the secrets for its signature checks from here, and compares signatures in
-/// constant time.
+/// The access keys of the cluster.
 #[derive(Clone)]
 pub struct Authenticator(Arc<CredentialCache>, Arc<UserDirectory>);
 
@@ -85,13 +83,6 @@ impl Authenticator {
 impl fmt::Debug for Authenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Authenticator(..)")
-    }
-}
-
-#[async_trait::async_trait]
-impl S3Auth for Authenticator {
-    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        Ok(self.caller(access_key).await?.secret().clone())
     }
 }
 

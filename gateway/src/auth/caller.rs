@@ -17,14 +17,6 @@ use types::wire::origin::RequestOrigin;
 use types::wire::roles::SessionCredential;
 use types::{Label, TenantId};
 
-/// What an operation does to a bucket or to its objects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Access {
-    Read,
-    /// Change or delete.
-    Write,
-}
-
 /// An active access key and its user, or the role whose session it belongs to. A role is treated like a user, whose id
 /// and name are its own.
 pub(crate) struct Caller {
@@ -252,6 +244,16 @@ impl Requester {
     pub(crate) fn standing(&self, bucket: &Bucket) -> Standing {
         match self {
             Self::User(caller) if caller.owns(bucket) => Standing::Owner,
+            Self::User(_) => Standing::User,
+            Self::Anonymous => Standing::Anonymous,
+        }
+    }
+
+    /// Who it is where no bucket exists yet. A user may create and list buckets unless a policy denies it. A role needs a
+    /// policy that allows it.
+    pub(crate) fn standing_in_account(&self) -> Standing {
+        match self {
+            Self::User(caller) if caller.role_session().is_none() => Standing::Owner,
             Self::User(_) => Standing::User,
             Self::Anonymous => Standing::Anonymous,
         }

@@ -5,17 +5,17 @@
 //! 2  an explicit denial     in the bucket's policy or a policy of the user closes
 //! 3  the session's policy   closes what it does not allow
 //! 4  the bucket's owner     may do everything
-//! 5  a grant                by a policy of the user, by the bucket's policy, or by an access control list
-//! 6  grants to everybody    count only if the operator allows public buckets, and the bucket does not block them
+//! 5  the owner alone        some actions, and every action in a bucket that a restore has closed
+//! 6  a grant                by a policy of the user, by the bucket's policy, or by an access control list
+//! 7  grants to everybody    count only if the operator allows public buckets, and the bucket does not block them
 //! ```
 //!
-//! The first rule that applies decides. [`decide`] is a function over values; `s3::access` fetches them.
+//! The first rule that applies decides. [`decide`] is a function over values; `s3::gate` fetches them.
 //!
 //! One exception to rule 2: a bucket's owner can always read, replace and delete its policy. Otherwise one wrong
 //! statement could lock everybody out for good.
 
-use crate::auth::action::Action;
-use crate::auth::caller::Access;
+use crate::auth::action::{Action, ActionKind};
 use policy::Decision;
 
 /// A caller, as seen from a bucket.
@@ -93,6 +93,8 @@ pub(crate) struct AccessCase {
     pub(crate) standing: Standing,
     pub(crate) clearance: Clearance,
     pub(crate) action: Action,
+    /// Whether the bucket is open to its owner alone.
+    pub(crate) is_owner_only: bool,
     /// What the policies of the user and of its groups say.
     pub(crate) user_policies: Decision,
     /// What the policy that limits the caller's session says. Without one, everything is allowed.
@@ -120,7 +122,7 @@ pub(crate) enum Verdict {
 pub(crate) fn decide(case: &AccessCase) -> Verdict {
     match case.clearance {
         Clearance::Hidden => return Verdict::NoSuchBucket,
-        Clearance::Read if case.action.access == Access::Write => return Verdict::Denied,
+        Clearance::Read if case.action.kind == ActionKind::Write => return Verdict::Denied,
         Clearance::Read | Clearance::Write => {}
     }
     let is_owner = case.standing == Standing::Owner;
@@ -130,6 +132,9 @@ pub(crate) fn decide(case: &AccessCase) -> Verdict {
         return Verdict::Denied;
     }
     if case.session_policy != Decision::Allow {
+        return Verdict::Denied;
+    }
+    if !is_owner && (case.is_owner_only || case.action.is_for_owner) {
         return Verdict::Denied;
     }
     if is_owner || case.user_policies == Decision::Allow {
@@ -166,12 +171,37 @@ mod tests {
             standing: Standing::User,
             clearance: Clearance::Write,
             action: GET_OBJECT,
+            is_owner_only: false,
             user_policies: Neither,
             session_policy: Allow,
             bucket_policy: Neither,
             has_public_policy: false,
             acl: AclGrant::Nothing,
             public: PublicAccess::OPEN,
+        }
+    }
+
+    /// Nothing opens to others what is for the owner alone.
+    /// Method: such a bucket and such an action, when all policies and lists allow everything.
+    #[test]
+    fn nothing_opens_what_is_for_the_owner() {
+        for (is_owner_only, action) in [(true, GET_OBJECT), (false, GET_OBJECT.for_owner())] {
+            for (standing, expected) in [
+                (Standing::Owner, Verdict::Allowed),
+                (Standing::User, Verdict::Denied),
+                (Standing::Anonymous, Verdict::Denied),
+            ] {
+                let open = AccessCase {
+                    standing,
+                    action,
+                    is_owner_only,
+                    user_policies: Allow,
+                    bucket_policy: Allow,
+                    acl: AclGrant::ToCaller,
+                    ..case()
+                };
+                assert_eq!(decide(&open), expected, "{open:?}");
+            }
         }
     }
 
@@ -199,9 +229,9 @@ mod tests {
                     clearance: Clearance::Read,
                     ..open
                 };
-                let expected = match action.access {
-                    Access::Read => Verdict::Allowed,
-                    Access::Write => Verdict::Denied,
+                let expected = match action.kind {
+                    ActionKind::Read => Verdict::Allowed,
+                    ActionKind::Write => Verdict::Denied,
                 };
                 assert_eq!(decide(&below), expected, "{below:?}");
             }

@@ -119,6 +119,7 @@ mod tests {
             Caller::from_session(&SessionCredential {
                 credential: credential.clone(),
                 role_session: role_session.map(str::to_owned),
+                via: None,
                 source_key: None,
                 policy: None,
                 issued: WallTime(1000),

@@ -1,7 +1,7 @@
 //! Checksums of bodies and objects.
 //!
-//! A client sends at most one `x-amz-checksum-*`, as a header or as a trailer that `x-amz-trailer` announces. s3s does
-//! not check either. A body that does not match is not stored.
+//! A client sends at most one `x-amz-checksum-*`, as a header or as a trailer that `x-amz-trailer` announces. A body
+//! that does not match is not stored.
 
 pub(crate) mod background;
 pub(crate) mod content_md5;
@@ -9,11 +9,10 @@ mod crc_combine;
 pub(crate) mod digest;
 pub(crate) mod multipart;
 
-use crate::http::unsigned_chunks::UnsignedTrailers;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http::{Extensions, HeaderMap, HeaderName, HeaderValue};
-use s3s::{S3Error, S3ErrorCode, S3Result, TrailingHeaders, s3_error};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 
 /// For each algorithm: its header, its name in `x-amz-sdk-checksum-algorithm`, and the length of its checksums in
@@ -84,33 +83,6 @@ pub(crate) enum DeclaredChecksum {
     Trailer(ChecksumAlgorithm),
 }
 
-/// The headers after a body in aws-chunks. They are known once the body was read.
-pub(crate) enum Trailers {
-    /// s3s has checked a signature.
-    Signed(TrailingHeaders),
-    Unsigned(UnsignedTrailers),
-    Nothing,
-}
-
-impl Trailers {
-    /// Those of a request. `signed` is what s3s knows about them.
-    pub(crate) fn of(signed: Option<TrailingHeaders>, extensions: &Extensions) -> Self {
-        match (signed, extensions.get::<UnsignedTrailers>()) {
-            (Some(signed), _) => Self::Signed(signed),
-            (None, Some(unsigned)) => Self::Unsigned(unsigned.clone()),
-            (None, None) => Self::Nothing,
-        }
-    }
-
-    fn take(self) -> HeaderMap {
-        match self {
-            Self::Signed(trailers) => trailers.take().unwrap_or_default(),
-            Self::Unsigned(trailers) => trailers.get(),
-            Self::Nothing => HeaderMap::new(),
-        }
-    }
-}
-
 impl DeclaredChecksum {
     /// Reads the headers of a request.
     ///
@@ -159,11 +131,11 @@ impl DeclaredChecksum {
     ///
     /// # Errors
     /// They differ, or the trailer is missing.
-    pub(crate) fn verify(self, computed: &Checksum, trailers: Trailers) -> S3Result<()> {
+    pub(crate) fn verify(self, computed: &Checksum, trailers: &HeaderMap) -> S3Result<()> {
         let declared = match self {
             Self::Nothing => return Ok(()),
             Self::Header(checksum) => checksum,
-            Self::Trailer(algorithm) => trailer(algorithm, &trailers.take())?,
+            Self::Trailer(algorithm) => trailer(algorithm, trailers)?,
         };
         if declared == *computed {
             return Ok(());
@@ -528,19 +500,19 @@ mod tests {
         };
         assert!(
             DeclaredChecksum::Nothing
-                .verify(&sum(1), Trailers::Nothing)
+                .verify(&sum(1), &HeaderMap::new())
                 .is_ok()
         );
         assert!(
             DeclaredChecksum::Header(sum(1))
-                .verify(&sum(1), Trailers::Nothing)
+                .verify(&sum(1), &HeaderMap::new())
                 .is_ok()
         );
         let error = DeclaredChecksum::Header(sum(2))
-            .verify(&sum(1), Trailers::Nothing)
+            .verify(&sum(1), &HeaderMap::new())
             .expect_err("differs");
         assert_eq!(*error.code(), S3ErrorCode::BadDigest);
         let declared = DeclaredChecksum::Trailer(ChecksumAlgorithm::Crc32);
-        assert!(declared.verify(&sum(1), Trailers::Nothing).is_err());
+        assert!(declared.verify(&sum(1), &HeaderMap::new()).is_err());
     }
 }

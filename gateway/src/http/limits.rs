@@ -29,9 +29,6 @@ pub struct Limits {
     pub last_request_timeout: Duration,
     /// Time for open requests to finish at shutdown.
     pub drain_timeout: Duration,
-    /// Concurrent uploads whose chunks are signed. Each holds a chunk of up to 8 MiB until its signature is checked,
-    /// outside the client's memory budget. Further uploads wait.
-    pub signed_streams: usize,
     /// Bytes of request documents at once (DeleteObjects, CompleteMultipartUpload, tags and access control lists).
     /// Parsed, they take up to sixteen times as much, outside the client's memory budget.
     pub document_memory: ByteCount,
@@ -52,7 +49,6 @@ impl Default for Limits {
             key_recheck_interval: Duration::from_secs(15),
             last_request_timeout: Duration::ZERO,
             drain_timeout: Duration::from_secs(30),
-            signed_streams: 32,
             document_memory: ByteCount::new(32 << 20),
             response_memory: ByteCount::new(128 << 20),
         }

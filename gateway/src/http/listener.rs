@@ -62,6 +62,11 @@ pub enum StartError {
         #[source]
         source: io::Error,
     },
+    /// Signature Version 2 is asked of a FIPS build.
+    #[error(
+        "s3_signature_v2 is on, but a FIPS build accepts no signatures with SHA-1: turn it off"
+    )]
+    SignatureV2,
     /// `region` cannot stand in a signature.
     #[error("the region {region:?} is not 1 to 64 letters, digits, hyphens, underscores and dots")]
     Region {

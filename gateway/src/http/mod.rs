@@ -2,10 +2,10 @@
 //!
 //! Everything that a client can hold (a connection, memory, time) is limited here. This folder knows no S3 operation.
 
-pub(crate) mod chunk_framing;
+pub(crate) mod aws_chunks;
+pub(crate) mod body_error;
 mod connection_limiter;
 mod gathered_body;
-pub(crate) mod hashed_body;
 pub(crate) mod key_revocation;
 pub(crate) mod limits;
 mod lingering;
@@ -13,5 +13,4 @@ pub(crate) mod listener;
 pub(crate) mod request_body;
 pub(crate) mod response_buffer;
 pub(crate) mod tls_endpoint;
-pub(crate) mod unsigned_chunks;
 pub(crate) mod upload_body;

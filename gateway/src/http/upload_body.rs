@@ -1,89 +1,118 @@
-//! The body of an S3 request as s3s reads it.
+//! The body of an S3 request, decoded and checked.
 //!
-//! A body must arrive fast enough, and its aws-chunks must be well-formed and signed. Small pieces are joined into
-//! larger ones. Nothing is read before s3s asks for it. hyper answers `Expect: 100-continue` at the first read, so the
-//! body of a refused request is not sent.
+//! A body must arrive fast enough, and match its hash or the signatures of its chunks. Small pieces are joined into
+//! larger ones. Nothing is read before an operation asks for it. hyper answers `Expect: 100-continue` at the first read,
+//! so the body of a refused request is not sent.
 
-use crate::auth::chunk_signatures::ChunkSignatures;
-use crate::http::chunk_framing::{ChunkFraming, FramingError};
-use crate::http::request_body::RequestBody;
+use super::aws_chunks::AwsChunks;
+use super::body_error::BodyError;
+use super::limits::Limits;
+use super::request_body::RequestBody;
 use bytes::{Bytes, BytesMut};
-use http_body::{Body, Frame, SizeHint};
+use http::HeaderMap;
+use http_body::{Body, Frame};
 use rpc::MinThroughput;
 use s3s::StdError;
+use s3s::crypto::{Checksum as _, Sha256};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use types::size::ByteCount;
 
-/// The body stood still for too long, or arrived too slowly.
-#[derive(Debug, thiserror::Error)]
-#[error("the body of the request arrived too slowly")]
-pub(crate) struct BodyStalled;
+/// How the bytes of a body are sent.
+#[derive(Default)]
+pub(crate) enum BodyEncoding {
+    #[default]
+    Plain,
+    /// As they are, and they must have this SHA-256. The second field has the hash so far.
+    Hashed([u8; 32], Box<Sha256>),
+    Chunks(Box<AwsChunks>),
+}
 
-/// The body of an S3 request.
+/// The body of an S3 request. Its last frame has the trailers of aws-chunks.
 pub(crate) struct UploadBody {
     inner: RequestBody,
     pace: MinThroughput,
-    /// Only for a body in aws-chunks.
-    framing: Option<ChunkFraming>,
-    /// Only for signed chunks whose signatures s3s cannot check.
-    signatures: Option<ChunkSignatures>,
+    /// `Plain` once the body has ended and was checked.
+    encoding: BodyEncoding,
     coalescer: Coalescer,
 }
 
+impl BodyEncoding {
+    /// A body that must have this SHA-256.
+    pub(crate) fn hashed(expected: [u8; 32]) -> Self {
+        Self::Hashed(expected, Box::new(Sha256::new()))
+    }
+
+    /// Checks that the body may end, and returns its trailers.
+    fn end(self) -> Result<Option<HeaderMap>, BodyError> {
+        match self {
+            Self::Plain => Ok(None),
+            Self::Hashed(expected, sum) => match sum.finalize() == expected {
+                true => Ok(None),
+                false => Err(BodyError::Hash),
+            },
+            Self::Chunks(chunks) => chunks.end().map(Some),
+        }
+    }
+}
+
 impl UploadBody {
-    pub(crate) fn new(
-        inner: RequestBody,
-        pace: MinThroughput,
-        framing: Option<ChunkFraming>,
-        signatures: Option<ChunkSignatures>,
-    ) -> Self {
+    pub(crate) fn new(inner: RequestBody, limits: &Limits, encoding: BodyEncoding) -> Self {
         Self {
             inner,
-            pace,
-            framing,
-            signatures,
+            pace: MinThroughput::new(limits.idle_timeout, limits.progress_bytes),
+            encoding,
             coalescer: Coalescer::default(),
         }
     }
 
     /// The next piece as it arrives, however small.
-    fn poll_inner(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
-        let polled = Pin::new(&mut self.inner).poll_frame(cx);
-        if polled.is_pending() {
+    fn poll_inner(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, StdError>> {
+        let Poll::Ready(frame) = Pin::new(&mut self.inner).poll_frame(cx) else {
             ready!(self.pace.poll_timeout(cx));
-            return Poll::Ready(Some(Err(Box::new(BodyStalled))));
+            return Poll::Ready(Err(BodyError::Stalled.into()));
+        };
+        // S3 does not use HTTP trailers.
+        let data = frame
+            .transpose()?
+            .map(|frame| frame.into_data().unwrap_or_default());
+        if let Some(data) = &data {
+            self.pace.record_progress(ByteCount::of(data));
+            metrics::counter!("strongroom_gateway_received_bytes_total")
+                .increment(data.len() as u64);
         }
-        if let Poll::Ready(Some(Ok(frame))) = &polled {
-            let data = frame.data_ref();
-            self.pace
-                .record_progress(data.map_or(ByteCount::ZERO, |data| ByteCount::of(data)));
-        }
-        polled.map_err(StdError::from)
+        Poll::Ready(Ok(data))
     }
 
-    /// The rest after the end of the body: the last small pieces, and then the trailers. Checks that the body may end.
-    fn end(&mut self) -> Option<Result<Frame<Bytes>, StdError>> {
-        if let Some(rest) = self.coalescer.flush() {
-            return Some(Ok(Frame::data(rest)));
-        }
-        if let Err(error) = self
-            .framing
-            .take()
-            .map_or(Ok(()), |framing| framing.check_end())
-        {
-            return Some(Err(error.into()));
-        }
-        let trailers = self.signatures.take()?.end();
-        Some(trailers.map(Frame::data).map_err(StdError::from))
-    }
-
-    /// Counts and checks received bytes.
-    fn check_framing(&mut self, data: &[u8]) -> Result<(), FramingError> {
-        metrics::counter!("strongroom_gateway_received_bytes_total").increment(data.len() as u64);
-        match &mut self.framing {
-            Some(framing) => framing.check(data),
-            None => Ok(()),
+    fn poll_decoded(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Option<Frame<Bytes>>, StdError>> {
+        loop {
+            if let Some(piece) = self.coalescer.next() {
+                return Poll::Ready(Ok(Some(Frame::data(piece))));
+            }
+            if let BodyEncoding::Chunks(chunks) = &mut self.encoding
+                && let Some(piece) = chunks.next()?
+            {
+                self.coalescer.add(piece);
+                continue;
+            }
+            let Some(data) = ready!(self.poll_inner(cx))? else {
+                return Poll::Ready(Ok(match self.coalescer.flush() {
+                    Some(rest) => Some(Frame::data(rest)),
+                    None => std::mem::take(&mut self.encoding)
+                        .end()?
+                        .map(Frame::trailers),
+                }));
+            };
+            if let BodyEncoding::Hashed(_, sum) = &mut self.encoding {
+                sum.update(&data);
+            }
+            match &mut self.encoding {
+                BodyEncoding::Chunks(chunks) => chunks.add(data),
+                _ => self.coalescer.add(data),
+            }
         }
     }
 }
@@ -96,51 +125,7 @@ impl Body for UploadBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
-        loop {
-            if let Some(piece) = self.coalescer.next() {
-                return Poll::Ready(Some(Ok(Frame::data(piece))));
-            }
-            match self.signatures.as_mut().map(ChunkSignatures::next) {
-                None | Some(Ok(None)) => {}
-                Some(Ok(Some(piece))) => {
-                    self.coalescer.add(piece);
-                    continue;
-                }
-                Some(Err(error)) => return Poll::Ready(Some(Err(Box::new(error)))),
-            }
-            let data = match ready!(self.poll_inner(cx)) {
-                // S3 does not use HTTP trailers.
-                Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
-                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
-                None => return Poll::Ready(self.end()),
-            };
-            if let Err(error) = self.check_framing(&data) {
-                return Poll::Ready(Some(Err(Box::new(error))));
-            }
-            match &mut self.signatures {
-                Some(signatures) => signatures.add(data),
-                None => self.coalescer.add(data),
-            }
-        }
-    }
-
-    fn is_end_stream(&self) -> bool {
-        let checked = self.framing.is_none() && self.signatures.is_none();
-        self.coalescer.buffered_bytes() == 0 && checked && self.inner.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        if self.signatures.is_some() {
-            return SizeHint::default();
-        }
-        let held = self.coalescer.buffered_bytes() as u64;
-        let inner = self.inner.size_hint();
-        let mut hint = SizeHint::new();
-        hint.set_lower(inner.lower() + held);
-        if let Some(upper) = inner.upper() {
-            hint.set_upper(upper + held);
-        }
-        hint
+        self.poll_decoded(cx).map(Result::transpose)
     }
 }
 
@@ -185,6 +170,7 @@ impl Coalescer {
         (!rest.is_empty()).then(|| rest.freeze())
     }
 
+    #[cfg(test)]
     fn buffered_bytes(&self) -> usize {
         self.small.len() + self.large.as_ref().map_or(0, Bytes::len)
     }

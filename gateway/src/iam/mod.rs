@@ -35,10 +35,12 @@ use crate::auth::authenticator::Authenticator;
 use crate::auth::caller::Caller;
 use crate::auth::identity_keys::IdentityKeys;
 use crate::auth::refusal_log::RefusalLog;
-use crate::auth::region::{DEFAULT_REGION, signing_key};
+use crate::auth::region::DEFAULT_REGION;
+use crate::auth::signature::named_key;
 use crate::http::limits::Limits;
 use crate::http::listener::ClientConnection;
 use crate::http::request_body::RequestBody;
+use crate::query::Query;
 use access::{Permissions, RequestHead};
 use answer::{Element, IamError, Listing};
 use form::Form;
@@ -182,7 +184,7 @@ impl Iam {
         let unproven = || RequestOrigin {
             request: id.to_owned(),
             operation,
-            key: signing_key(parts).unwrap_or_default(),
+            key: named_key(parts, &Query::default()).to_owned(),
             address: client_address(parts),
             ..RequestOrigin::default()
         };

@@ -1,11 +1,9 @@
 //! Checks the XML that s3s reads ([`parse`]), and corrects the XML that it writes.
 //!
 //! XML cannot contain most control characters, and a parser reads a carriage return as a line feed, which would change
-//! a key. S3 sends them as character references, such as `&#13;`. s3s can write neither: it refuses a control
-//! character, and escapes the ampersand of a reference. So each control character is *masked* by a random token before
+//! a key. S3 sends them as character references, such as `&#13;`. s3s can write neither: it passes a control
+//! character on, and escapes the ampersand of a reference. So each control character is *masked* by a random token before
 //! s3s writes the document, and *unmasked* as a reference in the finished document.
-//!
-//! Error documents also get elements that s3s does not write, such as the id of the request.
 
 mod read;
 mod schema;
@@ -61,21 +59,6 @@ pub(crate) fn unmask_control_characters(document: Bytes) -> Bytes {
     unmasked.into()
 }
 
-/// Adds elements at the end of an `<Error>` document. Other documents do not change.
-pub(crate) fn append_error_elements(document: Bytes, elements: &[(&str, &str)]) -> Bytes {
-    const END: &[u8] = b"</Error>";
-    let Some(head) = document.strip_suffix(END) else {
-        return document;
-    };
-    let mut extended = head.to_vec();
-    for (name, text) in elements {
-        let text = escape(text);
-        extended.extend_from_slice(format!("<{name}>{text}</{name}>").as_bytes());
-    }
-    extended.extend_from_slice(END);
-    extended.into()
-}
-
 /// An element with text. [`unmask_control_characters`] must follow.
 pub(crate) fn element(name: &str, text: &str) -> String {
     let text = mask_control_characters(escape(text));
@@ -111,18 +94,5 @@ mod tests {
                 Bytes::from(escaped)
             );
         }
-    }
-
-    /// Elements are added to an error document, whatever their text. Other documents do not change.
-    /// Method: one document of each kind.
-    #[test]
-    fn errors_get_more_elements() {
-        let error = Bytes::from("<Error><Code>X</Code></Error>");
-        let more = [("Range", "<&>"), ("RequestId", "17")];
-        let expected =
-            "<Error><Code>X</Code><Range>&lt;&amp;&gt;</Range><RequestId>17</RequestId></Error>";
-        assert_eq!(append_error_elements(error, &more), Bytes::from(expected));
-        let other = Bytes::from("<ListBucketResult></ListBucketResult>");
-        assert_eq!(append_error_elements(other.clone(), &more), other);
     }
 }

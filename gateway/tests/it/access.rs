@@ -144,7 +144,9 @@ async fn presigned_urls_do_what_was_signed() {
         b"x",
     )
     .await;
-    assert_eq!(reply.code(), "NotImplemented");
+    assert_eq!(reply.status, 200);
+    let stored = ask("HEAD", "/bucket/key").send(world.address).await;
+    assert_eq!(stored.header("x-amz-meta-a"), Some("1"));
 }
 
 /// Operations that are not implemented are answered `NotImplemented`.

@@ -76,6 +76,7 @@ impl World {
             admin: None,
             region: None,
             domains: Vec::new(),
+            signature_v2: false,
             signature_v2_forms: false,
             identity_providers: Vec::new(),
             events: None,

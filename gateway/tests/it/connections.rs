@@ -106,9 +106,9 @@ async fn connections_survive_refused_uploads() {
                 let _ = stream.write_all(&sent).await;
             }
             let reply = next_reply(&mut stream).await.expect("an answer");
-            // A missing length is reported first.
+            // A missing length is reported before the bucket is looked at.
             let expected = match sends {
-                Sends::InChunks if status != 403 => 411,
+                Sends::InChunks if ![403, 501].contains(&status) => 411,
                 _ => status,
             };
             assert_eq!(reply.status, expected, "{case}: {}", reply.text());

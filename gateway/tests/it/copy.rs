@@ -464,11 +464,12 @@ async fn unsigned_headers_copy_nothing() {
                 assert_eq!(outcome(&reply), is(403, "AccessDenied"), "{head}");
             }
         }
-        // The query of a presigned URL is signed, but s3s reads no headers there. So they are refused, not ignored.
-        let hoisted = request.clone().query("x-amz-copy-source", "/bucket/source");
-        let hoisted = hoisted.presigned(lab.at);
-        let reply = exchange(lab.at, hoisted.as_bytes(), b"mine").await;
-        assert_eq!(outcome(&reply), is(501, "NotImplemented"));
+        let added =
+            request
+                .presigned(lab.at)
+                .replacen('?', "?x-amz-copy-source=%2Fbucket%2Fsource&", 1);
+        let reply = exchange(lab.at, added.as_bytes(), b"mine").await;
+        assert_eq!(outcome(&reply), is(403, "SignatureDoesNotMatch"));
     }
     let signed = copy("/bucket/source", "/bucket/target")
         .head(lab.at, &now())

@@ -90,13 +90,13 @@ async fn send_until(status: u16, ask: &Ask, at: SocketAddr) {
     }
 }
 
-/// Documents that are read outside of that memory are short.
+/// The document of CreateBucket has the same limit as others.
 /// Method: a CreateBucket document, followed by spaces.
 #[tokio::test]
-async fn other_documents_are_short() {
+async fn new_buckets_have_short_documents() {
     let world = World::new().await;
     let document = "<CreateBucketConfiguration></CreateBucketConfiguration>";
-    for (blanks, status) in [(1000, 200), (100_000, 501)] {
+    for (blanks, status) in [(1000, 200), (2 << 20, 400)] {
         let create = ask("PUT", "/bucket").body(document.to_owned() + &" ".repeat(blanks));
         let reply = create.send(world.address).await;
         assert_eq!(reply.status, status, "{}", reply.text());

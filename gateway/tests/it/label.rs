@@ -328,8 +328,8 @@ async fn owners_raise_labels() {
     );
     assert_eq!(
         raise(OTHER_KEY, "low", high).await,
-        bad,
-        "this user has no such key"
+        (403, "AccessDenied".to_owned()),
+        "this user is not the owner"
     );
     for label in ["", "TOP", "level 9", "level 1 compartments 8"] {
         assert_eq!(raise(low_key, "low", label).await, bad, "{label}");

@@ -479,7 +479,7 @@ async fn hostile_names_are_answered() {
     let reply = refused.send(at).await;
     assert_eq!(
         (reply.status, reply.code().as_str()),
-        (501, "NotImplemented")
+        (400, "InvalidArgument")
     );
     assert!(reply.text().contains("x-amz-&#x01;"), "{}", reply.text());
 }

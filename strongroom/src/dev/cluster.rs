@@ -44,6 +44,7 @@ pub(crate) struct DevConfig {
     /// The domains of virtual-host requests.
     pub(crate) domains: Vec<String>,
     pub(crate) region: Option<String>,
+    pub(crate) signature_v2: bool,
     pub(crate) signature_v2_forms: bool,
     pub(crate) identity_providers: Vec<IdentityProvider>,
     pub(crate) sharing: SharingConfig,
@@ -155,6 +156,7 @@ impl DevCluster {
             region: config.region,
             sharing: config.sharing,
             domains: config.domains,
+            signature_v2: config.signature_v2,
             signature_v2_forms: config.signature_v2_forms,
             identity_providers: config.identity_providers,
             events,

@@ -95,6 +95,9 @@ pub(crate) struct Options {
     /// The region that requests must be signed for, and that buckets are in [default: whichever a client names]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_S3_REGION")]
     s3_region: Option<String>,
+    /// Accept requests, presigned URLs and forms that are signed with Signature Version 2
+    #[arg(long, env = "STRONGROOM_S3_SIGNATURE_V2")]
+    s3_signature_v2: bool,
     /// Accept uploads by form that are signed with Signature Version 2
     #[arg(long, env = "STRONGROOM_S3_SIGNATURE_V2_FORMS")]
     s3_signature_v2_forms: bool,
@@ -175,6 +178,7 @@ async fn serve(options: Options) -> Result<()> {
         certificate: certificate.map(|(certificate, key)| CertificateFiles { certificate, key }),
         domains: options.s3_domain,
         region: options.s3_region,
+        signature_v2: options.s3_signature_v2,
         signature_v2_forms: options.s3_signature_v2_forms,
         identity_providers: options.identity_provider,
         sharing: SharingConfig {

@@ -55,6 +55,7 @@ struct GatewayFile {
     s3_key: Option<PathBuf>,
     s3_domain: Option<Vec<String>>,
     s3_region: Option<String>,
+    s3_signature_v2: Option<bool>,
     s3_signature_v2_forms: Option<bool>,
     identity_provider: Option<Vec<String>>,
     public_buckets: Option<bool>,
@@ -108,6 +109,9 @@ struct GatewayArgs {
     /// The region that requests must be signed for, and that buckets are in [default: whichever a client names]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_S3_REGION")]
     s3_region: Option<String>,
+    /// Accept requests, presigned URLs and forms that are signed with Signature Version 2
+    #[arg(long, env = "STRONGROOM_S3_SIGNATURE_V2", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    s3_signature_v2: Option<bool>,
     /// Accept uploads by form that are signed with Signature Version 2 [default: false]
     #[arg(
         long,
@@ -161,6 +165,7 @@ struct GatewaySettings {
     certificate: Option<CertificateFiles>,
     domains: Vec<String>,
     region: Option<String>,
+    signature_v2: bool,
     signature_v2_forms: bool,
     identity_providers: Vec<IdentityProvider>,
     sharing: SharingConfig,
@@ -233,6 +238,10 @@ impl GatewaySettings {
             certificate,
             domains: keys.s3_domain.or(file.s3_domain).unwrap_or_default(),
             region: keys.s3_region.or(file.s3_region),
+            signature_v2: keys
+                .s3_signature_v2
+                .or(file.s3_signature_v2)
+                .unwrap_or_default(),
             signature_v2_forms: keys
                 .s3_signature_v2_forms
                 .or(file.s3_signature_v2_forms)
@@ -343,6 +352,7 @@ impl RunningGateway {
             region: config.region,
             sharing: config.sharing,
             domains: config.domains,
+            signature_v2: config.signature_v2,
             signature_v2_forms: config.signature_v2_forms,
             identity_providers: config.identity_providers,
             events: config.events,

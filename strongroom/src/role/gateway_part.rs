@@ -57,6 +57,7 @@ pub(crate) struct GatewayPartConfig {
     /// How buckets may be shared.
     pub(crate) sharing: SharingConfig,
     pub(crate) domains: Vec<String>,
+    pub(crate) signature_v2: bool,
     pub(crate) signature_v2_forms: bool,
     pub(crate) identity_providers: Vec<IdentityProvider>,
     pub(crate) events: Option<EventConfig>,
@@ -131,6 +132,7 @@ impl GatewayPart {
             region: config.region,
             sharing: config.sharing,
             domains: config.domains,
+            signature_v2: config.signature_v2,
             signature_v2_forms: config.signature_v2_forms,
             identity_providers: config.identity_providers,
             events: config.events,

@@ -257,9 +257,9 @@ impl Closings {
         assert_eq!(cors.unwrap().cors_rules().len(), 1);
         self.check_cluster(cluster);
 
-        let refused = own_request(&reader, "DELETE", "tagged", "owner-only").await;
+        let refused = own_request(&reader, "POST", "tagged", "release").await;
         assert!(refused.unwrap_err().is(403, "AccessDenied"));
-        let released = own_request(&owner, "DELETE", "tagged", "owner-only").await;
+        let released = own_request(&owner, "POST", "tagged", "release").await;
         released.unwrap();
         text(cluster, &["bucket", "release", "versions"]);
         for (bucket, expected) in [("tagged", 200), ("versions--v1", 200), ("deleted", 403)] {

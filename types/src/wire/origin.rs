@@ -1,11 +1,12 @@
 //! Who asks: what a gateway says about the requests that it serves, beside each of its calls to the metadata servers.
 //!
 //! ```text
-//! request --scope--> its work, and tasks that take `Origins::current()` along --> a call has `asked_by`
+//! permit --scope--> its call, and tasks that take `Origins::current()` along --> a call has `asked_by`
 //! ```
 //!
-//! The origin belongs to the work and is no argument, because every call needs it and only the audit reads it. It
-//! decides nothing. A call for several requests names the origin of each.
+//! A gateway's permit owns the origin, and opens a scope around each use of the data path. Below that, the origin is no
+//! argument, because every call needs it and only the audit reads it. It decides nothing.
+//! A call for several requests names the origin of each.
 
 use serde::{Deserialize, Serialize, Serializer};
 use std::cell::RefCell;

@@ -7,7 +7,7 @@
 //! A group is one task, so that an entry of a few kilobytes costs no task of its own. What always holds:
 //!
 //! - The answer has the order of the lines, and ends early only with an error.
-//! - A batch reads at most [`GROUPS_AHEAD`] groups at a time, and all batches together [`CONCURRENT_GROUPS`]. So a disk
+//! - A batch reads at most [`GROUPS_AHEAD`] groups at a time, and all batches together only a few more. So a disk
 //!   and a processor have time for small requests beside them.
 //! - The memory of a group is reserved before it is read, in order. A batch that waits for memory holds none.
 //! - While memory is short, a slow client keeps none from others. What it does not take in time is dropped, and is read
@@ -16,15 +16,15 @@
 use super::lines::{Item, Lines};
 use super::plan::{Content, Entry, Planner};
 use super::tar_writer::{END, TarWriter};
-use crate::s3::error::ToS3;
+use crate::s3::gate::RangeReader;
+use crate::s3::protocol::error::ToS3;
 use bytes::Bytes;
-use client::{Client, LocatedRange, ObjectBody, OwnedTask, ReadMemory};
+use client::{LocatedRange, ObjectBody, OwnedTask, ReadMemory};
 use futures::{Stream, StreamExt, stream};
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
 
 /// Lines that are looked up in one call.
 const LOOKED_UP_TOGETHER: usize = 64;
@@ -39,8 +39,6 @@ const MAX_WHOLE_BYTES: u64 = 4 << 20;
 const GROUPS_AHEAD: usize = 6;
 /// The memory of these groups, unless one alone needs more.
 const MEMORY_AHEAD: usize = 16 << 20;
-/// Groups that all batches read at a time. A disk refuses more than 512 reads at a time.
-pub(super) const CONCURRENT_GROUPS: usize = 8;
 /// While memory is short, this is how long a client may leave what was read for it.
 const KEPT: Duration = Duration::from_secs(1);
 /// If this is not to spare, memory is short.
@@ -49,8 +47,6 @@ const SPARE_BYTES: usize = 64 << 10;
 /// An answer that is being written.
 pub(super) struct EntryReader {
     planner: Arc<Planner>,
-    /// Permits for [`CONCURRENT_GROUPS`].
-    reads: Arc<Semaphore>,
     lines: Lines,
     lookups: VecDeque<OwnedTask<S3Result<Vec<Entry>>>>,
     /// Entries that are in no group yet.
@@ -103,10 +99,9 @@ enum LargeSource {
 }
 
 impl EntryReader {
-    pub(super) fn new(planner: Planner, lines: Lines, reads: Arc<Semaphore>) -> Self {
+    pub(super) fn new(planner: Planner, lines: Lines) -> Self {
         Self {
             planner: Arc::new(planner),
-            reads,
             lines,
             lookups: VecDeque::new(),
             entries: VecDeque::new(),
@@ -130,7 +125,7 @@ impl EntryReader {
                 self.failure = self.form_groups().await.err();
             }
             self.start_reads().await?;
-            let client = self.planner.client();
+            let ranges = &self.planner.ranges;
             let Some(first) = self.groups.front_mut() else {
                 if let Some(failure) = self.failure.take() {
                     return Err(failure);
@@ -141,7 +136,7 @@ impl EntryReader {
             };
             let piece = match first {
                 Group::Small(group) => group.next_piece().await?,
-                Group::Large(entry) => entry.next_piece(client).await?,
+                Group::Large(entry) => entry.next_piece(ranges).await?,
             };
             if piece.is_some() {
                 self.last_taken = Instant::now();
@@ -208,7 +203,7 @@ impl EntryReader {
 
     /// Starts to read groups, in order, while there is memory for them.
     async fn start_reads(&mut self) -> S3Result<()> {
-        let client = self.planner.client();
+        let ranges = &self.planner.ranges;
         let mut held = 0;
         for group in &mut self.groups {
             let Group::Small(group) = group else {
@@ -217,17 +212,14 @@ impl EntryReader {
             };
             if let ReadState::Waiting = group.state {
                 let memory = match held {
-                    0 => client
-                        .reserve_reads(group.memory)
-                        .await
-                        .map_err(ToS3::to_s3)?,
+                    0 => ranges.reserve(group.memory).await.map_err(ToS3::to_s3)?,
                     held if held + group.memory > MEMORY_AHEAD => return Ok(()),
-                    _ => match client.try_reserve_reads(group.memory) {
+                    _ => match ranges.try_reserve(group.memory) {
                         Some(memory) => memory,
                         None => return Ok(()),
                     },
                 };
-                group.start(&self.planner, &self.reads, memory);
+                group.start(&self.planner, memory);
             }
             // Also a group without data counts.
             held += group.memory.max(1);
@@ -237,8 +229,8 @@ impl EntryReader {
 
     /// Drops what was read and not taken, if others wait for the memory.
     fn release_if_idle(&mut self) {
-        let client = self.planner.client();
-        if self.last_taken.elapsed() < KEPT || client.try_reserve_reads(SPARE_BYTES).is_some() {
+        let ranges = &self.planner.ranges;
+        if self.last_taken.elapsed() < KEPT || ranges.try_reserve(SPARE_BYTES).is_some() {
             return;
         }
         for group in &mut self.groups {
@@ -287,12 +279,17 @@ fn next_group(entries: &mut VecDeque<Entry>) -> Option<Group> {
 }
 
 impl SmallGroup {
-    fn start(&mut self, planner: &Arc<Planner>, reads: &Arc<Semaphore>, memory: ReadMemory) {
+    fn start(&mut self, planner: &Arc<Planner>, memory: ReadMemory) {
         let (entries, planner) = (Arc::clone(&self.entries), Arc::clone(planner));
-        let (reads, sent) = (Arc::clone(reads), self.sent);
+        let sent = self.sent;
         self.state = ReadState::Reading(OwnedTask::spawn(async move {
-            let _permit = reads.acquire().await.expect("it is never closed");
-            let mut pieces = read_entries(planner.client(), &entries, &memory).await?;
+            let _turn = planner
+                .resources
+                .batch_reads
+                .acquire()
+                .await
+                .expect("it is never closed");
+            let mut pieces = read_entries(&planner.ranges, &entries, &memory).await?;
             pieces.drain(..sent);
             Ok(ReadGroup {
                 pieces: pieces.into(),
@@ -318,7 +315,7 @@ impl SmallGroup {
 
 /// Reads entries, and writes them as tar.
 async fn read_entries(
-    client: &Client,
+    ranges: &RangeReader,
     entries: &[Entry],
     memory: &ReadMemory,
 ) -> S3Result<Vec<Bytes>> {
@@ -327,7 +324,7 @@ async fn read_entries(
         Content::Missing(..) => None,
     });
     let located: Vec<&LocatedRange> = located.collect();
-    let data = client.read_ranges(&located, memory).await;
+    let data = ranges.read(&located, memory).await;
     let mut data = located.iter().zip(data.map_err(ToS3::to_s3)?);
     let mut tar = TarWriter::for_entries(located.iter().map(|located| located.length()));
     for entry in entries {
@@ -358,12 +355,12 @@ async fn read_entries(
 }
 
 impl LargeEntry {
-    async fn next_piece(&mut self, client: &Client) -> S3Result<Option<Bytes>> {
+    async fn next_piece(&mut self, ranges: &RangeReader) -> S3Result<Option<Bytes>> {
         let mut tar = TarWriter::for_entries([0]);
         match std::mem::replace(&mut self.source, LargeSource::Ended) {
             LargeSource::Located(located) => {
                 tar.begin(&self.name, self.length, &[]);
-                let body = client.stream_range(*located);
+                let body = ranges.stream(*located);
                 self.source = LargeSource::Open(body, self.length);
             }
             LargeSource::Open(mut body, 0) => {

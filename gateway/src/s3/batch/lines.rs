@@ -4,7 +4,7 @@
 //! kept as they were sent, and parsed again when it is their turn: parsed, they would take several times the memory.
 
 use super::MAX_LINES;
-use crate::s3::version::parse_version;
+use crate::s3::protocol::version::parse_version;
 use crate::xml;
 use bytes::Bytes;
 use s3s::{S3Error, S3ErrorCode};

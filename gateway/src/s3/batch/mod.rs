@@ -3,7 +3,6 @@
 //! ```text
 //! lines          JSON lines -> items
 //! plan           items -> ranges that the caller may read; permissions and lookups, 64 at a time
-//! members/       the range of a member in a tar shard
 //! entry_stream   ranges -> bytes, read ahead in order, with bounded memory
 //! tar_writer     bytes -> tar
 //! ```
@@ -16,106 +15,63 @@
 
 mod entry_stream;
 mod lines;
-mod members;
 mod plan;
 mod tar_writer;
 
-use crate::query::query_parameter;
-use crate::s3::error::invalid_argument;
-use crate::s3::{Adapter, bucket_name};
+use crate::auth::action::GET_OBJECT;
+use crate::auth::caller::Requester;
+use crate::checksum::DeclaredChecksum;
+use crate::s3::call::{Call, Payload};
+use crate::s3::protocol::error::invalid_argument;
+use crate::s3::protocol::request::Request;
+use crate::s3::protocol::response::{Response, typed};
 use bytes::Bytes;
-use entry_stream::{CONCURRENT_GROUPS, EntryReader};
+use entry_stream::EntryReader;
 use futures::{StreamExt, stream};
-use http::{Extensions, HeaderMap, HeaderValue, Uri, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use lines::Lines;
-use members::ShardIndexes;
 use plan::{MissingItems, Planner};
-use s3s::{Body, S3Error, S3ErrorCode, S3Response, S3Result, StdError};
+use s3s::{Body, S3Error, S3ErrorCode, S3Result, StdError, s3_error};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// The most lines of a batch.
 const MAX_LINES: usize = 100_000;
 /// The most bytes of all lines of a batch.
-pub(in crate::s3) const MAX_LINES_BYTES: usize = 16 << 20;
+const MAX_LINES_BYTES: usize = 16 << 20;
 /// A missing item among the first ones is reported with the status of the answer.
 const FOUND_FIRST: usize = 1000;
-/// Bytes of lines that are being answered. Each batch also counts [`BATCH_BYTES`] for what it has looked up.
-const LINES_MEMORY: usize = 128 << 20;
+/// The memory that a batch counts beside its lines, for what it has looked up.
 const BATCH_BYTES: usize = 128 << 10;
 /// Asks for marks instead of missing items. The parameter is for clients that cannot set headers.
 const MISSING_HEADER: &str = "x-strongroom-missing";
 const MISSING_PARAMETER: &str = "missing";
 
-/// What all batches of a gateway share.
-pub(in crate::s3) struct Batches {
-    shards: ShardIndexes,
-    reads: Arc<Semaphore>,
-    memory: Arc<Semaphore>,
-}
-
-/// A request whose lines match their checksums.
-pub(in crate::s3) struct BatchRequest {
-    /// The name of the bucket in its URL.
-    pub(in crate::s3) bucket: String,
-    pub(in crate::s3) lines: Vec<u8>,
-    pub(in crate::s3) headers: HeaderMap,
-    pub(in crate::s3) uri: Uri,
-    pub(in crate::s3) extensions: Extensions,
-}
-
-impl Default for Batches {
-    fn default() -> Self {
-        Self {
-            shards: ShardIndexes::default(),
-            reads: Arc::new(Semaphore::new(CONCURRENT_GROUPS)),
-            memory: Arc::new(Semaphore::new(LINES_MEMORY)),
-        }
+pub(crate) async fn get(call: &Call, payload: Payload) -> S3Result<Response> {
+    let missing = missing_items(&call.request)?;
+    if let Requester::Anonymous = call.gate.requester() {
+        // Who has no key may send lines only if the bucket could answer them.
+        call.gate
+            .check_possible(&*call.bucket().await?, GET_OBJECT, None)
+            .await?;
     }
-}
-
-impl BatchRequest {
-    /// What becomes of missing items.
-    ///
-    /// # Errors
-    /// The request has a parameter that means nothing here.
-    fn missing_items(&self) -> S3Result<MissingItems> {
-        let parameter = query_parameter(&self.uri, MISSING_PARAMETER);
-        let header = self.headers.get(MISSING_HEADER);
-        let asked = parameter.as_deref().map(str::as_bytes);
-        match asked.or(header.map(HeaderValue::as_bytes)) {
-            None => Ok(MissingItems::Fail),
-            Some(b"mark") => Ok(MissingItems::Mark),
-            Some(_) => Err(invalid_argument(
-                MISSING_PARAMETER,
-                "The only value for missing items is \"mark\".",
-            )),
-        }
-    }
-}
-
-/// Answers a batch.
-pub(in crate::s3) async fn get(
-    adapter: &Adapter,
-    request: BatchRequest,
-) -> S3Result<S3Response<Body>> {
-    let missing = request.missing_items()?;
-    let memory = Arc::clone(&adapter.batches.memory);
-    let bytes = u32::try_from(request.lines.len() + BATCH_BYTES).unwrap_or(u32::MAX);
-    let memory = memory.try_acquire_many_owned(bytes);
+    let declared = DeclaredChecksum::from_headers(call.request.headers())?;
+    let read = call
+        .long_document(payload, declared, MAX_LINES_BYTES)
+        .await
+        .map_err(|error| match error.code() {
+            S3ErrorCode::EntityTooLarge => s3_error!(
+                EntityTooLarge,
+                "The lines of a batch have at most {} MiB.",
+                MAX_LINES_BYTES >> 20
+            ),
+            _ => error,
+        })?;
+    let bytes = u32::try_from(read.bytes.len() + BATCH_BYTES).unwrap_or(u32::MAX);
+    let memory = Arc::clone(&call.resources.batch_memory).try_acquire_many_owned(bytes);
     let memory = memory.map_err(|_| S3ErrorCode::SlowDown)?;
-    let lines = Lines::check(request.lines.into())?;
-    let requester = adapter.requester(&request.extensions).await?;
-    let planner = Planner::new(
-        adapter.clone(),
-        request.extensions,
-        requester,
-        bucket_name(request.bucket)?,
-        missing,
-    );
-    let mut reader = EntryReader::new(planner, lines, Arc::clone(&adapter.batches.reads));
+    let lines = Lines::check(read.into_bytes().into())?;
+    let mut reader = EntryReader::new(Planner::new(call, missing)?, lines);
     if missing == MissingItems::Fail {
         reader.find_first(FOUND_FIRST).await?;
     }
@@ -129,10 +85,25 @@ pub(in crate::s3) async fn get(
             let _ = &memory;
             span.in_scope(|| frame(piece))
         });
-    let kind = HeaderValue::from_static("application/x-tar");
-    let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, kind)]);
-    let body = Body::http_body_unsync(StreamBody::new(pieces));
-    Ok(S3Response::with_headers(body, headers))
+    Ok(typed(
+        "application/x-tar",
+        Body::http_body_unsync(StreamBody::new(pieces)),
+    ))
+}
+
+/// What a request wants for missing items.
+fn missing_items(request: &Request) -> S3Result<MissingItems> {
+    match request
+        .parameter(MISSING_PARAMETER)?
+        .or(request.header(MISSING_HEADER)?)
+    {
+        None => Ok(MissingItems::Fail),
+        Some("mark") => Ok(MissingItems::Mark),
+        Some(_) => Err(invalid_argument(
+            MISSING_PARAMETER,
+            "The only value for missing items is \"mark\".",
+        )),
+    }
 }
 
 fn frame(piece: Result<Bytes, S3Error>) -> Result<Frame<Bytes>, StdError> {

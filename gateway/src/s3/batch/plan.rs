@@ -1,25 +1,23 @@
 //! From items to ranges that can be read: permissions first, then all lookups in one call.
 //!
-//! To the caller, what it may not read does not exist, in bytes and as far as possible in time. So such an object is
-//! looked up like any other, without its keys, and the answer is the one for a missing object.
+//! To the caller, what it may not read does not exist. Such an object is not looked up, so the time of the answer does not
+//! tell whether it exists. The audit has it as refused.
 
 use super::lines::{Item, Wanted};
-use super::members::{MemberError, ShardIndex, ShardName};
-use crate::auth::caller::Requester;
-use crate::s3::Adapter;
-use crate::s3::access::BucketReader;
-use crate::s3::error::{ToS3, custom_error, range_not_satisfiable};
-use crate::s3::version::version_in;
-use crate::xml;
-use client::{Client, GetError, LocatedRange, WantedRange};
-use futures::future::{join_all, try_join_all};
-use http::{Extensions, StatusCode};
+use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, versioned};
+use crate::s3::call::{Call, Resources};
+use crate::s3::gate::{Access, Gate, Object, Permit, RangeReader, Sight};
+use crate::s3::members::{MemberError, ShardIndex};
+use crate::s3::protocol::error::{ToS3, custom_error, range_not_satisfiable};
+use client::{GetError, LocatedRange};
+use futures::future::join_all;
+use http::StatusCode;
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use std::collections::HashMap;
 use std::sync::Arc;
 use types::BucketName;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{LookupRange, ObjectVersion};
+use types::wire::metadata::LookupRange;
 
 /// How often a member is looked up if its shard is replaced meanwhile.
 const MAX_ATTEMPTS: usize = 4;
@@ -48,47 +46,34 @@ pub(super) enum Content {
 
 /// Finds the items of one request.
 pub(super) struct Planner {
-    adapter: Adapter,
-    /// The extensions of the request.
-    request: Extensions,
-    requester: Requester,
+    gate: Gate,
+    pub(super) ranges: RangeReader,
+    pub(super) resources: Arc<Resources>,
     /// The bucket of items that name none.
     bucket: BucketName,
     missing: MissingItems,
-    /// The buckets that were resolved. `None`: it does not exist for the caller.
-    buckets: tokio::sync::Mutex<HashMap<BucketName, Option<Arc<BucketReader>>>>,
+    /// The buckets that were looked for.
+    buckets: tokio::sync::Mutex<HashMap<BucketName, Sight>>,
 }
 
-/// An item in a bucket that the caller sees.
+/// An item that the caller may read.
 struct Target<'i> {
     item: &'i Item,
-    reader: Arc<BucketReader>,
-    version: Option<ObjectVersion>,
-    may_read: bool,
+    permit: Permit<Object>,
     /// The index of the shard, if the item is a member and an index is known.
     index: Option<Arc<ShardIndex>>,
 }
 
 impl Planner {
-    pub(super) fn new(
-        adapter: Adapter,
-        request: Extensions,
-        requester: Requester,
-        bucket: BucketName,
-        missing: MissingItems,
-    ) -> Self {
-        Self {
-            adapter,
-            request,
-            requester,
-            bucket,
+    pub(super) fn new(call: &Call, missing: MissingItems) -> S3Result<Self> {
+        Ok(Self {
+            gate: call.gate.clone(),
+            ranges: call.gate.range_reader(),
+            resources: Arc::clone(&call.resources),
+            bucket: call.request.bucket()?,
             missing,
             buckets: tokio::sync::Mutex::default(),
-        }
-    }
-
-    pub(super) fn client(&self) -> &Client {
-        &self.adapter.client
+        })
     }
 
     /// Finds items. The entries are in the same order.
@@ -96,80 +81,78 @@ impl Planner {
     /// # Errors
     /// An item is missing and missing items fail the batch, or the cluster does not answer.
     pub(super) async fn plan(&self, items: &[Item]) -> S3Result<Vec<Entry>> {
-        let mut targets = Vec::with_capacity(items.len());
-        for item in items {
-            targets.push(self.target(item).await?);
-        }
-        let permissions = targets.iter_mut().flatten().map(async |target| {
-            let (key, version) = (&target.item.key, target.item.version);
-            let allowed = self
-                .adapter
-                .may_read(&self.request, &target.reader, key, version);
-            target.may_read = allowed.await?;
-            Ok::<_, S3Error>(())
+        let targets = join_all(items.iter().map(|item| self.target(item))).await;
+        let ranges = targets
+            .iter()
+            .flatten()
+            .filter_map(|target| Some((&target.permit, target.range()?)));
+        let ranges: Vec<_> = ranges.collect();
+        let mut located = self.ranges.locate(&ranges).await.into_iter();
+        let answers = targets.into_iter().map(|target| {
+            let answer = target
+                .as_ref()
+                .ok()
+                .and_then(Target::range)
+                .and_then(|_| located.next());
+            async move {
+                let target = target?;
+                match self.check(&target, answer).await {
+                    Err(error) => Err(target.permit.record_closed_key(error).await),
+                    found => found,
+                }
+            }
         });
-        try_join_all(permissions).await?;
-        let found = self.locate(&targets).await;
-        let entries = items.iter().zip(found);
-        entries
+        let found = join_all(answers.collect::<Vec<_>>()).await;
+        items
+            .iter()
+            .zip(found)
             .map(|(item, found)| self.entry(item, found))
             .collect()
     }
 
-    /// `Err` in it: the item does not exist, whatever the caller may read.
-    async fn target<'i>(&self, item: &'i Item) -> S3Result<Result<Target<'i>, S3Error>> {
+    /// Decides an item.
+    async fn target<'i>(&self, item: &'i Item) -> S3Result<Target<'i>> {
         let name = item.bucket.as_ref().unwrap_or(&self.bucket);
-        let mut buckets = self.buckets.lock().await;
-        let reader = match buckets.get(name) {
-            Some(known) => known.clone(),
-            None => {
-                let found = self.adapter.bucket_reader(&self.requester, name).await?;
-                let found = found.map(Arc::new);
-                buckets.insert(name.clone(), found.clone());
-                found
-            }
+        let bucket = match self.look_for(name).await? {
+            Sight::Seen(bucket) => bucket,
+            Sight::Hidden => return Err(self.gate.refuse_hidden(name, item.key.as_str()).await),
+            Sight::Nothing => return Err(S3ErrorCode::NoSuchBucket.into()),
         };
-        let Some(reader) = reader else {
-            return Ok(Err(S3ErrorCode::NoSuchBucket.into()));
+        let object = Object {
+            key: item.key.clone(),
+            version: item.version,
         };
-        let version = match version_in(&reader.bucket, item.version) {
-            Ok(version) => version,
-            Err(_) => return Ok(Err(absent(item))),
+        let access = Access::new(
+            versioned(GET_OBJECT, GET_OBJECT_VERSION, item.version),
+            object,
+        );
+        let permit = self
+            .gate
+            .permit_item(&bucket, access)
+            .await
+            .map_err(|error| match error.code() {
+                S3ErrorCode::AccessDenied => absent(item),
+                _ => error,
+            })?;
+        let index = match item.wanted {
+            Wanted::Member(_) => self.resources.shards.known(&permit),
+            Wanted::Range(_) => None,
         };
-        let mut target = Target {
+        Ok(Target {
             item,
-            reader,
-            version,
-            may_read: false,
-            index: None,
-        };
-        if let Wanted::Member(_) = item.wanted {
-            target.index = self.adapter.batches.shards.known(&target.shard());
-        }
-        Ok(Ok(target))
+            permit,
+            index,
+        })
     }
 
-    async fn locate(
-        &self,
-        targets: &[Result<Target<'_>, S3Error>],
-    ) -> Vec<Result<LocatedRange, S3Error>> {
-        let client = &self.adapter.client;
-        let ranges = targets.iter().flatten().filter_map(Target::range);
-        let ranges: Vec<WantedRange<'_>> = ranges.collect();
-        let mut located = client.locate(&ranges).await.into_iter();
-        let answers = targets.iter().map(|target| {
-            let answer = match target {
-                Ok(target) if target.range().is_some() => located.next(),
-                _ => None,
-            };
-            async move {
-                match target {
-                    Ok(target) => self.check(target, answer).await,
-                    Err(missing) => Err(copy_of(missing)),
-                }
-            }
-        });
-        join_all(answers.collect::<Vec<_>>()).await
+    async fn look_for(&self, name: &BucketName) -> S3Result<Sight> {
+        let mut buckets = self.buckets.lock().await;
+        if let Some(known) = buckets.get(name) {
+            return Ok(known.clone());
+        }
+        let found = Box::pin(self.gate.look_for(name)).await?;
+        buckets.insert(name.clone(), found.clone());
+        Ok(found)
     }
 
     /// Checks the answer to a lookup. Members whose shard is not indexed, or was replaced, are looked up here.
@@ -179,9 +162,6 @@ impl Planner {
         answer: Option<Result<LocatedRange, GetError>>,
     ) -> Result<LocatedRange, S3Error> {
         let item = target.item;
-        if !target.may_read {
-            return Err(absent(item));
-        }
         let located = match (answer, &item.wanted) {
             // The shard is shorter than the one that was indexed.
             (Some(Err(GetError::RangeNotSatisfiable { .. })), Wanted::Member(_)) => None,
@@ -213,11 +193,12 @@ impl Planner {
         member: &str,
         mut outdated: Option<types::VersionId>,
     ) -> Result<LocatedRange, S3Error> {
-        let (client, bucket) = (&self.adapter.client, &target.reader.bucket);
-        let shard = target.shard();
         for _ in 0..MAX_ATTEMPTS {
-            let indexes = &self.adapter.batches.shards;
-            let index = indexes.renewed(client, bucket, &shard, outdated).await;
+            let index = self
+                .resources
+                .shards
+                .renewed(&target.permit, outdated)
+                .await;
             let index = index.map_err(|error| match error.code() {
                 S3ErrorCode::NoSuchKey
                 | S3ErrorCode::NoSuchVersion
@@ -225,8 +206,11 @@ impl Planner {
                 _ => error,
             })?;
             let found = index.member(member);
-            let wanted = target.wanted_range(found.map_or(LookupRange::Nothing, lookup_range));
-            let located = client.locate(&[wanted]).await.pop();
+            let wanted = (
+                &target.permit,
+                found.map_or(LookupRange::Nothing, lookup_range),
+            );
+            let located = self.ranges.locate(&[wanted]).await.pop();
             match located.expect("there is an answer to each lookup") {
                 Ok(located) if located.version == index.version => {
                     return found.map(|_| located).map_err(member_refusal);
@@ -266,18 +250,9 @@ impl Planner {
 }
 
 impl Target<'_> {
-    fn shard(&self) -> ShardName {
-        ShardName {
-            bucket: self.reader.bucket.id,
-            key: self.item.key.clone(),
-            version: self.version,
-        }
-    }
-
     /// What to look up. `None`: the shard has to be indexed first.
-    fn range(&self) -> Option<WantedRange<'_>> {
-        let range = match &self.item.wanted {
-            _ if !self.may_read => LookupRange::Nothing,
+    fn range(&self) -> Option<LookupRange> {
+        Some(match &self.item.wanted {
             Wanted::Range(LookupRange::Range(_, ByteCount::ZERO)) => LookupRange::Nothing,
             Wanted::Range(range) => *range,
             // If there is no such member, the version still has to be checked.
@@ -285,17 +260,7 @@ impl Target<'_> {
                 let member = self.index.as_ref()?.member(member);
                 member.map_or(LookupRange::Nothing, lookup_range)
             }
-        };
-        Some(self.wanted_range(range))
-    }
-
-    fn wanted_range(&self, range: LookupRange) -> WantedRange<'_> {
-        WantedRange {
-            bucket: &self.reader.bucket,
-            key: self.item.key.clone(),
-            version: self.version,
-            range,
-        }
+        })
     }
 }
 
@@ -349,11 +314,6 @@ fn refusal(item: &Item, error: GetError) -> S3Error {
     }
 }
 
-/// An error as the same one again, without its headers.
-fn copy_of(error: &S3Error) -> S3Error {
-    S3Error::new(error.code().clone())
-}
-
 /// The error for a batch that fails because of an item.
 fn failure(item: &Item, error: &S3Error, status: StatusCode) -> S3Error {
     let text = match error.code() {
@@ -364,10 +324,10 @@ fn failure(item: &Item, error: &S3Error, status: StatusCode) -> S3Error {
         _ => error.message().unwrap_or("The item cannot be read."),
     };
     let (line, key) = (item.line, item.key.as_str());
-    let text = xml::mask_control_characters(match &item.wanted {
+    let text = match &item.wanted {
         Wanted::Member(member) => format!("{text} Line {line}, key {key}, member {member}"),
         Wanted::Range(_) => format!("{text} Line {line}, key {key}"),
-    });
+    };
     let mut failure = S3Error::with_message(error.code().clone(), text);
     failure.set_status_code(status);
     failure

@@ -8,8 +8,8 @@
 //! and delimiter. With others, or if it was changed, it is refused instead of returning a wrong page. It protects no
 //! secret: a client that may list a bucket may begin anywhere.
 
-use crate::s3::Adapter;
-use crate::s3::error::{ToS3, invalid_argument};
+use crate::s3::gate::{Listing, Permit};
+use crate::s3::protocol::error::invalid_argument;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use s3s::S3Result;
@@ -23,7 +23,7 @@ const BY_NAME_LEVEL: u32 = 7;
 
 /// How the hash of a token names the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::s3) enum TokenVersion {
+pub(crate) enum TokenVersion {
     /// By its id. Ids count the buckets of all labels, and a client can find the id by trying.
     ById = 1,
     /// By its name.
@@ -32,17 +32,16 @@ pub(in crate::s3) enum TokenVersion {
 
 impl TokenVersion {
     /// The newest version that every gateway of the cluster reads.
-    pub(in crate::s3) async fn in_use(adapter: &Adapter) -> S3Result<Self> {
-        match adapter.client.has_feature_level(BY_NAME_LEVEL).await {
-            Ok(true) => Ok(Self::ByName),
-            Ok(false) => Ok(Self::ById),
-            Err(error) => Err(error.to_s3()),
-        }
+    pub(crate) async fn in_use(permit: &Permit<Listing>) -> S3Result<Self> {
+        Ok(match permit.has_feature_level(BY_NAME_LEVEL).await? {
+            true => Self::ByName,
+            false => Self::ById,
+        })
     }
 }
 
 /// Writes and reads the tokens of one listing.
-pub(in crate::s3) struct ContinuationTokens {
+pub(crate) struct ContinuationTokens {
     id: BucketId,
     name: Vec<u8>,
     /// Prefix and delimiter.
@@ -51,7 +50,7 @@ pub(in crate::s3) struct ContinuationTokens {
 
 impl ContinuationTokens {
     /// The tokens for the listing of the bucket with this id and name.
-    pub(in crate::s3) fn new(
+    pub(crate) fn new(
         (id, name): (BucketId, &str),
         prefix: Option<&str>,
         delimiter: Option<&str>,
@@ -67,7 +66,7 @@ impl ContinuationTokens {
     }
 
     /// The token for the page after the entry `last`.
-    pub(in crate::s3) fn write(&self, last: &str, version: TokenVersion) -> String {
+    pub(crate) fn write(&self, last: &str, version: TokenVersion) -> String {
         let hash = self.hash(last, version);
         URL_SAFE_NO_PAD.encode([&[version as u8], &hash[..], last.as_bytes()].concat())
     }
@@ -76,7 +75,7 @@ impl ContinuationTokens {
     ///
     /// # Errors
     /// The token does not belong to this listing.
-    pub(in crate::s3) fn read(&self, token: &str, in_use: TokenVersion) -> S3Result<String> {
+    pub(crate) fn read(&self, token: &str, in_use: TokenVersion) -> S3Result<String> {
         let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
         self.last_entry(&bytes, in_use).ok_or_else(|| {
             invalid_argument(

@@ -1,9 +1,9 @@
 //! Entries of listings, as responses show them.
 
 use crate::checksum;
-use crate::s3::access::Owners;
-use crate::s3::headers::timestamp;
-use crate::s3::paging::KeyEncoding;
+use crate::s3::protocol::headers::timestamp;
+use crate::s3::protocol::paging::KeyEncoding;
+use crate::s3::sharing::Owners;
 use s3s::dto::{ChecksumAlgorithm, ChecksumType, CommonPrefix, ETag, Object, ObjectStorageClass};
 use types::ObjectKey;
 use types::attributes::{self, ChecksumKind};

@@ -1,7 +1,7 @@
 //! Settings of S3 that have one state here. Setting one to that state succeeds, and everything else is refused: the
 //! message says what is off, and what to use instead.
 
-use crate::s3::request::document::Document;
+use crate::s3::protocol::document::Document;
 use s3s::dto::{
     AbacStatus, AccelerateConfiguration, BucketLoggingStatus, ReplicationConfiguration,
     RequestPaymentConfiguration, WebsiteConfiguration,
@@ -9,7 +9,7 @@ use s3s::dto::{
 use s3s::{S3Error, S3ErrorCode, S3Result};
 
 /// Accepts `Disabled`.
-pub(in crate::s3) fn check_abac(document: &Document) -> S3Result<()> {
+pub(crate) fn check_abac(document: &Document) -> S3Result<()> {
     let asked: AbacStatus = document.parse()?;
     let status = asked.status.as_ref().map(|status| status.as_str());
     accept(
@@ -19,7 +19,7 @@ pub(in crate::s3) fn check_abac(document: &Document) -> S3Result<()> {
 }
 
 /// Accepts `Suspended`.
-pub(in crate::s3) fn check_acceleration(document: &Document) -> S3Result<()> {
+pub(crate) fn check_acceleration(document: &Document) -> S3Result<()> {
     let asked: AccelerateConfiguration = document.parse()?;
     let status = asked.status.as_ref().map(|status| status.as_str());
     accept(
@@ -29,7 +29,7 @@ pub(in crate::s3) fn check_acceleration(document: &Document) -> S3Result<()> {
 }
 
 /// Accepts a document without a target.
-pub(in crate::s3) fn check_logging(document: &Document) -> S3Result<()> {
+pub(crate) fn check_logging(document: &Document) -> S3Result<()> {
     let asked: BucketLoggingStatus = document.parse()?;
     accept(
         asked.logging_enabled.is_none(),
@@ -38,7 +38,7 @@ pub(in crate::s3) fn check_logging(document: &Document) -> S3Result<()> {
 }
 
 /// Accepts `BucketOwner`.
-pub(in crate::s3) fn check_request_payment(document: &Document) -> S3Result<()> {
+pub(crate) fn check_request_payment(document: &Document) -> S3Result<()> {
     let asked: RequestPaymentConfiguration = document.parse()?;
     accept(
         only(Some(asked.payer.as_str()), "BucketOwner", "Requester")?,
@@ -47,7 +47,7 @@ pub(in crate::s3) fn check_request_payment(document: &Document) -> S3Result<()> 
 }
 
 /// Accepts nothing: a replication has at least one rule.
-pub(in crate::s3) fn refuse_replication(document: &Document) -> S3Result<()> {
+pub(crate) fn refuse_replication(document: &Document) -> S3Result<()> {
     document.parse::<ReplicationConfiguration>()?;
     accept(
         false,
@@ -56,7 +56,7 @@ pub(in crate::s3) fn refuse_replication(document: &Document) -> S3Result<()> {
 }
 
 /// Accepts nothing: a website has at least one page.
-pub(in crate::s3) fn refuse_website(document: &Document) -> S3Result<()> {
+pub(crate) fn refuse_website(document: &Document) -> S3Result<()> {
     document.parse::<WebsiteConfiguration>()?;
     accept(
         false,
@@ -65,7 +65,7 @@ pub(in crate::s3) fn refuse_website(document: &Document) -> S3Result<()> {
 }
 
 /// Accepts nothing.
-pub(in crate::s3) fn refuse_analytics(_: &Document) -> S3Result<()> {
+pub(crate) fn refuse_analytics(_: &Document) -> S3Result<()> {
     accept(
         false,
         "Storage class analysis is off, because there is one storage class.",
@@ -73,7 +73,7 @@ pub(in crate::s3) fn refuse_analytics(_: &Document) -> S3Result<()> {
 }
 
 /// Accepts nothing.
-pub(in crate::s3) fn refuse_inventory(_: &Document) -> S3Result<()> {
+pub(crate) fn refuse_inventory(_: &Document) -> S3Result<()> {
     accept(
         false,
         "Inventories are off. List the objects with ListObjectsV2 or ListObjectVersions.",
@@ -81,7 +81,7 @@ pub(in crate::s3) fn refuse_inventory(_: &Document) -> S3Result<()> {
 }
 
 /// Accepts nothing.
-pub(in crate::s3) fn refuse_metrics(_: &Document) -> S3Result<()> {
+pub(crate) fn refuse_metrics(_: &Document) -> S3Result<()> {
     accept(
         false,
         "Request metrics of buckets are off. The operator's monitoring has those of each gateway.",
@@ -89,7 +89,7 @@ pub(in crate::s3) fn refuse_metrics(_: &Document) -> S3Result<()> {
 }
 
 /// Accepts nothing.
-pub(in crate::s3) fn refuse_tiering(_: &Document) -> S3Result<()> {
+pub(crate) fn refuse_tiering(_: &Document) -> S3Result<()> {
     accept(
         false,
         "Intelligent tiering is off, because there is one storage class.",

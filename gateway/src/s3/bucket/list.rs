@@ -1,32 +1,30 @@
 //! ListObjectsV2 and ListObjects: pages of a bucket, in byte order of the keys.
 //!
-//! The metadata service finds the entries. This file turns a request into a [`ListObjects`] call, and its page into a
+//! The metadata service finds the entries. This file turns a request into a call, and its page into a
 //! response. [`ContinuationTokens`] say where the next page begins.
 
 use super::continuation_token::{ContinuationTokens, TokenVersion};
 use super::entry::EntryFormat;
-use crate::auth::action::LIST_BUCKET;
-use crate::s3::Adapter;
-use crate::s3::access::Owners;
-use crate::s3::error::{ToS3, invalid_argument};
-use crate::s3::paging::{KeyEncoding, MAX_PAGE_ENTRIES, page_limit};
-use http::Extensions;
-use s3s::dto::{
-    CommonPrefix, ListObjectsInput, ListObjectsOutput, ListObjectsV2Input, ListObjectsV2Output,
-    Object, OptionalObjectAttributes,
-};
-use s3s::{S3Request, S3Response, S3Result};
-use types::wire::metadata::{Bucket, ListEntry, ListObjects, ListPage};
+use crate::auth::action::{Action, LIST_BUCKET};
+use crate::s3::call::Call;
+use crate::s3::gate::{Access, Listing, Permit};
+use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::paging::{KeyEncoding, MAX_PAGE_ENTRIES, page_limit};
+use crate::s3::protocol::response::{self, Response};
+use crate::s3::sharing::Owners;
+use crate::xml;
+use s3s::S3Result;
+use s3s::dto::{CommonPrefix, ListObjectsOutput, ListObjectsV2Output, Object};
+use types::wire::metadata::{ListEntry, ListPage};
 
 /// The only optional attribute of S3. Nothing is archived here, so no object has it.
 const RESTORE_STATUS: &str = "RestoreStatus";
 
-/// What both operations ask for.
-struct ListRequest {
-    prefix: Option<String>,
-    delimiter: Option<String>,
-    after: Option<String>,
-    limit: i32,
+/// A listing of objects or versions that is allowed.
+pub(super) struct ListRequest {
+    pub(super) permit: Permit<Listing>,
+    pub(super) encoding: KeyEncoding,
+    pub(super) limit: i32,
 }
 
 /// What both operations answer.
@@ -37,130 +35,122 @@ struct ListResponse {
     last: Option<String>,
 }
 
-pub(in crate::s3) async fn list_v2(
-    adapter: &Adapter,
-    request: S3Request<ListObjectsV2Input>,
-) -> S3Result<S3Response<ListObjectsV2Output>> {
-    let input = request.input;
-    let encoding = KeyEncoding::of(input.encoding_type.as_ref())?;
-    let limit = page_limit(input.max_keys, "maxKeys")?;
-    check_optional_attributes(input.optional_object_attributes.as_deref())?;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            LIST_BUCKET.on_bucket(),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
-        .await?;
-    let shows_owners = (input.fetch_owner == Some(true)).then_some(&request.extensions);
-    let delimiter = input.delimiter.filter(|text| !text.is_empty());
-    let named = (bucket.id, bucket.name.as_str());
-    let tokens = ContinuationTokens::new(named, input.prefix.as_deref(), delimiter.as_deref());
-    let after = match input.continuation_token.as_deref() {
-        None | Some("") => input.start_after.clone(),
-        Some(token) => Some(tokens.read(token, TokenVersion::in_use(adapter).await?)?),
+pub(crate) async fn list_v2(call: &Call) -> S3Result<Response> {
+    let request = &call.request;
+    let (token, start_after) = (
+        request.parameter("continuation-token")?,
+        request.parameter("start-after")?,
+    );
+    let shows_owners = request.parsed_parameter("fetch-owner")?.unwrap_or(false);
+    let list = ListRequest::of(call, LIST_BUCKET).await?;
+    let (permit, encoding) = (&list.permit, list.encoding);
+    let (
+        bucket,
+        Listing {
+            prefix, delimiter, ..
+        },
+    ) = (permit.bucket(), permit.target());
+    let delimiter = delimiter.as_deref().filter(|text| !text.is_empty());
+    let tokens = ContinuationTokens::new(
+        (bucket.id, bucket.name.as_str()),
+        prefix.as_deref(),
+        delimiter,
+    );
+    let after = match token {
+        None | Some("") => request.text("start-after")?,
+        Some(token) => Some(tokens.read(token, TokenVersion::in_use(permit).await?)?),
     };
-    let query = ListRequest {
-        prefix: input.prefix.clone(),
-        delimiter: delimiter.clone(),
-        after,
-        limit,
-    };
-    let page = list_page(adapter, &bucket, query, encoding, shows_owners).await?;
+    let page = list.page(after, shows_owners).await?;
     let count = page.objects.len() + page.prefixes.len();
     let next_continuation_token = match &page.last {
-        Some(last) => Some(tokens.write(last, TokenVersion::in_use(adapter).await?)),
+        Some(last) => Some(tokens.write(last, TokenVersion::in_use(permit).await?)),
         None => None,
     };
-    Ok(S3Response::new(ListObjectsV2Output {
-        name: Some(bucket.name.into()),
-        prefix: Some(encoding.write(input.prefix.unwrap_or_default())),
-        delimiter: delimiter.map(|text| encoding.write(text)),
-        max_keys: Some(limit),
+    response::xml(&ListObjectsV2Output {
+        name: Some(bucket.name.to_string()),
+        prefix: Some(encoding.write(list.prefix())),
+        delimiter: list.shown_delimiter(),
+        max_keys: Some(list.limit),
         key_count: Some(i32::try_from(count).unwrap_or(MAX_PAGE_ENTRIES)),
-        continuation_token: input.continuation_token,
-        start_after: input.start_after.map(|text| encoding.write(text)),
-        encoding_type: input.encoding_type,
+        continuation_token: token.map(|token| xml::mask_control_characters(token.to_owned())),
+        start_after: start_after.map(|text| encoding.write(text.to_owned())),
+        encoding_type: encoding.name(),
         is_truncated: Some(page.last.is_some()),
         next_continuation_token,
         contents: Some(page.objects),
         common_prefixes: Some(page.prefixes),
         ..Default::default()
-    }))
+    })
 }
 
-pub(in crate::s3) async fn list_v1(
-    adapter: &Adapter,
-    request: S3Request<ListObjectsInput>,
-) -> S3Result<S3Response<ListObjectsOutput>> {
-    let input = request.input;
-    let encoding = KeyEncoding::of(input.encoding_type.as_ref())?;
-    let limit = page_limit(input.max_keys, "maxKeys")?;
-    check_optional_attributes(input.optional_object_attributes.as_deref())?;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            LIST_BUCKET.on_bucket(),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
-        .await?;
-    let delimiter = input.delimiter.filter(|text| !text.is_empty());
-    let query = ListRequest {
-        prefix: input.prefix.clone(),
-        delimiter: delimiter.clone(),
-        after: input.marker.clone(),
-        limit,
-    };
-    let shows_owners = Some(&request.extensions);
-    let page = list_page(adapter, &bucket, query, encoding, shows_owners).await?;
-    // Without a delimiter, clients use the last key as marker, and S3 does not repeat it.
-    let truncated = page.last.is_some();
-    let next = page.last.filter(|_| delimiter.is_some());
-    Ok(S3Response::new(ListObjectsOutput {
-        name: Some(bucket.name.into()),
-        prefix: Some(encoding.write_sparingly(input.prefix.unwrap_or_default())),
-        marker: Some(encoding.write(input.marker.unwrap_or_default())),
-        delimiter: delimiter.map(|text| encoding.write(text)),
-        max_keys: Some(limit),
-        encoding_type: input.encoding_type,
-        is_truncated: Some(truncated),
-        next_marker: next.map(|last| encoding.write(last)),
+pub(crate) async fn list_v1(call: &Call) -> S3Result<Response> {
+    let marker = call.request.text("marker")?;
+    let list = ListRequest::of(call, LIST_BUCKET).await?;
+    let page = list.page(marker.clone(), true).await?;
+    let (encoding, delimiter) = (list.encoding, list.shown_delimiter());
+    response::xml(&ListObjectsOutput {
+        name: Some(list.permit.bucket().name.to_string()),
+        prefix: Some(encoding.write_sparingly(list.prefix())),
+        marker: Some(encoding.write(marker.unwrap_or_default())),
+        max_keys: Some(list.limit),
+        encoding_type: encoding.name(),
+        is_truncated: Some(page.last.is_some()),
+        // Without a delimiter, clients use the last key as marker, and S3 does not repeat it.
+        next_marker: page
+            .last
+            .filter(|_| delimiter.is_some())
+            .map(|last| encoding.write(last)),
+        delimiter,
         contents: Some(page.objects),
         common_prefixes: Some(page.prefixes),
         ..Default::default()
-    }))
+    })
 }
 
-/// `shows_owners`: the extensions of a request that wants to see the owners of the objects.
-async fn list_page(
-    adapter: &Adapter,
-    bucket: &Bucket,
-    query: ListRequest,
-    encoding: KeyEncoding,
-    shows_owners: Option<&Extensions>,
-) -> S3Result<ListResponse> {
-    let some = |text: Option<String>| text.filter(|text| !text.is_empty());
-    let page = adapter
-        .client
-        .list(ListObjects {
-            bucket: bucket.id,
-            prefix: query.prefix.unwrap_or_default(),
-            delimiter: query.delimiter,
-            after: some(query.after),
-            limit: query.limit.unsigned_abs(),
+impl ListRequest {
+    pub(super) async fn of(call: &Call, action: Action) -> S3Result<Self> {
+        let listing = call.listing("max-keys")?;
+        check_optional_attributes(
+            &call
+                .request
+                .header_list("x-amz-optional-object-attributes")?,
+        )?;
+        Ok(Self {
+            encoding: KeyEncoding::of(call.request.parameter("encoding-type")?)?,
+            limit: page_limit(listing.max_keys, "maxKeys")?,
+            permit: call.permit(Access::new(action, listing)).await?,
         })
-        .await
-        .map_err(ToS3::to_s3)?;
-    let owners = match shows_owners {
-        Some(request) => {
-            let named = page.entries.iter().filter_map(owner_of);
-            Some(adapter.owners(request, bucket, named).await?)
-        }
-        None => None,
-    };
-    Ok(to_response(page, encoding, owners.as_ref()))
+    }
+
+    pub(super) fn prefix(&self) -> String {
+        self.permit.target().prefix.clone().unwrap_or_default()
+    }
+
+    pub(super) fn shown_delimiter(&self) -> Option<String> {
+        let delimiter = self.permit.target().delimiter.clone();
+        delimiter
+            .filter(|text| !text.is_empty())
+            .map(|text| self.encoding.write(text))
+    }
+
+    async fn page(&self, after: Option<String>, shows_owners: bool) -> S3Result<ListResponse> {
+        let page = self
+            .permit
+            .objects(after, self.limit.unsigned_abs())
+            .await
+            .map_err(ToS3::to_s3)?;
+        let owners = match shows_owners {
+            true => Some(
+                Owners::find(
+                    &self.permit,
+                    page.entries.iter().filter_map(owner_of).collect(),
+                )
+                .await?,
+            ),
+            false => None,
+        };
+        Ok(to_response(page, self.encoding, owners.as_ref()))
+    }
 }
 
 fn to_response(page: ListPage, encoding: KeyEncoding, owners: Option<&Owners>) -> ListResponse {
@@ -204,12 +194,8 @@ fn owner_of(entry: &ListEntry) -> Option<&str> {
 }
 
 /// Checks the names of optional attributes.
-pub(super) fn check_optional_attributes(
-    asked: Option<&[OptionalObjectAttributes]>,
-) -> S3Result<()> {
-    let names = asked.unwrap_or_default().iter();
-    let mut names = names.flat_map(|names| names.as_str().split(','));
-    if names.all(|name| name.trim() == RESTORE_STATUS) {
+fn check_optional_attributes(names: &[&str]) -> S3Result<()> {
+    if names.iter().all(|name| *name == RESTORE_STATUS) {
         return Ok(());
     }
     Err(invalid_argument(
@@ -269,12 +255,11 @@ mod tests {
             (&["Colour"], false),
             (&["RestoreStatus,Colour"], false),
         ] {
-            let asked = names
-                .iter()
-                .map(|name| OptionalObjectAttributes::from_static(name));
-            let asked: Vec<_> = asked.collect();
+            let name = "x-amz-optional-object-attributes";
+            let headers: Vec<_> = names.iter().map(|value| (name, *value)).collect();
+            let request = crate::s3::protocol::request::Request::example("/", &headers);
             assert_eq!(
-                check_optional_attributes(Some(&asked)).is_ok(),
+                check_optional_attributes(&request.header_list(name).expect("text")).is_ok(),
                 known,
                 "{names:?}"
             );

@@ -9,71 +9,54 @@
 //! all delete markers first. So the document is written here.
 
 use super::entry::EntryFormat;
-use super::list::check_optional_attributes;
+use super::list::ListRequest;
 use crate::auth::action::LIST_BUCKET_VERSIONS;
-use crate::s3::Adapter;
-use crate::s3::access::Owners;
-use crate::s3::error::{ToS3, invalid_argument};
-use crate::s3::paging::{KeyEncoding, page_limit};
-use crate::s3::request::document::{NAMESPACE, ReplacementDocument, serialize};
-use crate::s3::version::{parse_version, version_text};
-use client::ListError;
-use s3s::dto::{ListObjectVersionsInput, ListObjectVersionsOutput, Object};
+use crate::s3::call::Call;
+use crate::s3::protocol::document::NAMESPACE;
+use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::paging::KeyEncoding;
+use crate::s3::protocol::response::{self, Response};
+use crate::s3::protocol::version::parse_version;
+use crate::s3::protocol::version_headers::version_text;
+use crate::s3::sharing::Owners;
+use s3s::S3Result;
+use s3s::dto::{ListObjectVersionsOutput, Object};
 use s3s::xml::{SerResult, Serialize, SerializeContent, Serializer};
-use s3s::{S3Request, S3Response, S3Result};
 use std::io::Write;
 use types::VersionId;
 use types::wire::metadata::{
-    Bucket, ListEntry, ListObjects, ListPage, ListVersions, ObjectVersion, VersionEntry,
-    VersionPage, VersionPosition, Versioning,
+    ListEntry, ListPage, ObjectVersion, VersionEntry, VersionPage, VersionPosition, Versioning,
 };
 
-pub(in crate::s3) async fn list(
-    adapter: &Adapter,
-    request: S3Request<ListObjectVersionsInput>,
-) -> S3Result<S3Response<ListObjectVersionsOutput>> {
-    let input = request.input;
-    let encoding = KeyEncoding::of(input.encoding_type.as_ref())?;
-    let limit = page_limit(input.max_keys, "maxKeys")?;
-    check_optional_attributes(input.optional_object_attributes.as_deref())?;
-    let version_marker = input.version_id_marker.filter(|text| !text.is_empty());
-    let key_marker = input.key_marker.filter(|text| !text.is_empty());
+pub(crate) async fn list(call: &Call) -> S3Result<Response> {
+    let (key_marker, version_marker) = (
+        call.request.text("key-marker")?,
+        call.request.text("version-id-marker")?,
+    );
     let after = parse_markers(key_marker.as_deref(), version_marker.as_deref())?;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            LIST_BUCKET_VERSIONS.on_bucket(),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
-        .await?;
-    let delimiter = input.delimiter.filter(|text| !text.is_empty());
-    let query = ListVersions {
-        bucket: bucket.id,
-        prefix: input.prefix.clone().unwrap_or_default(),
-        delimiter: delimiter.clone(),
-        after,
-        limit: limit.unsigned_abs(),
+    let list = ListRequest::of(call, LIST_BUCKET_VERSIONS).await?;
+    let (permit, encoding, limit) = (&list.permit, list.encoding, list.limit.unsigned_abs());
+    let page = match permit.bucket().versioning {
+        Versioning::Unversioned => permit
+            .objects(after.map(|position| position.key), limit)
+            .await
+            .map(only_versions),
+        _ => permit.versions(after, limit).await,
     };
-    let page = find_page(adapter, &bucket, query).await;
     let page = page.map_err(ToS3::to_s3)?;
-    let named = page.entries.iter().filter_map(owner_of);
-    let owners = adapter.owners(&request.extensions, &bucket, named).await?;
+    let owners = Owners::find(permit, page.entries.iter().filter_map(owner_of).collect()).await?;
     let listing = Listing::new(page, encoding, &owners);
     let fields = ListObjectVersionsOutput {
-        name: Some(bucket.name.into()),
-        prefix: Some(encoding.write(input.prefix.unwrap_or_default())),
-        delimiter: delimiter.map(|text| encoding.write(text)),
+        name: Some(permit.bucket().name.to_string()),
+        prefix: Some(encoding.write(list.prefix())),
+        delimiter: list.shown_delimiter(),
         key_marker: Some(encoding.write(key_marker.unwrap_or_default())),
         version_id_marker: Some(version_marker.unwrap_or_default()),
-        max_keys: Some(limit),
-        encoding_type: input.encoding_type,
+        max_keys: Some(list.limit),
+        encoding_type: encoding.name(),
         ..listing.fields
     };
-    let document = serialize(&Listing { fields, ..listing })?;
-    let mut response = S3Response::new(ListObjectVersionsOutput::default());
-    response.extensions.insert(ReplacementDocument(document));
-    Ok(response)
+    response::xml(&Listing { fields, ..listing })
 }
 
 /// The document of a response.
@@ -131,24 +114,6 @@ fn parse_markers(key: Option<&str>, version: Option<&str>) -> S3Result<Option<Ve
             version,
         })),
     }
-}
-
-async fn find_page(
-    adapter: &Adapter,
-    bucket: &Bucket,
-    query: ListVersions,
-) -> Result<VersionPage, ListError> {
-    if bucket.versioning != Versioning::Unversioned {
-        return adapter.client.list_versions(query).await;
-    }
-    let objects = adapter.client.list(ListObjects {
-        bucket: query.bucket,
-        prefix: query.prefix,
-        delimiter: query.delimiter,
-        after: query.after.map(|position| position.key),
-        limit: query.limit,
-    });
-    objects.await.map(only_versions)
 }
 
 /// The owner of a version, if it is not the owner of the bucket.
@@ -267,6 +232,7 @@ fn position(entry: &VersionEntry, id: Option<VersionId>) -> Option<VersionPositi
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::s3::protocol::document::serialize;
     use s3s::dto::Owner;
     use types::ObjectKey;
     use types::size::ByteCount;

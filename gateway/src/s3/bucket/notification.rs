@@ -3,7 +3,7 @@
 //! The owner of a bucket names a target by its ARN. Where it is, only the operator configures.
 
 use crate::events::rules::NotificationRule;
-use crate::s3::request::document::{Document, serialize_text};
+use crate::s3::protocol::document::{Document, serialize_text};
 use crate::xml;
 use s3s::dto::NotificationConfiguration;
 use s3s::{S3ErrorCode, S3Result, s3_error};
@@ -39,7 +39,7 @@ const OTHER_EVENTS: [&str; 8] = [
 ///
 /// # Errors
 /// It is not a notification configuration, or asks for something that is not implemented.
-pub(in crate::s3) fn check(document: &Document) -> S3Result<String> {
+pub(crate) fn check(document: &Document) -> S3Result<String> {
     let mut asked: NotificationConfiguration = document.parse()?;
     let is_some = |count: Option<usize>| count.is_some_and(|count| count > 0);
     if asked.event_bridge_configuration.is_some()

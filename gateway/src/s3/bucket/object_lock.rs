@@ -1,51 +1,43 @@
 //! GetObjectLockConfiguration and PutObjectLockConfiguration: whether versions in a bucket can be locked, and for how
 //! long new ones are.
 
-use crate::auth::action::GET_BUCKET_OBJECT_LOCK_CONFIGURATION;
-use crate::s3::Adapter;
-use crate::s3::error::{ToS3, custom_error};
-use crate::s3::request::document::Document;
+use crate::auth::action::{
+    GET_BUCKET_OBJECT_LOCK_CONFIGURATION, PUT_BUCKET_OBJECT_LOCK_CONFIGURATION,
+};
+use crate::s3::call::{Call, Payload};
+use crate::s3::gate::{Access, Whole};
+use crate::s3::protocol::error::{ToS3, custom_error};
+use crate::s3::protocol::lock::{mode_name, parse_mode};
+use crate::s3::protocol::response::{Response, ok, xml};
 use http::StatusCode;
 use s3s::dto::{
-    DefaultRetention as DefaultRetentionElement, GetObjectLockConfigurationInput,
-    GetObjectLockConfigurationOutput, ObjectLockConfiguration, ObjectLockEnabled,
+    DefaultRetention as DefaultRetentionElement, ObjectLockConfiguration, ObjectLockEnabled,
     ObjectLockRetentionMode, ObjectLockRule,
 };
-use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
-use types::wire::metadata::{BucketLock, DefaultRetention, RetentionMode, RetentionPeriod};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use types::wire::metadata::{BucketLock, DefaultRetention, RetentionPeriod};
 
-pub(in crate::s3) async fn get(
-    adapter: &Adapter,
-    request: S3Request<GetObjectLockConfigurationInput>,
-) -> S3Result<S3Response<GetObjectLockConfigurationOutput>> {
-    let input = request.input;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            GET_BUCKET_OBJECT_LOCK_CONFIGURATION.on_bucket(),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
+pub(crate) async fn get(call: &Call) -> S3Result<Response> {
+    let permit = call
+        .permit(Access::new(GET_BUCKET_OBJECT_LOCK_CONFIGURATION, Whole))
         .await?;
-    let lock = bucket.lock.ok_or_else(|| {
+    let lock = permit.bucket().lock.ok_or_else(|| {
         s3_error!(
             ObjectLockConfigurationNotFoundError,
             "Object Lock configuration does not exist for this bucket"
         )
     })?;
-    Ok(S3Response::new(GetObjectLockConfigurationOutput {
-        object_lock_configuration: Some(configuration(lock)),
-    }))
+    xml(&configuration(lock))
 }
 
 /// PutObjectLockConfiguration. It also gives a bucket its object lock, if the bucket keeps versions.
-pub(in crate::s3) async fn put(adapter: &Adapter, document: &Document) -> S3Result<()> {
-    let lock = requested_lock(&document.parse()?)?;
-    adapter
-        .client
-        .set_bucket_lock(&document.bucket, lock)
-        .await
-        .map_err(ToS3::to_s3)
+pub(crate) async fn put(call: &Call, payload: Payload) -> S3Result<Response> {
+    let permit = call
+        .permit(Access::new(PUT_BUCKET_OBJECT_LOCK_CONFIGURATION, Whole))
+        .await?;
+    let lock = requested_lock(&call.document(payload).await?.parse()?)?;
+    permit.set_lock(lock).await.map_err(ToS3::to_s3)?;
+    Ok(ok())
 }
 
 /// What a document asks for.
@@ -83,23 +75,6 @@ fn invalid_period() -> S3Error {
         "InvalidRetentionPeriod",
         "The retention period must be a positive number of days or years, and at most 100 years.",
     )
-}
-
-/// The mode with this name in S3.
-pub(in crate::s3) fn parse_mode(name: &str) -> Option<RetentionMode> {
-    match name {
-        "GOVERNANCE" => Some(RetentionMode::Governance),
-        "COMPLIANCE" => Some(RetentionMode::Compliance),
-        _ => None,
-    }
-}
-
-/// The name of a mode in S3.
-pub(in crate::s3) fn mode_name(mode: RetentionMode) -> &'static str {
-    match mode {
-        RetentionMode::Governance => "GOVERNANCE",
-        RetentionMode::Compliance => "COMPLIANCE",
-    }
 }
 
 fn configuration(lock: BucketLock) -> ObjectLockConfiguration {

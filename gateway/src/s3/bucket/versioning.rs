@@ -1,45 +1,39 @@
 //! GetBucketVersioning and PutBucketVersioning: whether a bucket keeps the versions that are replaced or deleted.
 
-use crate::auth::action::GET_BUCKET_VERSIONING;
-use crate::s3::Adapter;
-use crate::s3::error::ToS3;
-use crate::s3::request::document::Document;
+use crate::auth::action::{GET_BUCKET_VERSIONING, PUT_BUCKET_VERSIONING};
+use crate::s3::call::{Call, Payload};
+use crate::s3::gate::{Access, Whole};
+use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::response::{Response, ok, xml};
 use client::BucketError;
 use s3s::dto::{
-    BucketVersioningStatus, GetBucketVersioningInput, GetBucketVersioningOutput, MFADelete,
-    VersioningConfiguration,
+    BucketVersioningStatus, GetBucketVersioningOutput, MFADelete, VersioningConfiguration,
 };
-use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::wire::metadata::{MetadataError, Versioning};
 
-pub(in crate::s3) async fn get(
-    adapter: &Adapter,
-    request: S3Request<GetBucketVersioningInput>,
-) -> S3Result<S3Response<GetBucketVersioningOutput>> {
-    let input = request.input;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            GET_BUCKET_VERSIONING.on_bucket(),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
+pub(crate) async fn get(call: &Call) -> S3Result<Response> {
+    let permit = call
+        .permit(Access::new(GET_BUCKET_VERSIONING, Whole))
         .await?;
-    let status = match bucket.versioning {
+    let status = match permit.bucket().versioning {
         Versioning::Enabled => Some(BucketVersioningStatus::ENABLED),
         Versioning::Suspended => Some(BucketVersioningStatus::SUSPENDED),
         _ => None,
     };
-    Ok(S3Response::new(GetBucketVersioningOutput {
+    xml(&GetBucketVersioningOutput {
         status: status.map(BucketVersioningStatus::from_static),
         mfa_delete: None,
-    }))
+    })
 }
 
-/// PutBucketVersioning.
-pub(in crate::s3) async fn put(adapter: &Adapter, document: &Document) -> S3Result<()> {
-    let versioning = requested_versioning(document.parse()?)?;
-    let set = adapter.client.set_versioning(&document.bucket, versioning);
+pub(crate) async fn put(call: &Call, payload: Payload) -> S3Result<Response> {
+    let permit = call
+        .permit(Access::new(PUT_BUCKET_VERSIONING, Whole))
+        .await?;
+    let set = permit.set_versioning(requested_versioning(
+        call.document(payload).await?.parse()?,
+    )?);
     set.await.map_err(|error| match error {
         // Terraform knows this text. Then it leaves the versioning as it is, and goes on to delete the bucket.
         BucketError::Refused(MetadataError::LockNeedsVersions) => s3_error!(
@@ -47,7 +41,8 @@ pub(in crate::s3) async fn put(adapter: &Adapter, document: &Document) -> S3Resu
             "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."
         ),
         error => error.to_s3(),
-    })
+    })?;
+    Ok(ok())
 }
 
 /// What a document asks for.

@@ -11,32 +11,37 @@
 //! copy of an object onto itself replaces only the version from which it was made. If the request names the version to
 //! copy, it replaces any: clients restore an older version this way.
 
-use super::copy_source::{CopySourceObject, check_copy_length, copy_stream};
-use crate::auth::action::PUT_OBJECT;
+use super::copy_source::{
+    COPY_SOURCE, CopySourceObject, SourceName, check_copy_length, copy_stream,
+};
+use crate::auth::action::{
+    GET_OBJECT_TAGGING, GET_OBJECT_VERSION_TAGGING, PUT_OBJECT, PUT_OBJECT_TAGGING, versioned,
+};
 use crate::checksum;
 use crate::events::object_events::{ObjectChange, ObjectState};
-use crate::s3::access::InDocument;
-use crate::s3::checksum_fields::fill_checksums;
-use crate::s3::encryption::new_object::{NewEncryption, is_named};
-use crate::s3::error::{ToS3, invalid_argument};
-use crate::s3::headers::timestamp;
-use crate::s3::object::lock::{self, LockHeaders};
-use crate::s3::object::tagging::read_tags;
-use crate::s3::object::{condition, tagging};
-use crate::s3::version::version_text;
-use crate::s3::{Adapter, MAX_ATTEMPTS, acquire_permit, headers, object_key};
+use crate::s3::call::{Call, MAX_ATTEMPTS, take_turn};
+use crate::s3::gate::{Access, Change, Need, Object, SeenBucket};
+use crate::s3::object::new_object::{NewObject, RequestedObject, precheck};
+use crate::s3::protocol::acl::RequestedAcl;
+use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::condition::{commit_error, creation_condition};
+use crate::s3::protocol::encryption::{Method, is_named};
+use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::headers::timestamp;
+use crate::s3::protocol::response::{Response, WithHeaders, xml};
+use crate::s3::protocol::version_headers::version_text;
 use client::{ObjectHead, PutError, StoredObject};
-use http::Extensions;
-use s3s::dto::{
-    ChecksumType, CopyObjectInput, CopyObjectOutput, CopyObjectResult, ETag, MetadataDirective,
-    TaggingDirective,
-};
-use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use s3s::dto::{ChecksumType, CopyObjectResult, ETag};
+use s3s::{S3ErrorCode, S3Result, s3_error};
+use std::sync::Arc;
+use types::Attributes;
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::encryption::ObjectEncryption;
 use types::size::ByteCount;
-use types::wire::metadata::{Bucket, LookupRange, ObjectLock, Tags, Versioning, WriteCondition};
-use types::{Attributes, ObjectKey};
+use types::wire::metadata::{LookupRange, Tags, Versioning, WriteCondition};
+
+const METADATA_DIRECTIVE: &str = "x-amz-metadata-directive";
+const TAGGING_DIRECTIVE: &str = "x-amz-tagging-directive";
 
 /// Where the metadata or the tags of a copy come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,18 +52,12 @@ enum Origin {
 
 /// The copy to be made.
 struct CopyTarget {
-    bucket: Bucket,
-    key: ObjectKey,
+    object: NewObject,
     condition: WriteCondition,
-    /// The attributes in the request.
-    requested_attributes: Attributes,
     metadata: Origin,
-    /// `None`: those of the source.
-    tags: Option<Tags>,
-    lock: ObjectLock,
+    tags: Origin,
     /// The checksum that the request requires.
     algorithm: Option<ChecksumAlgorithm>,
-    encryption: NewEncryption,
     /// Whether the request names the encryption.
     names_encryption: bool,
 }
@@ -71,98 +70,95 @@ struct CopiedObject {
     parts: u32,
 }
 
-pub(in crate::s3) async fn copy(
-    adapter: &Adapter,
-    request: S3Request<CopyObjectInput>,
-) -> S3Result<S3Response<CopyObjectOutput>> {
-    checksum::refuse_checksum(&request.headers)?;
-    let mut input = request.input;
-    let directive = input.metadata_directive.as_ref();
-    let metadata = parse_directive(
-        directive.map(MetadataDirective::as_str),
-        "x-amz-metadata-directive",
-    )?;
-    let directive = input.tagging_directive.as_ref();
-    let tagging = parse_directive(
-        directive.map(TaggingDirective::as_str),
-        "x-amz-tagging-directive",
-    )?;
-    let algorithm = input.checksum_algorithm.as_ref();
-    let algorithm = algorithm.map(|name| checksum::by_name(name.as_str()));
-    let source = (&mut input).into();
-    let key = object_key(input.key.clone())?;
-    let (headers, extensions) = (&request.headers, &request.extensions);
-    let bucket = adapter
-        .bucket(
-            extensions,
-            PUT_OBJECT.on(key.as_str()),
-            input.bucket.clone(),
-            input.expected_bucket_owner.take(),
-        )
-        .await?;
-    let lock = LockHeaders::from(&input).parse()?;
-    let mut target = CopyTarget {
-        lock,
-        requested_attributes: headers::attributes(&mut input)?,
+pub(crate) async fn copy(call: &Call) -> S3Result<Response> {
+    let request = &call.request;
+    checksum::refuse_checksum(request.headers())?;
+    let source = SourceName::of(request)?;
+    let metadata = parse_directive(request.header(METADATA_DIRECTIVE)?, METADATA_DIRECTIVE)?;
+    let tags = parse_directive(request.header(TAGGING_DIRECTIVE)?, TAGGING_DIRECTIVE)?;
+    if tags == Origin::Source && request.header("x-amz-tagging")?.is_some() {
+        return Err(s3_error!(
+            InvalidArgument,
+            "The header 'x-amz-tagging' needs 'x-amz-tagging-directive: REPLACE'."
+        ));
+    }
+    let algorithm = request
+        .header("x-amz-checksum-algorithm")?
+        .map(checksum::by_name)
+        .transpose()?;
+    let mut requested = RequestedObject::created_by(request)?;
+    requested.change = requested
+        .change
+        .with_headers(request, &[METADATA_DIRECTIVE])
+        .with(COPY_SOURCE, Some(source.path()));
+    let target = CopyTarget {
+        condition: creation_condition(request)?,
         metadata,
-        tags: tags(tagging, input.tagging.as_deref())?,
-        algorithm: algorithm.transpose()?,
-        condition: condition::write_condition(
-            input.if_match.as_ref(),
-            input.if_none_match.as_ref(),
-        ),
-        encryption: NewEncryption::of_object(adapter, headers, extensions, &bucket).await?,
-        names_encryption: is_named(headers),
-        bucket,
-        key,
+        tags,
+        algorithm,
+        names_encryption: is_named(request.headers()),
+        object: requested.permit(call).await?,
     };
-    let object = (&target.bucket, &target.key);
-    lock::check_new(adapter, extensions, object, lock).await?;
-    let source = CopySourceObject::find(adapter, (headers, extensions), source).await?;
-    let access = adapter.new_object_access(extensions, &target.bucket, target.key.as_str());
-    access.await?.add_to(&mut target.requested_attributes);
-    target.encryption.announce(extensions);
-    let (copied, head) = target
-        .make(adapter, extensions, &source, check_copy_length)
-        .await?;
-    Ok(S3Response::new(CopyObjectOutput {
-        copy_source_version_id: head.name.map(version_text),
-        version_id: copied.stored.name_in(&target.bucket).map(version_text),
-        copy_object_result: Some(copy_result(copied)),
-        ..Default::default()
-    }))
+    let source = source.permit(call).await?;
+    target.object.encryption.announce(call);
+    let (copied, head) = target.make(call, &source, None, check_copy_length).await?;
+    let version = copied.stored.name_in(target.object.permit.bucket());
+    let response = xml(&copy_result(copied))?.with_version(version);
+    Ok(response.with("x-amz-copy-source-version-id", head.name.map(version_text)))
 }
 
-/// Copies an object of any length as it is, to the same key of another bucket.
-pub(in crate::s3) async fn copy_to_bucket(
-    adapter: &Adapter,
-    extensions: &Extensions,
+/// Copies an object of any length as it is, to the same key of another bucket. It stays under a named key.
+pub(crate) async fn copy_to_bucket(
+    call: &Call,
     source: &CopySourceObject,
-    bucket: &Bucket,
+    bucket: &Arc<SeenBucket>,
 ) -> S3Result<()> {
-    let key = source.key.clone();
-    let permission = PUT_OBJECT.on(key.as_str());
-    let nothing = InDocument::default();
-    let permitted = adapter.authorize(extensions, bucket, permission, nothing);
-    permitted.await?;
-    let encryption = source.look_up(adapter).await?.attributes.encryption;
-    let mut target = CopyTarget {
-        bucket: bucket.clone(),
-        condition: WriteCondition::default(),
-        requested_attributes: Attributes::default(),
-        metadata: Origin::Source,
-        tags: None,
-        lock: ObjectLock::default(),
-        algorithm: None,
-        encryption: NewEncryption::of_fork(adapter, bucket, encryption.as_ref()).await?,
-        names_encryption: false,
-        key,
+    let (key, head) = (source.permit.key(), source.look_up().await?);
+    let path = format!("{}/{}", source.permit.bucket().name, key.as_str());
+    let change_with = |encryption: Option<&ObjectEncryption>| {
+        let asked = encryption.map_or_else(Change::default, |it| Change::encrypting(Some(it)));
+        asked.with(COPY_SOURCE, Some(&path)).creating(true)
     };
-    let access = adapter.new_object_access(extensions, bucket, target.key.as_str());
-    access.await?.add_to(&mut target.requested_attributes);
+    let original = head.attributes.encryption.as_ref();
+    let mut change = change_with(original);
+    let access = Access::new(PUT_OBJECT, Object::current(key.clone())).writing(&change);
+    let permit = call.gate.permit_item(bucket, access).await?;
+    let default = permit.setting(&call.resources.default_encryptions).await?;
+    let default = default.and_then(|it| it.named.clone().map(ObjectEncryption::Named));
+    let encryption = match permit.fork_encryption(original, default).await {
+        Ok(encryption) => encryption,
+        Err(error) => return Err(source.permit.record_closed_key(error.to_s3()).await),
+    };
+    if original.is_some() && encryption.as_ref() != original {
+        change = change_with(encryption.as_ref());
+        permit
+            .require(PUT_OBJECT, &change, Need::GrantOrWriter)
+            .await?;
+    }
+    let method = match encryption {
+        Some(ObjectEncryption::Named(used)) => Method::Named(used),
+        _ => Method::Plain,
+    };
+    let requested = RequestedObject {
+        attributes: Attributes::default(),
+        change,
+        acl: RequestedAcl::Default,
+        method,
+        customer: None,
+    };
+    let target = CopyTarget {
+        object: requested.with_permit(call, permit).await?,
+        condition: WriteCondition::default(),
+        metadata: Origin::Source,
+        tags: Origin::Source,
+        algorithm: None,
+        names_encryption: false,
+    };
     let any_length = |_| Ok(());
-    target.make(adapter, extensions, source, any_length).await?;
-    Ok(())
+    match target.make(call, source, Some(head), any_length).await {
+        Ok(_) => Ok(()),
+        Err(error) => Err(source.permit.record_closed_key(error).await),
+    }
 }
 
 fn parse_directive(text: Option<&str>, header: &'static str) -> S3Result<Origin> {
@@ -176,39 +172,30 @@ fn parse_directive(text: Option<&str>, header: &'static str) -> S3Result<Origin>
     }
 }
 
-/// The tags of the request, if the copy does not have those of its source.
-fn tags(origin: Origin, header: Option<&str>) -> S3Result<Option<Tags>> {
-    match (origin, header) {
-        (Origin::Request, header) => tagging::parse_header(header).map(Some),
-        (Origin::Source, None) => Ok(None),
-        (Origin::Source, Some(_)) => Err(s3_error!(
-            InvalidArgument,
-            "The header 'x-amz-tagging' needs 'x-amz-tagging-directive: REPLACE'."
-        )),
-    }
-}
-
 impl CopyTarget {
-    /// Makes the copy, and reports it. Returns what was copied as well.
+    /// Makes the copy, and reports it. Returns what was copied as well. `known` is the source if it was just looked up.
     async fn make(
         &self,
-        adapter: &Adapter,
-        extensions: &Extensions,
+        call: &Call,
         source: &CopySourceObject,
+        mut known: Option<ObjectHead>,
         check_length: impl Fn(ByteCount) -> S3Result<()>,
     ) -> S3Result<(CopiedObject, ObjectHead)> {
-        let events = adapter.object_events(extensions.get(), &self.bucket, &self.key);
-        let events = events.await?;
+        let permit = &self.object.permit;
+        let events = call.events(permit, permit.key()).await?;
         for _ in 0..MAX_ATTEMPTS {
-            condition::precheck(adapter, &self.bucket, &self.key, &self.condition).await?;
-            let head = source.look_up(adapter).await?;
+            precheck(permit, &self.condition).await?;
+            let head = match known.take() {
+                Some(head) => head,
+                None => source.look_up().await?,
+            };
             check_length(head.length)?;
             self.ensure_changes(source, &head)?;
-            if let Some(copied) = self.copy_from(adapter, source, &head).await? {
+            if let Some(copied) = self.copy_from(call, source, &head).await? {
                 let state = ObjectState {
                     length: head.length.get(),
                     etag: &copied.attributes.etag,
-                    version: copied.stored.name_in(&self.bucket),
+                    version: copied.stored.name_in(permit.bucket()),
                 };
                 events.report(ObjectChange::Created("Copy", state)).await?;
                 return Ok((copied, head));
@@ -219,14 +206,15 @@ impl CopyTarget {
 
     /// Whether the current version of an object is copied onto itself.
     fn is_source(&self, source: &CopySourceObject) -> bool {
-        self.bucket.id == source.bucket.id && self.key == source.key && source.version.is_none()
+        let (to, from) = (&self.object.permit, &source.permit);
+        to.bucket().id == from.bucket().id && to.key() == from.key() && from.version().is_none()
     }
 
     /// Refuses a copy of an object onto itself that changes nothing.
     fn ensure_changes(&self, source: &CopySourceObject, head: &ObjectHead) -> S3Result<()> {
         let changes_nothing = self.metadata == Origin::Source
-            && self.tags.is_none()
-            && self.requested_attributes.content.website_redirect.is_none()
+            && self.tags == Origin::Source
+            && self.object.attributes.content.website_redirect.is_none()
             && !self.names_encryption
             && self.source_has_checksum(head);
         if self.is_source(source) && changes_nothing {
@@ -250,22 +238,20 @@ impl CopyTarget {
     fn attributes(&self, head: &ObjectHead) -> Attributes {
         let origin = match self.metadata {
             Origin::Source => &head.attributes,
-            Origin::Request => &self.requested_attributes,
+            Origin::Request => &self.object.attributes,
         };
         let mut content = origin.content.clone();
         // A redirect is never copied.
         content
             .website_redirect
-            .clone_from(&self.requested_attributes.content.website_redirect);
+            .clone_from(&self.object.attributes.content.website_redirect);
         Attributes {
             etag: head.attributes.etag.clone(),
             content,
             user: origin.user.clone(),
             checksums: head.attributes.checksums.clone(),
-            encryption: self.encryption.stored.clone(),
-            // Never those of the source.
-            owner: self.requested_attributes.owner.clone(),
-            acl: self.requested_attributes.acl.clone(),
+            // Encryption, owner and list are never those of the source.
+            ..self.object.attributes.clone()
         }
     }
 
@@ -273,37 +259,51 @@ impl CopyTarget {
     /// MD5 if the copy's has to be one.
     fn can_share(&self, head: &ObjectHead) -> bool {
         let from = head.attributes.encryption.as_ref();
-        let to = self.encryption.stored.as_ref();
+        let to = self.object.encryption.stored.as_ref();
         ObjectEncryption::can_share(from, to) && (from.is_none() || to.is_some())
+    }
+
+    /// The tags of the copy. Those of the source are read and written like any others.
+    async fn tags(&self, source: &CopySourceObject, head: &ObjectHead) -> S3Result<Tags> {
+        if self.tags == Origin::Request || head.tags == 0 {
+            return Ok(self.object.change.tags.clone());
+        }
+        let reading = versioned(
+            GET_OBJECT_TAGGING,
+            GET_OBJECT_VERSION_TAGGING,
+            source.permit.target().version,
+        );
+        source
+            .permit
+            .require(reading, &Change::default(), Need::NoDenial)
+            .await?;
+        let mut change = self.object.change.clone();
+        change.tags = source.permit.tags_in(head).await.map_err(ToS3::to_s3)?;
+        self.object
+            .permit
+            .require(PUT_OBJECT_TAGGING, &change, Need::GrantOrWriter)
+            .await?;
+        Ok(change.tags)
     }
 
     /// Copies the version in `head`. `None`: the request means another one by now.
     async fn copy_from(
         &self,
-        adapter: &Adapter,
+        call: &Call,
         source: &CopySourceObject,
         head: &ObjectHead,
     ) -> S3Result<Option<CopiedObject>> {
-        let tags = match &self.tags {
-            Some(tags) => tags.clone(),
-            None if head.tags == 0 => Tags::default(),
-            None => {
-                let found = read_tags(adapter, &source.bucket, &source.key, head.name).await;
-                found.map_err(ToS3::to_s3)?.tags
-            }
-        };
+        let (permit, tags) = (&self.object.permit, self.tags(source, head).await?);
         let attributes = self.attributes(head);
         if self.source_has_checksum(head) && self.can_share(head) {
             // An unversioned bucket has only the current version, so another one cannot be copied by reference.
-            let may_be_older = self.bucket.versioning != Versioning::Unversioned;
+            let may_be_older = permit.bucket().versioning != Versioning::Unversioned;
             let replaces_source = self.is_source(source) && may_be_older;
-            let copied = adapter.client.copy(
-                source.located(head),
-                &self.bucket,
-                self.key.clone(),
+            let copied = permit.copy(
+                (&source.permit, head),
                 attributes.clone(),
                 tags.clone(),
-                self.lock,
+                self.object.change.lock,
                 self.condition_on(head, replaces_source),
             );
             match copied.await {
@@ -314,53 +314,60 @@ impl CopyTarget {
                         parts: head.parts,
                     }));
                 }
-                Err(PutError::SourceChanged) if source.version.is_none() => return Ok(None),
+                Err(PutError::SourceChanged) if source.permit.version().is_none() => {
+                    return Ok(None);
+                }
                 Err(PutError::ConditionFailed | PutError::NoSuchObject) if replaces_source => {
                     return Ok(None);
                 }
                 // The version that the request names is gone, or may not be shared.
                 Err(PutError::SourceChanged | PutError::NotShareable) => {}
-                Err(error) => return Err(condition::commit_error(error)),
+                Err(error) => return Err(commit_error(error)),
             }
         }
-        self.by_value(adapter, source, head, attributes, tags).await
+        self.by_value(call, source, head, attributes, tags).await
     }
 
     async fn by_value(
         &self,
-        adapter: &Adapter,
+        call: &Call,
         source: &CopySourceObject,
         head: &ObjectHead,
         mut attributes: Attributes,
         tags: Tags,
     ) -> S3Result<Option<CopiedObject>> {
-        let _permit = acquire_permit(&adapter.copies).await?;
-        let Some(download) = source.read(adapter, head, LookupRange::All).await? else {
+        let _turn = take_turn(&call.resources.copies).await?;
+        let Some(download) = source.read(head, LookupRange::All).await? else {
             return Ok(None);
         };
-        let upload = adapter
-            .client
-            .put(&self.bucket, self.key.clone(), Some(head.length))
+        let upload = self
+            .object
+            .permit
+            .put_copy(&source.permit, head)
             .await
             .map_err(ToS3::to_s3)?
-            .bound_to(self.encryption.binding())
-            .copied_from(source.located(head));
+            .bound_to(self.object.encryption.binding());
         let known = &head.attributes.checksums;
-        let (wanted, md5) = (self.new_checksum(known), self.encryption.md5());
+        let (wanted, md5) = (self.new_checksum(known), self.object.encryption.md5());
         let (mut upload, digests) = copy_stream(download, upload, wanted, known, md5).await?;
-        attributes.etag = self.encryption.etag(&digests);
+        attributes.etag = self.object.encryption.etag(&digests);
         attributes.checksums = digests.checksums;
-        upload.set_lock(self.lock);
+        upload.set_lock(self.object.change.lock);
         let is_own_source = self.is_source(source);
         let condition = self.condition_on(head, is_own_source);
-        match upload.finish(attributes.clone(), tags, condition).await {
+        match self
+            .object
+            .permit
+            .commit(upload, attributes.clone(), tags, condition)
+            .await
+        {
             Ok(stored) => Ok(Some(CopiedObject {
                 stored,
                 attributes,
                 parts: 0,
             })),
             Err(PutError::ConditionFailed | PutError::NoSuchObject) if is_own_source => Ok(None),
-            Err(error) => Err(condition::commit_error(error)),
+            Err(error) => Err(commit_error(error)),
         }
     }
 
@@ -412,11 +419,5 @@ mod tests {
             Some(Origin::Request)
         );
         assert!(parse_directive(Some("replace"), "x").is_err());
-        assert!(tags(Origin::Source, None).is_ok_and(|tags| tags.is_none()));
-        assert!(tags(Origin::Source, Some("a=b")).is_err());
-        let none = tags(Origin::Request, None).expect("none is a set");
-        assert_eq!(none, Some(Tags::default()));
-        let one = tags(Origin::Request, Some("a=b")).expect("a set");
-        assert_eq!(one, Some(Tags(vec![("a".into(), "b".into())])));
     }
 }

@@ -5,34 +5,35 @@
 //! piece. The ETag of any other part is a hash of 32 digits over the version and the range. A checksum, too, is known
 //! only for a whole object. If the upload requires one for other bytes, they are copied by value.
 
-use super::copy_source::{CopySourceObject, check_copy_length, copy_stream};
+use super::copy_source::{
+    COPY_SOURCE, CopySourceObject, SourceName, check_copy_length, copy_stream,
+};
 use crate::auth::action::PUT_OBJECT;
 use crate::checksum;
 use crate::checksum::multipart::DEFAULT_CHOICE;
-use crate::s3::checksum_fields::fill_checksums;
-use crate::s3::encryption::new_object::NewEncryption;
-use crate::s3::error::{ToS3, invalid_argument};
-use crate::s3::headers::timestamp;
-use crate::s3::multipart::upload_part::find_upload;
-use crate::s3::multipart::uploads::upload_id;
-use crate::s3::part_number::parse_part_number;
-use crate::s3::version::version_text;
-use crate::s3::{Adapter, MAX_ATTEMPTS, acquire_permit, error, object_key};
+use crate::s3::call::{Call, MAX_ATTEMPTS, take_turn};
+use crate::s3::gate::{Access, Change, OpenUpload, Permit};
+use crate::s3::object::new_encryption::NewEncryption;
+use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::error::{self, ToS3, invalid_argument};
+use crate::s3::protocol::headers::timestamp;
+use crate::s3::protocol::part_number::requested_part;
+use crate::s3::protocol::response::{Response, WithHeaders, xml};
+use crate::s3::protocol::version_headers::version_text;
 use client::{ObjectHead, PutError};
 use s3s::crypto::{Checksum as _, Sha256};
-use s3s::dto::{CopyPartResult, ETag, UploadPartCopyInput, UploadPartCopyOutput};
-use s3s::{S3ErrorCode, S3Request, S3Response, S3Result};
+use s3s::dto::{CopyPartResult, ETag};
+use s3s::{S3ErrorCode, S3Result};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::encryption::ObjectEncryption;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{Bucket, LookupRange, Upload, WallTime};
-use types::{ObjectKey, VersionId};
+use types::wire::metadata::{LookupRange, Upload, WallTime};
 
 /// The part to be written.
 struct PartTarget {
-    bucket: Bucket,
-    key: ObjectKey,
-    upload: VersionId,
+    permit: Permit<OpenUpload>,
+    upload: Upload,
+    encryption: NewEncryption,
     number: u32,
 }
 
@@ -43,55 +44,42 @@ struct CopiedPart {
     checksums: Vec<Checksum>,
 }
 
-pub(in crate::s3) async fn copy(
-    adapter: &Adapter,
-    request: S3Request<UploadPartCopyInput>,
-) -> S3Result<S3Response<UploadPartCopyOutput>> {
-    checksum::refuse_checksum(&request.headers)?;
-    let mut input = request.input;
-    let source = (&mut input).into();
-    let range = input
-        .copy_source_range
-        .as_deref()
+pub(crate) async fn copy(call: &Call) -> S3Result<Response> {
+    let request = &call.request;
+    checksum::refuse_checksum(request.headers())?;
+    let source = SourceName::of(request)?;
+    let range = request
+        .header("x-amz-copy-source-range")?
         .map(parse_range)
         .transpose()?;
-    let number = parse_part_number(input.part_number)?;
-    let key = object_key(input.key)?;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            PUT_OBJECT.on(key.as_str()),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
+    let number = requested_part(request)?;
+    let change = Change::default()
+        .with(COPY_SOURCE, Some(source.path()))
+        .creating(false);
+    let permit = call
+        .permit(Access::new(PUT_OBJECT, call.upload()?).writing(&change))
         .await?;
-    let source =
-        CopySourceObject::find(adapter, (&request.headers, &request.extensions), source).await?;
+    let source = source.permit(call).await?;
+    let upload = permit.upload().await?;
+    let encryption =
+        NewEncryption::of_part(call, &permit, upload.attributes.encryption.as_ref()).await?;
+    encryption.announce(call);
     let target = PartTarget {
-        upload: upload_id(&input.upload_id)?,
-        bucket,
-        key,
+        permit,
+        upload,
+        encryption,
         number,
     };
     for _ in 0..MAX_ATTEMPTS {
-        let upload = find_upload(adapter, &target.bucket, &target.key, target.upload).await?;
-        let encryption = upload.attributes.encryption.as_ref();
-        let (headers, extensions) = (&request.headers, &request.extensions);
-        let encryption =
-            NewEncryption::of_part(adapter, headers, extensions, &target.bucket, encryption)
-                .await?;
-        encryption.announce(extensions);
-        let head = source.look_up(adapter).await?;
+        let head = source.look_up().await?;
         let (first, length) = resolve_range(range, head.length)?;
         check_copy_length(length)?;
-        let to = (&upload, &encryption);
-        let copied = target.copy_from(adapter, to, &source, &head, first, length);
-        if let Some(part) = copied.await? {
-            return Ok(S3Response::new(UploadPartCopyOutput {
-                copy_part_result: Some(copy_part_output(part)),
-                copy_source_version_id: head.name.map(version_text),
-                ..Default::default()
-            }));
+        if let Some(part) = target
+            .copy_from(call, &source, &head, first, length)
+            .await?
+        {
+            let response = xml(&copy_part_output(part))?;
+            return Ok(response.with("x-amz-copy-source-version-id", head.name.map(version_text)));
         }
     }
     Err(S3ErrorCode::OperationAborted.into())
@@ -133,13 +121,15 @@ impl PartTarget {
     /// Copies bytes of the version in `head`. `None`: the request means another one by now.
     async fn copy_from(
         &self,
-        adapter: &Adapter,
-        (upload, encryption): (&Upload, &NewEncryption),
+        call: &Call,
         source: &CopySourceObject,
         head: &ObjectHead,
         first: ByteOffset,
         length: ByteCount,
     ) -> S3Result<Option<CopiedPart>> {
+        let Self {
+            upload, encryption, ..
+        } = self;
         let (wanted, _) = upload.checksum.unwrap_or(DEFAULT_CHOICE);
         let whole = length == head.length;
         let known = full_object_checksum(head, wanted).filter(|_| whole);
@@ -148,14 +138,10 @@ impl PartTarget {
         if can_share && (known.is_some() || upload.checksum.is_none()) {
             let checksums: Vec<Checksum> = known.cloned().into_iter().collect();
             let etag = etag(head, first, length);
-            let copied = adapter.client.copy_part(
-                source.located(head),
-                first,
-                length,
-                &self.bucket,
-                self.key.clone(),
-                self.upload,
+            let copied = self.permit.copy_part(
                 self.number,
+                (&source.permit, head),
+                (first, length),
                 etag.clone(),
                 checksums.clone(),
             );
@@ -167,58 +153,54 @@ impl PartTarget {
                         checksums,
                     }));
                 }
-                Err(PutError::SourceChanged) if source.version.is_none() => return Ok(None),
+                Err(PutError::SourceChanged) if source.permit.version().is_none() => {
+                    return Ok(None);
+                }
                 // The version that the request names is gone, or may not be shared.
                 Err(PutError::SourceChanged | PutError::NotShareable) => {}
                 Err(error) => return Err(error.to_s3()),
             }
         }
-        let how = (wanted, encryption);
-        self.by_value(adapter, how, source, head, first, length)
+        self.by_value(call, wanted, source, head, first, length)
             .await
     }
 
     async fn by_value(
         &self,
-        adapter: &Adapter,
-        (wanted, encryption): (ChecksumAlgorithm, &NewEncryption),
+        call: &Call,
+        wanted: ChecksumAlgorithm,
         source: &CopySourceObject,
         head: &ObjectHead,
         first: ByteOffset,
         length: ByteCount,
     ) -> S3Result<Option<CopiedPart>> {
-        let _permit = acquire_permit(&adapter.copies).await?;
+        let _turn = take_turn(&call.resources.copies).await?;
+        let encryption = &self.encryption;
         let whole = length == head.length;
         let range = match whole {
             true => LookupRange::All,
             false => LookupRange::Range(first, length),
         };
-        let Some(download) = source.read(adapter, head, range).await? else {
+        let Some(download) = source.read(head, range).await? else {
             return Ok(None);
         };
-        let part = adapter
-            .client
-            .put_part(
-                &self.bucket,
-                self.key.clone(),
-                self.upload,
-                self.number,
-                Some(length),
-            )
+        let part = self
+            .permit
+            .put_copied_part(self.number, (&source.permit, head), length)
             .await
             .map_err(ToS3::to_s3)?
-            .bound_to(encryption.binding())
-            .copied_from(source.located(head));
+            .bound_to(encryption.binding());
         let known: &[Checksum] = match whole {
             true => &head.attributes.checksums,
             false => &[],
         };
         let md5 = encryption.md5();
         let (part, digests) = copy_stream(download, part, wanted, known, md5).await?;
-        let id = (self.upload, self.number);
+        let id = (self.upload.id, self.number);
         let etag = encryption.part_etag(&digests, id, length, digests.of(wanted));
-        let modified = part
-            .finish_part(etag.clone(), digests.checksums.clone())
+        let modified = self
+            .permit
+            .commit_part(part, etag.clone(), digests.checksums.clone())
             .await
             .map_err(ToS3::to_s3)?;
         Ok(Some(CopiedPart {
@@ -262,7 +244,7 @@ fn copy_part_output(part: CopiedPart) -> CopyPartResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::Attributes;
+    use types::{Attributes, VersionId};
 
     /// A range has a single form, and lies inside the object.
     /// Method: forms that S3 refuses, and ranges of an object of ten bytes.

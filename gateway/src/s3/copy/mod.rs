@@ -2,4 +2,4 @@
 
 pub(crate) mod copy_object;
 pub(crate) mod copy_part;
-pub(in crate::s3) mod copy_source;
+pub(crate) mod copy_source;

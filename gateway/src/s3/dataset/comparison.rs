@@ -1,11 +1,11 @@
 //! Compares two versions of a data set, key by key.
 
-use crate::s3::Adapter;
-use crate::s3::error::ToS3;
+use crate::s3::gate::{Listing, Permit};
+use crate::s3::protocol::error::ToS3;
 use s3s::S3Result;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
-use types::wire::metadata::{Bucket, ListEntry, ListObjects};
+use types::wire::metadata::ListEntry;
 
 /// Objects of each version that are looked at for one answer, at most.
 const MAX_PAGES: usize = 20;
@@ -22,8 +22,7 @@ struct Object {
 
 /// The objects of a version, from a key on.
 struct Objects<'a> {
-    adapter: &'a Adapter,
-    bucket: &'a Bucket,
+    version: &'a Permit<Listing>,
     /// In reverse order.
     page: Vec<Object>,
     after: Option<String>,
@@ -36,14 +35,11 @@ impl Objects<'_> {
     async fn fill(&mut self) -> S3Result<()> {
         while self.page.is_empty() && self.more && self.pages_left > 0 {
             self.pages_left -= 1;
-            let list = ListObjects {
-                bucket: self.bucket.id,
-                prefix: String::new(),
-                delimiter: None,
-                after: self.after.clone(),
-                limit: PAGE,
-            };
-            let page = self.adapter.client.list(list).await.map_err(ToS3::to_s3)?;
+            let page = self
+                .version
+                .objects(self.after.clone(), PAGE)
+                .await
+                .map_err(ToS3::to_s3)?;
             self.more = page.truncated;
             self.page = page.entries.into_iter().rev().filter_map(object).collect();
             if let Some(last) = self.page.first() {
@@ -78,14 +74,12 @@ fn object(entry: ListEntry) -> Option<Object> {
 /// # Errors
 /// A version cannot be listed.
 pub(super) async fn compare(
-    adapter: &Adapter,
-    from: &Bucket,
-    to: &Bucket,
+    from: &Permit<Listing>,
+    to: &Permit<Listing>,
     after: Option<String>,
 ) -> S3Result<Value> {
-    let objects = |bucket| Objects {
-        adapter,
-        bucket,
+    let objects = |version| Objects {
+        version,
         page: Vec::new(),
         after: after.clone(),
         more: true,

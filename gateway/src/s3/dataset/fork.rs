@@ -2,18 +2,19 @@
 //!
 //! Each object is copied as by CopyObject, with the same permissions. Large ones share their data with the version.
 
-use super::answer;
-use crate::auth::action::PUT_OBJECT;
-use crate::s3::Adapter;
+use crate::auth::action::{GET_OBJECT, PUT_OBJECT};
+use crate::s3::call::Call;
 use crate::s3::copy::copy_object::copy_to_bucket;
 use crate::s3::copy::copy_source::CopySourceObject;
-use crate::s3::error::ToS3;
-use futures::{StreamExt, TryStreamExt, stream};
-use http::Extensions;
-use s3s::{Body, S3Error, S3Response, S3Result};
+use crate::s3::gate::{Access, Listing, Object, Permit, SeenBucket};
+use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::response::{self, Response};
+use futures::{StreamExt, stream};
+use s3s::S3Result;
 use serde_json::json;
-use types::ObjectKey;
-use types::wire::metadata::{Bucket, ListEntry, ListObjects};
+use std::sync::Arc;
+use types::wire::metadata::ListEntry;
+use types::{BucketName, ObjectKey};
 
 /// Objects that are copied for one answer.
 const PAGE: u32 = 500;
@@ -22,35 +23,33 @@ const CONCURRENT_COPIES: usize = 32;
 
 /// Copies the objects behind a key. The answer says how many there were, and where to go on.
 pub(super) async fn copy_page(
-    adapter: &Adapter,
-    request: &Extensions,
-    version: &Bucket,
-    target: String,
-    after: Option<String>,
-) -> S3Result<S3Response<Body>> {
-    let target = adapter.bucket_before_document(request, PUT_OBJECT, target, None);
-    let target = target.await?;
-    let list = ListObjects {
-        bucket: version.id,
-        prefix: String::new(),
-        delimiter: None,
-        after,
-        limit: PAGE,
-    };
-    let page = adapter.client.list(list).await.map_err(ToS3::to_s3)?;
+    call: &Call,
+    names: &Permit<Listing>,
+    version: &Arc<SeenBucket>,
+    target: &BucketName,
+) -> S3Result<Response> {
+    let target = call.gate.bucket(target, "", None).await?;
+    call.gate.check_possible(&target, PUT_OBJECT, None).await?;
+    let page = names
+        .objects(call.request.text("after")?, PAGE)
+        .await
+        .map_err(ToS3::to_s3)?;
     let keys: Vec<ObjectKey> = page.entries.into_iter().filter_map(key).collect();
     let next = keys.last().filter(|_| page.truncated);
-    let answer = answer(&json!({
+    let answer = response::json(&json!({
         "copied": keys.len(),
         "next": next.map(|key| key.as_str()),
     }));
     let copies = stream::iter(keys).map(|key| async {
-        let source = CopySourceObject::current(adapter, request, version, key).await?;
-        copy_to_bucket(adapter, request, &source, &target).await?;
-        Ok::<_, S3Error>(())
+        let source = call
+            .gate
+            .permit_item(version, Access::new(GET_OBJECT, Object::current(key)))
+            .await?;
+        copy_to_bucket(call, &CopySourceObject::plain(source), &target).await
     });
-    let copies = copies.buffer_unordered(CONCURRENT_COPIES);
-    copies.try_collect::<()>().await?;
+    // Every copy ends, also if another one fails, so that the audit has the outcome of each.
+    let copies: Vec<S3Result<()>> = copies.buffer_unordered(CONCURRENT_COPIES).collect().await;
+    copies.into_iter().collect::<S3Result<()>>()?;
     Ok(answer)
 }
 

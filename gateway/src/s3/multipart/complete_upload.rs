@@ -10,62 +10,81 @@
 //! changed since the lookup. Completing an upload twice succeeds as long as the object exists, because a client that
 //! lost the response sends the request again.
 
-use super::part_selection::{CompletionClaims, are_all_parts, select_parts, single_header};
-use super::uploads::upload_id;
-use crate::checksum::kind_name;
+use super::part_selection::{CompletionClaims, are_all_parts, select_parts};
+use crate::auth::action::PUT_OBJECT;
 use crate::checksum::multipart::DEFAULT_CHOICE;
+use crate::checksum::{DeclaredChecksum, kind_name};
 use crate::events::object_events::{ObjectChange, ObjectEvents, ObjectState};
-use crate::s3::checksum_fields::fill_checksums;
-use crate::s3::encryption::answer::insert_headers;
-use crate::s3::encryption::customer_key::{CustomerKey, EncryptedConnection, OBJECT_KEY};
-use crate::s3::error::{ToS3, invalid_argument};
-use crate::s3::object::condition;
-use crate::s3::part_number::MAX_PART_NUMBER;
-use crate::s3::request::document::{Document, serialized_response};
-use crate::s3::version::insert_version;
-use crate::s3::{Adapter, MAX_ATTEMPTS, acquire_permit, object_key};
+use crate::s3::call::{Call, MAX_ATTEMPTS, Payload, take_turn};
+use crate::s3::gate::{Access, Change, OpenUpload, Permit};
+use crate::s3::object::new_object::{CONDITION_HEADERS, permit_condition};
+use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::condition::creation_condition;
+use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
+use crate::s3::protocol::document::Document;
+use crate::s3::protocol::encryption::insert_headers;
+use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::part_number::MAX_PART_NUMBER;
+use crate::s3::protocol::request::Request;
+use crate::s3::protocol::response::{self, Response, WithHeaders};
 use crate::xml;
-use client::{GetError, PutError};
-use http::{HeaderMap, header};
+use client::PutError;
 use s3s::dto::{
     ChecksumType, CompleteMultipartUploadOutput, CompletedMultipartUpload, CompletedPart, ETag,
-    ETagCondition,
 };
-use s3s::{Body, S3ErrorCode, S3Response, S3Result, s3_error};
-use types::wire::metadata::{ListParts, LookupRange, ObjectVersion, PartPage, Versioning};
-use types::{Attributes, ObjectKey, VersionId};
+use s3s::{S3ErrorCode, S3Result};
+use types::Attributes;
+use types::size::ByteCount;
+use types::wire::metadata::ObjectVersion;
 
 /// The name of the event, after `ObjectCreated:`.
 const EVENT: &str = "CompleteMultipartUpload";
+/// Enough for ten thousand parts with their ETags and checksums, some 200 bytes each.
+const MAX_DOCUMENT_BYTES: usize = 4 << 20;
 
-/// Completes the upload that a document names.
-pub(in crate::s3) async fn complete(
-    adapter: &Adapter,
-    document: &Document,
-) -> S3Result<S3Response<Body>> {
-    let headers = &document.headers;
-    let claims = CompletionClaims::from_headers(headers)?;
-    let condition = condition::write_condition(
-        etags(headers, header::IF_MATCH)?.as_ref(),
-        etags(headers, header::IF_NONE_MATCH)?.as_ref(),
-    );
-    let customer = CustomerKey::of(&OBJECT_KEY, headers, &document.extensions)?;
-    let key = object_key(document.key.clone().unwrap_or_default())?;
-    let named = parse_parts(document)?;
-    let upload = upload_id(&document.query("uploadId").unwrap_or_default())?;
-    let context = document.extensions.get();
-    let events = adapter.object_events(context, &document.bucket, &key);
-    let events = events.await?;
-    let _permit = acquire_permit(&adapter.completions).await?;
+/// The object that an upload has become.
+struct CompletedObject {
+    attributes: Attributes,
+    length: ByteCount,
+    parts: u32,
+    version: Option<ObjectVersion>,
+}
+
+pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response> {
+    let request = &call.request;
+    let change = Change::default()
+        .with_headers(request, &CONDITION_HEADERS)
+        .creating(true);
+    let permit = call
+        .permit(Access::new(PUT_OBJECT, call.upload()?).writing(&change))
+        .await?;
+    let condition = creation_condition(request)?;
+    permit_condition(&permit, &condition).await?;
+    // The checksum in the headers is that of the object.
+    let declared = DeclaredChecksum::from_trailer(request.headers())?;
+    let document = call
+        .long_document(payload, declared, MAX_DOCUMENT_BYTES)
+        .await?;
+    let claims = CompletionClaims::from_headers(request.headers())?;
+    let customer = CustomerKey::of(&OBJECT_KEY, request)?;
+    let named = parse_parts(&document)?;
+    let events = call.events(&permit, permit.key()).await?;
+    let _turn = take_turn(&call.resources.completions).await?;
 
     for _ in 0..MAX_ATTEMPTS {
-        let page = parts(adapter, document, &key, upload).await?;
+        let page = permit
+            .parts(0, MAX_PART_NUMBER)
+            .await
+            .map_err(ToS3::to_s3)?;
         let Some(open) = page.upload else {
             if !are_all_parts(&named, &page.parts) {
                 return Err(S3ErrorCode::InvalidPart.into());
             }
-            let customer = customer.as_ref();
-            return completed_before(adapter, document, (&key, upload), customer, &events).await;
+            // The client may repeat the request because the event could not be written.
+            let object = completed_before(&permit, customer.as_ref()).await?;
+            return object
+                .answer(request, &permit, customer.as_ref(), &events)
+                .await;
         };
         // As on S3, the customer's key is only needed if the upload has a checksum.
         if customer.is_some() || open.checksum.is_some() {
@@ -77,35 +96,27 @@ pub(in crate::s3) async fn complete(
         let attributes = Attributes {
             etag: selected.etag,
             checksums: selected.checksum.into_iter().collect(),
+            begun_with: None,
             ..open.attributes
         };
-        let output = completion_output(document, &key, &attributes, selected.parts.len());
-        let etag = attributes.etag.clone();
-        let encryption = attributes.encryption.clone();
-        let completed = adapter.client.complete_upload(
-            &document.bucket,
-            key.clone(),
-            upload,
-            selected.parts,
-            attributes,
-            condition.clone(),
+        let (length, parts) = (
+            selected.length,
+            u32::try_from(selected.parts.len()).unwrap_or(MAX_PART_NUMBER),
         );
-        match completed.await {
+        match permit
+            .complete(selected.parts, attributes.clone(), condition.clone())
+            .await
+        {
             Ok(stored) => {
-                let state = ObjectState {
-                    length: selected.length.get(),
-                    etag: &etag,
-                    version: stored.name_in(&document.bucket),
+                let object = CompletedObject {
+                    attributes,
+                    length,
+                    parts,
+                    version: stored.name_in(permit.bucket()),
                 };
-                events.report(ObjectChange::Created(EVENT, state)).await?;
-                let mut response = serialized_response(&output)?;
-                insert_version(&mut response.headers, state.version);
-                insert_headers(
-                    encryption.as_ref(),
-                    customer.as_ref(),
-                    &mut response.headers,
-                );
-                return Ok(response);
+                return object
+                    .answer(request, &permit, customer.as_ref(), &events)
+                    .await;
             }
             // A missing upload may have become an object in the meantime.
             Err(PutError::PartChanged | PutError::NoSuchUpload) => {}
@@ -115,64 +126,62 @@ pub(in crate::s3) async fn complete(
     Err(S3ErrorCode::OperationAborted.into())
 }
 
-/// All parts of the upload, or of the object that it became.
-async fn parts(
-    adapter: &Adapter,
-    document: &Document,
-    key: &ObjectKey,
-    upload: VersionId,
-) -> S3Result<PartPage> {
-    let list = ListParts {
-        bucket: document.bucket.id,
-        key: key.clone(),
-        upload,
-        after: 0,
-        limit: MAX_PART_NUMBER,
-    };
-    adapter.client.parts(list).await.map_err(ToS3::to_s3)
+impl CompletedObject {
+    /// Reports the object, and describes it to the client.
+    async fn answer(
+        self,
+        request: &Request,
+        permit: &Permit<OpenUpload>,
+        customer: Option<&CustomerKey>,
+        events: &ObjectEvents,
+    ) -> S3Result<Response> {
+        let Self {
+            attributes,
+            version,
+            ..
+        } = self;
+        let state = ObjectState {
+            length: self.length.get(),
+            etag: &attributes.etag,
+            version,
+        };
+        events.report(ObjectChange::Created(EVENT, state)).await?;
+        let kind = attributes.checksums.first().map(|sum| kind_name(sum.kind));
+        let mut output = CompleteMultipartUploadOutput {
+            bucket: Some(permit.bucket().name.to_string()),
+            key: Some(xml::mask_control_characters(permit.key().clone().into())),
+            location: Some(request.url(request.parts.uri.path())),
+            e_tag: Some(ETag::Strong(attributes.etag)),
+            checksum_type: kind.map(ChecksumType::from_static),
+            ..Default::default()
+        };
+        fill_checksums(&mut output, &attributes.checksums, self.parts);
+        let mut response = response::xml(&output)?.with_version(version);
+        insert_headers(
+            attributes.encryption.as_ref(),
+            customer,
+            response.headers_mut(),
+        );
+        Ok(response)
+    }
 }
 
-/// The response for an upload that was already completed.
+/// The object of an upload that was already completed.
 async fn completed_before(
-    adapter: &Adapter,
-    document: &Document,
-    (key, upload): (&ObjectKey, VersionId),
+    permit: &Permit<OpenUpload>,
     customer: Option<&CustomerKey>,
-    events: &ObjectEvents,
-) -> S3Result<S3Response<Body>> {
-    // A bucket that keeps versions may have newer ones by now.
-    let named = match document.bucket.versioning {
-        Versioning::Unversioned => None,
-        _ => Some(ObjectVersion::Id(upload)),
-    };
-    let head = adapter
-        .client
-        .head_version(&document.bucket, key, named, LookupRange::Nothing)
-        .await;
-    let head = match head {
-        Err(GetError::NoSuchVersion) => return Err(S3ErrorCode::NoSuchUpload.into()),
-        head => head.map_err(ToS3::to_s3)?,
-    };
-    if head.version != upload {
-        return Err(S3ErrorCode::NoSuchUpload.into());
-    }
-    let encryption = head.attributes.encryption.as_ref();
+) -> S3Result<CompletedObject> {
+    let head = permit.completed().await.map_err(ToS3::to_s3)?;
     if customer.is_some() {
-        CustomerKey::check_of_upload(customer, encryption)?;
+        CustomerKey::check_of_upload(customer, head.attributes.encryption.as_ref())?;
     }
-    // The client may repeat the request because the event could not be written.
-    let state = ObjectState {
-        length: head.length.get(),
-        etag: &head.attributes.etag,
+    Ok(CompletedObject {
+        attributes: head.attributes,
+        length: head.length,
+        parts: head.parts,
         // As the first time, a null version is not named.
         version: head.name.filter(|name| *name != ObjectVersion::Null),
-    };
-    events.report(ObjectChange::Created(EVENT, state)).await?;
-    let output = completion_output(document, key, &head.attributes, head.parts as usize);
-    let mut response = serialized_response(&output)?;
-    insert_version(&mut response.headers, state.version);
-    insert_headers(encryption, customer, &mut response.headers);
-    Ok(response)
+    })
 }
 
 /// The parts that the document names, in the same order.
@@ -192,45 +201,4 @@ fn parse_parts(document: &Document) -> S3Result<Vec<CompletedPart>> {
         return Err(invalid_argument("PartNumber", "PartNumber must be >= 1"));
     }
     Ok(parts)
-}
-
-fn etags(headers: &HeaderMap, name: header::HeaderName) -> S3Result<Option<ETagCondition>> {
-    let value = single_header(headers, name.as_str())?.filter(|value| !value.is_empty());
-    let parsed = value.map(|value| ETagCondition::parse_http_header(value.as_bytes()));
-    parsed
-        .transpose()
-        .map_err(|_| s3_error!(InvalidArgument, "{name} is not an ETag."))
-}
-
-/// The URL of the object, as the client has written it.
-fn location(document: &Document) -> String {
-    let is_secure = document.extensions.get::<EncryptedConnection>().is_some();
-    let scheme = if is_secure { "https" } else { "http" };
-    let host = document.headers.get(header::HOST);
-    let path = document.uri.path();
-    match host.and_then(|host| host.to_str().ok()) {
-        Some(host) => format!("{scheme}://{host}{path}"),
-        None => path.to_owned(),
-    }
-}
-
-fn completion_output(
-    document: &Document,
-    key: &ObjectKey,
-    attributes: &Attributes,
-    parts: usize,
-) -> CompleteMultipartUploadOutput {
-    let bucket = document.bucket.name.as_str();
-    let kind = attributes.checksums.first().map(|sum| kind_name(sum.kind));
-    let mut output = CompleteMultipartUploadOutput {
-        bucket: Some(bucket.to_owned()),
-        key: Some(xml::mask_control_characters(key.as_str().to_owned())),
-        location: Some(location(document)),
-        e_tag: Some(ETag::Strong(attributes.etag.clone())),
-        checksum_type: kind.map(ChecksumType::from_static),
-        ..Default::default()
-    };
-    let parts = u32::try_from(parts).unwrap_or(MAX_PART_NUMBER);
-    fill_checksums(&mut output, &attributes.checksums, parts);
-    output
 }

@@ -5,7 +5,8 @@
 
 use crate::checksum::multipart::{self, ChecksumChoice};
 use crate::checksum::{self, kind_name};
-use crate::s3::checksum_fields;
+use crate::s3::protocol::checksum_fields;
+use crate::s3::protocol::request::single_header;
 use http::{HeaderMap, HeaderValue};
 use s3s::dto::CompletedPart;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
@@ -145,21 +146,6 @@ struct ChecksumClaim {
     value: Vec<u8>,
     /// The number of parts after a composite checksum.
     parts: Option<u32>,
-}
-
-/// A header that may not be repeated.
-///
-/// # Errors
-/// It is repeated.
-pub(super) fn single_header<'a>(
-    headers: &'a HeaderMap,
-    name: &str,
-) -> S3Result<Option<&'a HeaderValue>> {
-    let mut values = headers.get_all(name).iter();
-    match (values.next(), values.next()) {
-        (first, None) => Ok(first),
-        _ => Err(s3_error!(InvalidRequest, "duplicate header: {name}")),
-    }
 }
 
 impl CompletionClaims {

@@ -4,113 +4,70 @@
 //! checksum that the client sends is verified and stored, too: the client may name it again when it completes the
 //! upload.
 
-use super::uploads::{checksum_names, initiator_and_owner, upload_id};
+use super::uploads::{checksum_names, initiator_and_owner};
 use crate::auth::action::{LIST_MULTIPART_UPLOAD_PARTS, PUT_OBJECT};
+use crate::checksum;
 use crate::checksum::multipart::{ChecksumChoice, DEFAULT_CHOICE};
-use crate::checksum::{self, Trailers};
-use crate::s3::checksum_fields::fill_checksums;
-use crate::s3::encryption::new_object::NewEncryption;
-use crate::s3::error::ToS3;
-use crate::s3::headers::timestamp;
-use crate::s3::object::put_object::{DeclaredBody, ReceivedBody, signed_stream_permit};
-use crate::s3::paging::page_limit;
-use crate::s3::part_number::{parse_part_marker, parse_part_number};
-use crate::s3::{Adapter, object_key};
+use crate::s3::call::{Call, Payload};
+use crate::s3::gate::{Access, Change};
+use crate::s3::object::body::{DeclaredBody, ReceivedBody};
+use crate::s3::object::new_encryption::NewEncryption;
+use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::headers::timestamp;
+use crate::s3::protocol::paging::page_limit;
+use crate::s3::protocol::part_number::{parse_part_marker, requested_part};
+use crate::s3::protocol::response::{self, Response, WithHeaders, ok};
 use crate::xml;
-use http::HeaderMap;
-use s3s::dto::{
-    ETag, ListPartsInput, ListPartsOutput, Part as ShownPart, StorageClass, UploadPartInput,
-    UploadPartOutput,
-};
-use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use http::header::ETAG;
+use s3s::dto::{ETag, ListPartsOutput, Part as ShownPart, StorageClass};
+use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::attributes::ChecksumAlgorithm;
-use types::wire::metadata::{Bucket, ListParts, Upload, UploadedPart};
-use types::{ObjectKey, VersionId};
+use types::wire::metadata::UploadedPart;
 
-/// An open upload, without its parts.
-///
-/// # Errors
-/// `NoSuchUpload`, also if it was completed.
-pub(in crate::s3) async fn find_upload(
-    adapter: &Adapter,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    upload: VersionId,
-) -> S3Result<Upload> {
-    let page = adapter.client.parts(ListParts {
-        bucket: bucket.id,
-        key: key.clone(),
-        upload,
-        after: 0,
-        limit: 0,
-    });
-    let page = page.await.map_err(ToS3::to_s3)?;
-    page.upload.ok_or_else(|| S3ErrorCode::NoSuchUpload.into())
-}
-
-pub(in crate::s3) async fn upload(
-    adapter: &Adapter,
-    request: S3Request<UploadPartInput>,
-) -> S3Result<S3Response<UploadPartOutput>> {
-    let input = request.input;
-    let declared = DeclaredBody::of(&request.headers, input.content_length)?;
-    let number = parse_part_number(input.part_number)?;
-    let key = object_key(input.key)?;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            PUT_OBJECT.on(key.as_str()),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
+pub(crate) async fn upload(call: &Call, payload: Payload) -> S3Result<Response> {
+    let declared = DeclaredBody::of(call.request.headers(), &payload)?;
+    let number = requested_part(&call.request)?;
+    let change = Change::default().creating(false);
+    let permit = call
+        .permit(Access::new(PUT_OBJECT, call.upload()?).writing(&change))
         .await?;
-    let id = upload_id(&input.upload_id)?;
-    let upload = find_upload(adapter, &bucket, &key, id).await?;
+    let upload = permit.upload().await?;
     check_algorithm(upload.checksum, declared.declared_algorithm())?;
     let (required, _) = upload.checksum.unwrap_or(DEFAULT_CHOICE);
     let shown = declared.declared_algorithm().unwrap_or(required);
-    let (headers, extensions) = (&request.headers, &request.extensions);
-    let encryption = upload.attributes.encryption.as_ref();
     let encryption =
-        NewEncryption::of_part(adapter, headers, extensions, &bucket, encryption).await?;
-    let _permit = signed_stream_permit(adapter, &request.headers).await?;
+        NewEncryption::of_part(call, &permit, upload.attributes.encryption.as_ref()).await?;
 
-    let part = adapter
-        .client
-        .put_part(&bucket, key, id, number, declared.length)
+    let part = permit
+        .put_part(number, declared.length)
         .await
-        .map_err(ToS3::to_s3)?
-        .bound_to(encryption.binding());
-    let received = declared
-        .receive(
-            part,
-            input.body,
-            Trailers::of(request.trailing_headers, &request.extensions),
-            Some(required),
-            encryption.md5(),
-        )
-        .await?;
+        .map_err(ToS3::to_s3)?;
+    let received = declared.receive(
+        part.bound_to(encryption.binding()),
+        payload,
+        Some(required),
+        encryption.md5(),
+    );
     let ReceivedBody {
         upload: part,
         digests,
         length,
-    } = received;
-    let etag = encryption.part_etag(&digests, (id, number), length, digests.of(required));
-    let mut response = HeaderMap::new();
-    encryption.insert_headers(&mut response);
-    checksum::insert_headers(std::slice::from_ref(digests.of(shown)), 0, &mut response);
-    response.remove("x-amz-checksum-type");
+    } = received.await?;
+    let etag = encryption.part_etag(&digests, (upload.id, number), length, digests.of(required));
+    let mut response = ok().with(ETAG, Some(format!("\"{etag}\"")));
+    let headers = response.headers_mut();
+    encryption.insert_headers(headers);
+    checksum::insert_headers(std::slice::from_ref(digests.of(shown)), 0, headers);
+    headers.remove("x-amz-checksum-type");
     let mut kept = digests.checksums;
     // A checksum that neither the upload nor the client asked for is not stored.
     kept.retain(|sum| sum.algorithm == required || sum.algorithm == shown);
-    part.finish_part(etag.clone(), kept)
+    permit
+        .commit_part(part, etag, kept)
         .await
         .map_err(ToS3::to_s3)?;
-    let output = UploadPartOutput {
-        e_tag: Some(ETag::Strong(etag)),
-        ..Default::default()
-    };
-    Ok(S3Response::with_headers(output, response))
+    Ok(response)
 }
 
 /// Checks the algorithm of a part's checksum: it is that of the upload. If the upload has chosen none, any will do.
@@ -129,42 +86,24 @@ fn check_algorithm(
     }
 }
 
-pub(in crate::s3) async fn list(
-    adapter: &Adapter,
-    request: S3Request<ListPartsInput>,
-) -> S3Result<S3Response<ListPartsOutput>> {
-    let input = request.input;
-    let limit = page_limit(input.max_parts, "max-parts")?;
-    let after = parse_part_marker(input.part_number_marker)?;
-    let key = object_key(input.key)?;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            LIST_MULTIPART_UPLOAD_PARTS.on(key.as_str()),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
+pub(crate) async fn list(call: &Call) -> S3Result<Response> {
+    let limit = page_limit(call.request.parsed_parameter("max-parts")?, "max-parts")?;
+    let after = parse_part_marker(call.request.parsed_parameter("part-number-marker")?)?;
+    let permit = call
+        .permit(Access::new(LIST_MULTIPART_UPLOAD_PARTS, call.upload()?))
         .await?;
-    let page = adapter
-        .client
-        .parts(ListParts {
-            bucket: bucket.id,
-            key,
-            upload: upload_id(&input.upload_id)?,
-            after,
-            limit: limit.unsigned_abs(),
-        })
+    let page = permit
+        .parts(after, limit.unsigned_abs())
         .await
         .map_err(ToS3::to_s3)?;
     let upload = page.upload.ok_or(S3ErrorCode::NoSuchUpload)?;
-    let users = initiator_and_owner(adapter, &request.extensions, &bucket, &upload);
-    let (initiator, owner) = users.await?;
+    let (initiator, owner) = initiator_and_owner(&permit, &upload).await?;
     let (checksum_algorithm, checksum_type) = checksum_names(upload.checksum);
     let last = page.parts.last().map_or(after, |part| part.number);
-    Ok(S3Response::new(ListPartsOutput {
-        bucket: Some(bucket.name.into()),
+    response::xml(&ListPartsOutput {
+        bucket: Some(permit.bucket().name.to_string()),
         key: Some(xml::mask_control_characters(upload.key.into())),
-        upload_id: Some(input.upload_id),
+        upload_id: Some(upload.id.to_string()),
         initiator: Some(initiator),
         owner: Some(owner),
         storage_class: Some(StorageClass::from_static(StorageClass::STANDARD)),
@@ -176,7 +115,7 @@ pub(in crate::s3) async fn list(
         is_truncated: Some(page.truncated),
         parts: Some(page.parts.into_iter().map(part_output).collect()),
         ..Default::default()
-    }))
+    })
 }
 
 fn part_output(part: UploadedPart) -> ShownPart {

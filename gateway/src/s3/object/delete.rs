@@ -6,28 +6,31 @@
 //! In a bucket that keeps versions, only a request with a version deletes data. Others hide the object behind a delete
 //! marker. A version that is [locked](super::lock) stays.
 
-use super::condition;
-use super::lock::{asks_for_bypass, bypasses_governance};
+use super::lock::bypasses_governance;
+use super::new_object::permit_condition;
 use crate::auth::action::{DELETE_OBJECT, DELETE_OBJECT_VERSION, versioned};
 use crate::events::object_events::ObjectChange;
-use crate::s3::access::InDocument;
-use crate::s3::error::ToS3;
-use crate::s3::request::document::{Document, serialized_response};
-use crate::s3::version::{parse_version, version_text};
-use crate::s3::{Adapter, object_key};
+use crate::s3::call::{Call, Payload};
+use crate::s3::gate::{Access, Change, Object, Permit, SeenBucket};
+use crate::s3::protocol::condition::write_condition;
+use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::headers::exact_wall_time;
+use crate::s3::protocol::request::object_key;
+use crate::s3::protocol::response::{self, Response, WithHeaders, no_content};
+use crate::s3::protocol::version::parse_version;
+use crate::s3::protocol::version_headers::version_text;
 use crate::xml;
 use client::DeleteError;
 use futures::{StreamExt, stream};
-use http::Extensions;
 use s3s::dto::{
-    Delete, DeleteObjectInput, DeleteObjectOutput, DeleteObjectsOutput,
-    DeletedObject as ShownDeletion, ETagCondition, ObjectIdentifier, Timestamp, TimestampFormat,
+    Delete, DeleteObjectsOutput, DeletedObject as ShownDeletion, ETagCondition, ObjectIdentifier,
+    Timestamp, TimestampFormat,
 };
-use s3s::{Body, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
-use types::ObjectKey;
+use s3s::{S3ErrorCode, S3Result};
+use std::sync::Arc;
 use types::size::ByteCount;
 use types::wire::metadata::{
-    Bucket, DeletedObject, EtagMatch, ObjectVersion, Versioning, WallTime, WriteCondition,
+    DeletedObject, EtagMatch, ObjectVersion, Versioning, WallTime, WriteCondition,
 };
 
 /// Objects in one DeleteObjects document, as on S3.
@@ -40,45 +43,30 @@ const UNVERSIONED: DeletedObject = DeletedObject {
     marker: false,
 };
 
-pub(in crate::s3) async fn delete_object(
-    adapter: &Adapter,
-    request: S3Request<DeleteObjectInput>,
-) -> S3Result<S3Response<DeleteObjectOutput>> {
-    let input = request.input;
-    let version = parse_version(input.version_id.as_deref())?;
-    if input.mfa.is_some() {
-        return Err(s3_error!(NotImplemented, "MFA Delete is not implemented."));
-    }
+pub(crate) async fn delete_object(call: &Call) -> S3Result<Response> {
+    let (request, object) = (&call.request, call.object()?);
     let condition = delete_condition(
-        input.if_match.as_ref(),
-        input.if_match_last_modified_time,
-        input.if_match_size,
+        request.etags("if-match")?.as_ref(),
+        request.date(
+            "x-amz-if-match-last-modified-time",
+            TimestampFormat::HttpDate,
+        )?,
+        request.parsed_header("x-amz-if-match-size")?,
     )?;
-    let key = object_key(input.key)?;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            versioned(DELETE_OBJECT, DELETE_OBJECT_VERSION, version).on(key.as_str()),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
-        .await?;
-    let object = (&bucket, &key);
-    let asked = input.bypass_governance_retention.unwrap_or(false);
-    let extensions = &request.extensions;
-    let deleted = delete_and_report(adapter, extensions, object, version, condition, asked).await?;
-    Ok(S3Response::new(DeleteObjectOutput {
-        delete_marker: deleted.marker.then_some(true),
-        version_id: deleted.version.map(version_text),
-        ..Default::default()
-    }))
+    let change = Change::default().with_headers(request, &["if-match"]);
+    let permit = call.permit(deletion(object).writing(&change)).await?;
+    let deleted = delete_and_report(call, &permit, condition).await?;
+    let response = no_content().with("x-amz-delete-marker", deleted.marker.then_some(true));
+    Ok(response.with_version(deleted.version))
 }
 
-/// DeleteObjects. Each object is deleted by itself, and the response has a result for each.
-pub(in crate::s3) async fn delete_objects(
-    adapter: &Adapter,
-    document: &Document,
-) -> S3Result<S3Response<Body>> {
+/// DeleteObjects. Each object is decided and deleted by itself, and the response has a result for each.
+pub(crate) async fn delete_objects(call: &Call, payload: Payload) -> S3Result<Response> {
+    let bucket = call.bucket().await?;
+    call.gate
+        .check_possible(&bucket, DELETE_OBJECT, None)
+        .await?;
+    let document = call.document(payload).await?;
     let delete: Delete = document.parse()?;
     if !(1..=MAX_OBJECTS).contains(&delete.objects.len()) {
         return Err(S3ErrorCode::MalformedXML.into());
@@ -86,7 +74,7 @@ pub(in crate::s3) async fn delete_objects(
     let quiet = delete.quiet.unwrap_or(false);
     let outcomes: Vec<(ObjectIdentifier, S3Result<DeletedObject>)> = stream::iter(delete.objects)
         .map(|object| async {
-            let outcome = delete_named(adapter, document, &object).await;
+            let outcome = delete_named(call, &bucket, &object).await;
             (object, outcome)
         })
         .buffered(PARALLEL_DELETIONS)
@@ -98,7 +86,7 @@ pub(in crate::s3) async fn delete_objects(
 fn objects_response(
     outcomes: Vec<(ObjectIdentifier, S3Result<DeletedObject>)>,
     quiet: bool,
-) -> S3Result<S3Response<Body>> {
+) -> S3Result<Response> {
     let mut deleted = Vec::new();
     let mut errors = Vec::new();
     for (object, outcome) in outcomes {
@@ -125,17 +113,16 @@ fn objects_response(
         errors: Some(errors),
         ..Default::default()
     };
-    serialized_response(&output)
+    response::xml(&output)
 }
 
 /// Deletes one of the objects in a DeleteObjects document.
 async fn delete_named(
-    adapter: &Adapter,
-    document: &Document,
+    call: &Call,
+    bucket: &Arc<SeenBucket>,
     object: &ObjectIdentifier,
 ) -> S3Result<DeletedObject> {
-    let named = object.version_id.as_deref();
-    let version = parse_version(named)?;
+    let version = parse_version(object.version_id.as_deref())?;
     let matches = object.e_tag.clone().map(|tag| match tag.value() {
         "*" => ETagCondition::Any,
         _ => ETagCondition::ETag(tag),
@@ -143,55 +130,55 @@ async fn delete_named(
     let modified = object.last_modified_time.clone();
     let condition = delete_condition(matches.as_ref(), modified, object.size)?;
     let key = object_key(object.key.clone())?;
-    let permission = versioned(DELETE_OBJECT, DELETE_OBJECT_VERSION, version).on(key.as_str());
-    let bucket = &document.bucket;
-    let in_document = InDocument {
-        version: named,
-        ..InDocument::default()
-    };
-    adapter
-        .authorize(&document.extensions, bucket, permission, in_document)
-        .await?;
-    let asked = asks_for_bypass(&document.headers);
-    let (extensions, object) = (&document.extensions, (bucket, &key));
-    delete_and_report(adapter, extensions, object, version, condition, asked).await
+    let change = Change::default().with("if-match", object.e_tag.as_ref().map(|tag| tag.value()));
+    let access = deletion(Object { key, version }).writing(&change);
+    delete_and_report(
+        call,
+        &call.gate.permit_item(bucket, access).await?,
+        condition,
+    )
+    .await
 }
 
-/// Deletes the version that a request names, or the object, and reports it. `asked`: the request asks to bypass
-/// retention in governance mode.
+fn deletion(object: Object) -> Access<'static, Object> {
+    Access::new(
+        versioned(DELETE_OBJECT, DELETE_OBJECT_VERSION, object.version),
+        object,
+    )
+}
+
+/// Deletes the version that a request names, or the object, and reports it.
 async fn delete_and_report(
-    adapter: &Adapter,
-    request: &Extensions,
-    (bucket, key): (&Bucket, &ObjectKey),
-    named: Option<ObjectVersion>,
+    call: &Call,
+    permit: &Permit<Object>,
     condition: WriteCondition,
-    asked: bool,
 ) -> S3Result<DeletedObject> {
-    let bypass = bypasses_governance(adapter, request, (bucket, key.as_str()), asked).await?;
-    let events = adapter.object_events(request.get(), bucket, key).await?;
-    let deleted = delete(adapter, bucket, key, named, condition, bypass).await?;
-    let change = ObjectChange::deletion(deleted, named);
-    events.report(change).await?;
+    if condition.matches != Some(EtagMatch::Any) {
+        permit_condition(permit, &condition).await?;
+    }
+    let bypass = bypasses_governance(call, permit).await?;
+    let events = call.events(permit, permit.key()).await?;
+    let deleted = delete(permit, condition, bypass).await?;
+    events
+        .report(ObjectChange::deletion(deleted, permit.target().version))
+        .await?;
     Ok(deleted)
 }
 
-/// Deletes the version that a request names, or the object.
 async fn delete(
-    adapter: &Adapter,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    named: Option<ObjectVersion>,
+    permit: &Permit<Object>,
     condition: WriteCondition,
     bypass: bool,
 ) -> S3Result<DeletedObject> {
-    let must_exist = condition.matches.is_some();
-    if bucket.versioning == Versioning::Unversioned {
-        if let Some(ObjectVersion::Id(_)) = named {
-            // The bucket has no such version, so there is nothing to delete.
-            condition::precheck(adapter, bucket, key, &condition).await?;
-            return Ok(UNVERSIONED);
+    let (named, must_exist) = (permit.target().version, condition.matches.is_some());
+    if permit.bucket().versioning == Versioning::Unversioned {
+        // The bucket has no such version, so there is nothing to delete.
+        match named {
+            Some(ObjectVersion::Id(_)) if must_exist => return Err(S3ErrorCode::NoSuchKey.into()),
+            Some(ObjectVersion::Id(_)) => return Ok(UNVERSIONED),
+            _ => {}
         }
-        match adapter.client.delete(bucket, key, condition.clone()).await {
+        match permit.delete_unversioned(condition.clone()).await {
             Ok(()) => return Ok(UNVERSIONED),
             Err(DeleteError::NoSuchObject) if !must_exist => return Ok(UNVERSIONED),
             // Versioning was enabled after the bucket was looked up.
@@ -199,23 +186,14 @@ async fn delete(
             Err(error) => return Err(error.to_s3()),
         }
     }
-    let client = &adapter.client;
-    let delete = async |condition| match named {
-        Some(version) if bypass => {
-            client
-                .delete_governed_version(bucket, key, version, condition)
-                .await
-        }
-        _ => client.delete_version(bucket, key, named, condition).await,
-    };
-    let mut deleted = delete(condition).await;
+    let mut deleted = permit.delete(condition, bypass).await;
     if !must_exist && deleted == Err(DeleteError::NoSuchObject) {
         // The condition holds, because the object is missing, and it must still be missing.
         let missing = WriteCondition {
             differs: Some(EtagMatch::Any),
             ..WriteCondition::default()
         };
-        deleted = delete(missing).await;
+        deleted = permit.delete(missing, bypass).await;
     }
     let deleted = deleted.map_err(ToS3::to_s3)?;
     Ok(DeletedObject {
@@ -233,19 +211,8 @@ fn delete_condition(
     let length = size.map(u64::try_from).transpose();
     let length = length.map_err(|_| S3ErrorCode::InvalidArgument)?;
     Ok(WriteCondition {
-        modified: modified.as_ref().map(to_wall_time),
+        modified: modified.map(|at| WallTime(exact_wall_time(&at).0 / 1000 * 1000)),
         length: length.map(ByteCount::new),
-        ..condition::write_condition(matches, None)
+        ..write_condition(matches, None)
     })
-}
-
-/// Converts a timestamp, rounded down to seconds. A time before 1970 becomes one that no object has.
-fn to_wall_time(at: &Timestamp) -> WallTime {
-    let mut text = Vec::new();
-    at.format(TimestampFormat::EpochSeconds, &mut text)
-        .expect("years have four digits");
-    let seconds = text.split(|byte| *byte == b'.').next().unwrap_or_default();
-    let seconds = std::str::from_utf8(seconds).ok();
-    let seconds = seconds.and_then(|seconds| seconds.parse::<u64>().ok());
-    WallTime(seconds.map_or(u64::MAX, |seconds| seconds * 1000))
 }

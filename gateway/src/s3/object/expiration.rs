@@ -3,108 +3,68 @@
 //! Only requests to buckets with rules cost anything here, and only rules that ask for tags cost a call. If the rules
 //! cannot be read, the headers are left out: the object itself was read or written.
 
-use super::tagging;
 use crate::query::percent_encode;
-use crate::s3::Adapter;
-use crate::s3::headers::{http_date, timestamp};
+use crate::s3::call::Call;
+use crate::s3::gate::{Object, Permit};
+use crate::s3::protocol::headers::{http_date, timestamp};
 use client::ObjectHead;
-use http::{HeaderMap, HeaderValue};
 use s3s::dto::Timestamp;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
-use types::ObjectKey;
+use std::time::UNIX_EPOCH;
 use types::lifecycle::LifecycleRules;
 use types::size::ByteCount;
-use types::wire::metadata::{Bucket, BucketSetting, Tags, WallTime};
+use types::wire::metadata::{Tags, WallTime};
 
-const EXPIRATION: &str = "x-amz-expiration";
+pub(crate) const HEADER: &str = "x-amz-expiration";
 
-/// An object that is being written to a bucket with rules.
-pub(in crate::s3) struct ExpiringObject {
-    key: ObjectKey,
-    tags: Tags,
+/// When an object expires that was just written.
+pub(crate) async fn of_new(
+    call: &Call,
+    permit: &Permit<Object>,
+    length: ByteCount,
+    tags: &Tags,
+    modified: WallTime,
+) -> Option<String> {
+    let rules = rules(call, permit).await?;
+    let (date, rule) = rules.expires(permit.key().as_str(), length.get(), &tags.0, modified.0)?;
+    let (date, rule) = (
+        http_date(&timestamp(WallTime(date))),
+        percent_encode(rule, ""),
+    );
+    Some(format!("expiry-date=\"{date}\", rule-id=\"{rule}\""))
 }
 
-impl ExpiringObject {
-    /// `None`: the bucket has no rules.
-    pub(in crate::s3) fn new(bucket: &Bucket, key: &ObjectKey, tags: &Tags) -> Option<Self> {
-        bucket.setting(BucketSetting::Lifecycle)?;
-        Some(Self {
-            key: key.clone(),
-            tags: tags.clone(),
-        })
-    }
-
-    /// Says when the object expires, now that it is written.
-    pub(in crate::s3) async fn insert_header(
-        self,
-        adapter: &Adapter,
-        bucket: &Bucket,
-        (length, modified): (ByteCount, WallTime),
-        headers: &mut HeaderMap,
-    ) {
-        if let Some(rules) = rules(adapter, bucket).await {
-            let (key, length) = (self.key.as_str(), length.get());
-            insert(&rules, key, length, &self.tags, modified, headers);
-        }
-    }
-}
-
-/// Says when the current version of an object expires.
-pub(in crate::s3) async fn insert_header(
-    adapter: &Adapter,
-    bucket: &Bucket,
-    key: &ObjectKey,
+/// When the object in `head` expires, if a request has asked for its current version.
+pub(crate) async fn of_current(
+    call: &Call,
+    permit: &Permit<Object>,
     head: &ObjectHead,
-    headers: &mut HeaderMap,
-) {
-    let Some(rules) = rules(adapter, bucket).await else {
-        return;
+) -> Option<String> {
+    let rules = rules(call, permit)
+        .await
+        .filter(|_| permit.version().is_none())?;
+    let tags = match rules.needs_tags(permit.key().as_str(), head.length.get()) {
+        true => Box::pin(permit.tags_in(head)).await.ok()?,
+        false => Tags::default(),
     };
-    let length = head.length.get();
-    let mut tags = Tags::default();
-    if head.tags > 0 && rules.needs_tags(key.as_str(), length) {
-        match tagging::read_tags(adapter, bucket, key, None).await {
-            Ok(found) => tags = found.tags,
-            Err(_) => return,
-        }
-    }
-    insert(&rules, key.as_str(), length, &tags, head.modified, headers);
+    of_new(call, permit, head.length, &tags, head.modified).await
 }
 
 /// When an upload that begins now is aborted if it is not finished, and the rule that says so.
-pub(in crate::s3) async fn abort_date(
-    adapter: &Adapter,
-    bucket: &Bucket,
-    key: &ObjectKey,
+pub(crate) async fn abort_date(
+    call: &Call,
+    permit: &Permit<Object>,
 ) -> Option<(Timestamp, String)> {
-    let rules = rules(adapter, bucket).await?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).ok()?;
-    let now = u64::try_from(now.as_millis()).ok()?;
-    let (date, rule) = rules.aborts(key.as_str(), now)?;
+    let rules = rules(call, permit).await?;
+    let now = u64::try_from(UNIX_EPOCH.elapsed().ok()?.as_millis()).ok()?;
+    let (date, rule) = rules.aborts(permit.key().as_str(), now)?;
     Some((timestamp(WallTime(date)), percent_encode(rule, "")))
 }
 
-async fn rules(adapter: &Adapter, bucket: &Bucket) -> Option<Arc<LifecycleRules>> {
-    let rules = adapter.lifecycles.get(&adapter.client, bucket).await;
-    rules.ok().flatten()
-}
-
-fn insert(
-    rules: &LifecycleRules,
-    key: &str,
-    length: u64,
-    tags: &Tags,
-    modified: WallTime,
-    headers: &mut HeaderMap,
-) {
-    let Some((date, rule)) = rules.expires(key, length, &tags.0, modified.0) else {
-        return;
-    };
-    let date = http_date(&timestamp(WallTime(date)));
-    let rule = percent_encode(rule, "");
-    let text = format!("expiry-date=\"{date}\", rule-id=\"{rule}\"");
-    if let Ok(value) = HeaderValue::try_from(text) {
-        headers.insert(EXPIRATION, value);
-    }
+async fn rules(call: &Call, permit: &Permit<Object>) -> Option<Arc<LifecycleRules>> {
+    permit
+        .setting(&call.resources.lifecycles)
+        .await
+        .ok()
+        .flatten()
 }

@@ -1,24 +1,26 @@
 //! GetObjectAttributes: the size, ETag, checksums and parts of an object.
 
-use crate::auth::action::{GET_OBJECT_ATTRIBUTES, GET_OBJECT_VERSION_ATTRIBUTES, versioned};
-use crate::checksum;
-use crate::s3::checksum_fields::fill_checksums;
-use crate::s3::encryption::customer_key::{CustomerKey, OBJECT_KEY};
-use crate::s3::error::{ToS3, invalid_argument};
-use crate::s3::headers::timestamp;
-use crate::s3::paging::page_limit;
-use crate::s3::part_number::parse_part_marker;
-use crate::s3::version::{parse_version, version_in, version_text};
-use crate::s3::{Adapter, MAX_ATTEMPTS, object_key};
-use client::{GetError, ObjectHead};
-use s3s::dto::{
-    Checksum as ShownChecksum, ChecksumType, ETag, GetObjectAttributesInput,
-    GetObjectAttributesOutput, GetObjectAttributesParts, ObjectAttributes, ObjectPart,
-    StorageClass,
+use crate::auth::action::{
+    GET_OBJECT, GET_OBJECT_ATTRIBUTES, GET_OBJECT_VERSION, GET_OBJECT_VERSION_ATTRIBUTES, versioned,
 };
-use s3s::{S3ErrorCode, S3Request, S3Response, S3Result};
-use types::ObjectKey;
-use types::wire::metadata::{Bucket, ListParts, LookupRange, PartPage};
+use crate::checksum;
+use crate::s3::call::{Call, MAX_ATTEMPTS};
+use crate::s3::gate::{Access, Change, Need};
+use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
+use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::headers::timestamp;
+use crate::s3::protocol::paging::page_limit;
+use crate::s3::protocol::part_number::parse_part_marker;
+use crate::s3::protocol::response::{Response, WithHeaders, xml};
+use client::{GetError, ObjectHead};
+use http::header::LAST_MODIFIED;
+use s3s::dto::{
+    Checksum as ShownChecksum, ChecksumType, ETag, GetObjectAttributesOutput,
+    GetObjectAttributesParts, ObjectAttributes, ObjectPart, StorageClass,
+};
+use s3s::{S3ErrorCode, S3Result, s3_error};
+use types::wire::metadata::{LookupRange, PartPage};
 
 /// The attributes that a request asks for.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
@@ -37,77 +39,52 @@ struct PartsRange {
     limit: i32,
 }
 
-pub(in crate::s3) async fn get(
-    adapter: &Adapter,
-    request: S3Request<GetObjectAttributesInput>,
-) -> S3Result<S3Response<GetObjectAttributesOutput>> {
-    let input = request.input;
-    let version = parse_version(input.version_id.as_deref())?;
-    let requested = RequestedAttributes::parse(&input.object_attributes)?;
+pub(crate) async fn get(call: &Call) -> S3Result<Response> {
+    let (request, object) = (&call.request, call.object()?);
+    let requested = RequestedAttributes::parse(&request.header_list("x-amz-object-attributes")?)?;
     let page = PartsRange {
-        after: parse_part_marker(input.part_number_marker)?,
-        limit: page_limit(input.max_parts, "max-parts")?,
+        after: parse_part_marker(request.parsed_header("x-amz-part-number-marker")?)?,
+        limit: page_limit(request.parsed_header("x-amz-max-parts")?, "max-parts")?,
     };
-    let key = object_key(input.key)?;
-    let bucket = adapter
-        .bucket(
-            &request.extensions,
-            versioned(
-                GET_OBJECT_ATTRIBUTES,
-                GET_OBJECT_VERSION_ATTRIBUTES,
-                version,
-            )
-            .on(key.as_str()),
-            input.bucket,
-            input.expected_bucket_owner,
-        )
+    let reading = versioned(GET_OBJECT, GET_OBJECT_VERSION, object.version);
+    let own = versioned(
+        GET_OBJECT_ATTRIBUTES,
+        GET_OBJECT_VERSION_ATTRIBUTES,
+        object.version,
+    );
+    let permit = call.permit(Access::new(reading, object)).await?;
+    permit
+        .require(own, &Change::default(), Need::NoDenial)
         .await?;
-    let version = version_in(&bucket, version)?;
-    let customer = CustomerKey::of(&OBJECT_KEY, &request.headers, &request.extensions)?;
+    let customer = CustomerKey::of(&OBJECT_KEY, request)?;
     for _ in 0..MAX_ATTEMPTS {
-        let head = adapter
-            .client
-            .head_version(&bucket, &key, version, LookupRange::Nothing)
-            .await;
-        let head = head.map_err(|error| error.to_s3_for(version))?;
+        let head = permit.head(LookupRange::Nothing).await;
+        let head = head.map_err(|error| error.to_s3_for(permit.version()))?;
         CustomerKey::check(customer.as_ref(), head.attributes.encryption.as_ref())?;
         let parts = match requested.parts && head.parts > 0 {
             false => None,
-            true => match parts(adapter, &bucket, &key, &head, page).await? {
-                Some(parts) => Some(parts),
+            true => match permit
+                .parts(&head, page.after, page.limit.unsigned_abs())
+                .await
+            {
+                Ok(listed) => Some(parts_output(listed, &head, page)),
                 // Only the number of parts is known of an older version.
-                None if version.is_some() => Some(GetObjectAttributesParts {
-                    total_parts_count: i32::try_from(head.parts).ok(),
-                    ..Default::default()
-                }),
-                None => continue,
+                Err(GetError::NoSuchUpload) if permit.version().is_some() => {
+                    Some(GetObjectAttributesParts {
+                        total_parts_count: i32::try_from(head.parts).ok(),
+                        ..Default::default()
+                    })
+                }
+                Err(GetError::NoSuchUpload) => continue,
+                Err(error) => return Err(error.to_s3()),
             },
         };
-        return Ok(S3Response::new(requested.output(head, parts)));
+        let response = xml(&requested.output(&head, parts))?;
+        return Ok(response
+            .with_date(LAST_MODIFIED, Some(&timestamp(head.modified)))
+            .with_version(head.name));
     }
     Err(S3ErrorCode::OperationAborted.into())
-}
-
-/// The parts of the version in `head`. `None`: it is no longer the current one.
-async fn parts(
-    adapter: &Adapter,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    head: &ObjectHead,
-    page: PartsRange,
-) -> S3Result<Option<GetObjectAttributesParts>> {
-    let listed = adapter.client.parts(ListParts {
-        bucket: bucket.id,
-        key: key.clone(),
-        upload: head.version,
-        after: page.after,
-        limit: page.limit.unsigned_abs(),
-    });
-    match listed.await {
-        Ok(listed) => Ok(Some(parts_output(listed, head, page))),
-        Err(GetError::NoSuchUpload) => Ok(None),
-        Err(error) => Err(error.to_s3()),
-    }
 }
 
 fn parts_output(listed: PartPage, head: &ObjectHead, page: PartsRange) -> GetObjectAttributesParts {
@@ -140,12 +117,17 @@ fn parts_output(listed: PartPage, head: &ObjectHead, page: PartsRange) -> GetObj
 }
 
 impl RequestedAttributes {
-    /// Reads `x-amz-object-attributes`: one or several headers, each with a list.
-    fn parse(headers: &[ObjectAttributes]) -> S3Result<Self> {
+    /// Reads the names in `x-amz-object-attributes`.
+    fn parse(names: &[&str]) -> S3Result<Self> {
+        if names.is_empty() {
+            return Err(s3_error!(
+                InvalidRequest,
+                "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty"
+            ));
+        }
         let mut requested = Self::default();
-        let names = headers.iter().flat_map(|header| header.as_str().split(','));
         for name in names {
-            let field = match name.trim() {
+            let field = match *name {
                 ObjectAttributes::CHECKSUM => &mut requested.checksum,
                 ObjectAttributes::ETAG => &mut requested.etag,
                 ObjectAttributes::OBJECT_PARTS => &mut requested.parts,
@@ -165,7 +147,7 @@ impl RequestedAttributes {
 
     fn output(
         self,
-        head: ObjectHead,
+        head: &ObjectHead,
         object_parts: Option<GetObjectAttributesParts>,
     ) -> GetObjectAttributesOutput {
         let sums = &head.attributes.checksums;
@@ -188,8 +170,6 @@ impl RequestedAttributes {
                 .then(|| ETag::Strong(head.attributes.etag.clone())),
             storage_class: self.storage_class.then(standard),
             object_parts,
-            last_modified: Some(timestamp(head.modified)),
-            version_id: head.name.map(version_text),
             ..Default::default()
         }
     }
@@ -204,11 +184,10 @@ mod tests {
     #[test]
     fn attributes_are_listed() {
         let of = |headers: &[&'static str]| {
-            let headers: Vec<_> = headers
-                .iter()
-                .map(|header| ObjectAttributes::from_static(header))
-                .collect();
-            RequestedAttributes::parse(&headers).ok()
+            let name = "x-amz-object-attributes";
+            let headers: Vec<_> = headers.iter().map(|value| (name, *value)).collect();
+            let request = crate::s3::protocol::request::Request::example("/", &headers);
+            RequestedAttributes::parse(&request.header_list(name).expect("text")).ok()
         };
         let both = RequestedAttributes {
             etag: true,

@@ -1,6 +1,6 @@
 //! The bytes of an object in the response to a GET.
 
-use crate::s3::error::ToS3;
+use crate::s3::protocol::error::ToS3;
 use bytes::Bytes;
 use client::ObjectBody;
 use futures::{Stream, StreamExt};
@@ -18,7 +18,7 @@ const COUNT_BYTES: u64 = 1 << 20;
 /// The bytes of a response: exactly as many as its Content-Length says.
 struct ObjectStream {
     first: Option<Bytes>,
-    /// Never locked. The mutex makes the stream `Sync`, as s3s requires.
+    /// Never locked. The mutex makes the stream `Sync`, as the type of a body requires.
     rest: Mutex<ObjectBody>,
     remaining: ByteCount,
     /// Bytes that were sent, and are not in the metric yet.

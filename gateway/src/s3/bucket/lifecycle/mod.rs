@@ -6,24 +6,18 @@
 mod draft;
 mod writer;
 
-use crate::s3::request::document::{Document, write_document};
+use crate::s3::protocol::document::{Document, write_document};
 use draft::RuleDrafts;
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::lifecycle::LifecycleRules;
 use types::wire::metadata::MAX_SETTING_BYTES;
 use writer::write_rule;
 
-/// From which size on S3 moves objects to other storage classes. There are none here, so only S3's default is accepted.
-pub(in crate::s3) const SMALLEST_TRANSITION: (&str, &str) = (
-    "x-amz-transition-default-minimum-object-size",
-    "all_storage_classes_128K",
-);
-
 /// Checks a document. Returns the form in which it is stored.
 ///
 /// # Errors
 /// The document is malformed, or asks for something that S3 or this store does not do.
-pub(in crate::s3) fn stored(document: &Document) -> S3Result<String> {
+pub(crate) fn stored(document: &Document) -> S3Result<String> {
     let stored = document.parse::<RuleDrafts>()?.check()?.encode();
     if stored.len() > MAX_SETTING_BYTES {
         return Err(s3_error!(
@@ -39,7 +33,7 @@ pub(in crate::s3) fn stored(document: &Document) -> S3Result<String> {
 ///
 /// # Errors
 /// It is damaged.
-pub(in crate::s3) fn parse_stored(stored: &str) -> S3Result<LifecycleRules> {
+fn parse_stored(stored: &str) -> S3Result<LifecycleRules> {
     LifecycleRules::decode(stored).map_err(|_| S3ErrorCode::InternalError.into())
 }
 
@@ -47,7 +41,7 @@ pub(in crate::s3) fn parse_stored(stored: &str) -> S3Result<LifecycleRules> {
 ///
 /// # Errors
 /// They are damaged.
-pub(in crate::s3) fn document(stored: &str) -> S3Result<String> {
+pub(crate) fn document(stored: &str) -> S3Result<String> {
     let mut rules = String::new();
     for rule in &parse_stored(stored)?.0 {
         write_rule(&mut rules, rule);

@@ -1,0 +1,80 @@
+//! The body of a request, as an operation reads it.
+
+use crate::http::upload_body::UploadBody;
+use crate::s3::protocol::error::body_error;
+use bytes::Bytes;
+use http::HeaderMap;
+use http_body_util::BodyExt;
+use s3s::{Body, S3Result};
+use types::size::{ByteCount, GIB};
+
+/// The largest object of one PUT, and the largest part, as on S3.
+pub(crate) const MAX_BODY_LENGTH: u64 = 5 * GIB;
+
+/// A body that was not read yet.
+pub(crate) struct Payload {
+    source: PayloadSource,
+    /// The length that the request announces, without the framing of aws-chunks.
+    pub(crate) length: Option<u64>,
+    /// The headers after the body. They are known once it was read to its end.
+    pub(crate) trailers: HeaderMap,
+}
+
+enum PayloadSource {
+    Sent(UploadBody),
+    /// The file of a form, and the lengths that its policy allows.
+    File(Body, LengthRange),
+}
+
+/// The lengths that a body may have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LengthRange {
+    pub(crate) min: ByteCount,
+    pub(crate) max: ByteCount,
+}
+
+impl Payload {
+    pub(crate) fn sent(body: UploadBody, length: Option<u64>) -> Self {
+        Self {
+            source: PayloadSource::Sent(body),
+            length,
+            trailers: HeaderMap::new(),
+        }
+    }
+
+    /// The file of a form. Its length is not known before it ends.
+    pub(crate) fn file(body: Body, allowed: LengthRange) -> Self {
+        Self {
+            source: PayloadSource::File(body, allowed),
+            length: None,
+            trailers: HeaderMap::new(),
+        }
+    }
+
+    /// The lengths that the policy of a form allows. `None`: this is no file of a form.
+    pub(crate) fn form_lengths(&self) -> Option<LengthRange> {
+        match self.source {
+            PayloadSource::Sent(_) => None,
+            PayloadSource::File(_, allowed) => Some(allowed),
+        }
+    }
+
+    /// The next piece. `None`: the body has ended, and matches its hash or its signatures.
+    pub(crate) async fn next(&mut self) -> S3Result<Option<Bytes>> {
+        loop {
+            let frame = match &mut self.source {
+                PayloadSource::Sent(body) => body.frame().await,
+                PayloadSource::File(body, _) => body.frame().await,
+            };
+            match frame
+                .transpose()
+                .map_err(body_error)?
+                .map(|frame| frame.into_data())
+            {
+                None => return Ok(None),
+                Some(Ok(bytes)) => return Ok(Some(bytes)),
+                Some(Err(frame)) => self.trailers = frame.into_trailers().unwrap_or_default(),
+            }
+        }
+    }
+}

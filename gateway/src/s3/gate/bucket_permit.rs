@@ -1,0 +1,205 @@
+//! The data path for a bucket as a whole, and for listings.
+
+use super::access::{Listing, Whole};
+use super::permit::Permit;
+use crate::auth::caller::Requester;
+use crate::auth::label_names;
+use crate::s3::protocol::error::ToS3;
+use client::{BucketError, ListError};
+use s3s::S3Result;
+use types::wire::accounts::AccessKeyState;
+use types::wire::metadata::{
+    BucketLock, BucketSetting, Dataset, ListObjects, ListPage, ListUploads, ListVersions, Tags,
+    UploadPage, VersionPage, VersionPosition, Versioning,
+};
+use types::wire::trail::{AuditFilter, BucketReport, BucketReportPage};
+use types::{Label, LabelCatalogue, ObjectKey, VersionId};
+
+impl Permit<Whole> {
+    /// Deletes the bucket, or the data set version.
+    pub(crate) async fn delete(&self) -> Result<(), BucketError> {
+        match self.bucket().dataset {
+            Some(_) => {
+                self.write(|client, version| client.drop_dataset(version))
+                    .await
+            }
+            None => {
+                self.write(|client, bucket| client.delete_bucket(bucket))
+                    .await
+            }
+        }
+    }
+
+    pub(crate) async fn stored_setting(
+        &self,
+        kind: BucketSetting,
+    ) -> Result<Option<String>, BucketError> {
+        self.read(|client, bucket| client.bucket_setting(bucket, kind))
+            .await
+    }
+
+    pub(crate) async fn set_setting(
+        &self,
+        kind: BucketSetting,
+        document: Option<String>,
+    ) -> Result<(), BucketError> {
+        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document))
+            .await
+    }
+
+    pub(crate) async fn tags(&self) -> Result<Option<Tags>, BucketError> {
+        self.read(|client, bucket| client.bucket_tags(bucket)).await
+    }
+
+    pub(crate) async fn set_tags(&self, tags: Option<Tags>) -> Result<(), BucketError> {
+        self.write(|client, bucket| client.set_bucket_tags(bucket, tags))
+            .await
+    }
+
+    pub(crate) async fn set_versioning(&self, versioning: Versioning) -> Result<(), BucketError> {
+        self.write(|client, bucket| client.set_versioning(bucket, versioning))
+            .await
+    }
+
+    pub(crate) async fn set_lock(&self, lock: BucketLock) -> Result<(), BucketError> {
+        self.write(|client, bucket| client.set_bucket_lock(bucket, lock))
+            .await
+    }
+
+    pub(crate) async fn raise_label(&self, label: Label) -> Result<(), BucketError> {
+        self.write(|client, bucket| client.raise_label(bucket, label))
+            .await
+    }
+
+    pub(crate) async fn release(&self) -> Result<(), BucketError> {
+        self.write(|client, bucket| client.release_bucket(bucket))
+            .await
+    }
+
+    /// The names of labels, and the labels of the caller's active access keys. A role has no keys.
+    pub(crate) async fn own_labels(&self) -> S3Result<(LabelCatalogue, Vec<Label>)> {
+        let accounts = self.asker.house.authenticator.accounts();
+        let failed = |error| BucketError::from(error).to_s3();
+        let names =
+            LabelCatalogue::of_checked(label_names::read(&*accounts).await.map_err(failed)?);
+        let keys = match self.requester() {
+            Requester::User(caller) if caller.role_session().is_none() => {
+                let keys = async { accounts.keys(Some(caller.name().to_owned())).await };
+                self.asker.scope(keys).await.map_err(failed)?
+            }
+            _ => Vec::new(),
+        };
+        let active = keys
+            .into_iter()
+            .filter(|key| key.state == AccessKeyState::Active);
+        Ok((names, active.map(|key| key.label).collect()))
+    }
+
+    /// A page of the audit's report on the bucket, with the readers whose label the caller's label dominates.
+    pub(crate) async fn report(
+        &self,
+        filter: AuditFilter,
+        after: Option<String>,
+    ) -> Result<BucketReportPage, BucketError> {
+        let label = match self.requester() {
+            Requester::User(caller) => caller.label().clone(),
+            Requester::Anonymous => Label::default(),
+        };
+        self.read(|client, bucket| {
+            client.bucket_report(BucketReport {
+                bucket: bucket.id,
+                label,
+                filter,
+                after,
+            })
+        })
+        .await
+    }
+
+    pub(crate) async fn datasets(&self) -> Result<Vec<Dataset>, BucketError> {
+        self.read(|client, bucket| client.datasets(bucket.id)).await
+    }
+
+    pub(crate) async fn name_dataset(
+        &self,
+        number: u32,
+        prefix: Option<&ObjectKey>,
+    ) -> Result<Dataset, BucketError> {
+        self.write(|client, bucket| client.name_dataset(bucket, number, prefix))
+            .await
+    }
+}
+
+impl Permit<Listing> {
+    pub(crate) async fn objects(
+        &self,
+        after: Option<String>,
+        limit: u32,
+    ) -> Result<ListPage, ListError> {
+        let (prefix, delimiter) = self.bounds();
+        self.read(|client, bucket| {
+            client.list(ListObjects {
+                bucket: bucket.id,
+                prefix,
+                delimiter,
+                after,
+                limit,
+            })
+        })
+        .await
+    }
+
+    pub(crate) async fn versions(
+        &self,
+        after: Option<VersionPosition>,
+        limit: u32,
+    ) -> Result<VersionPage, ListError> {
+        let (prefix, delimiter) = self.bounds();
+        self.read(|client, bucket| {
+            client.list_versions(ListVersions {
+                bucket: bucket.id,
+                prefix,
+                delimiter,
+                after,
+                limit,
+            })
+        })
+        .await
+    }
+
+    pub(crate) async fn uploads(
+        &self,
+        after: Option<String>,
+        after_upload: Option<VersionId>,
+        limit: u32,
+    ) -> Result<UploadPage, ListError> {
+        let (prefix, delimiter) = self.bounds();
+        let list = ListUploads {
+            bucket: self.bucket().id,
+            prefix,
+            delimiter,
+            after,
+            after_upload,
+            limit,
+        };
+        self.read(|client, _| client.uploads(list)).await
+    }
+
+    /// A signed page of a data set version's manifest.
+    pub(crate) async fn manifest(&self, after: Option<String>) -> Result<String, BucketError> {
+        assert!(self.target.prefix.is_none(), "a manifest has all names");
+        self.read(|client, version| client.signed_list(version, after))
+            .await
+    }
+
+    /// The prefix and the delimiter that were decided.
+    fn bounds(&self) -> (String, Option<String>) {
+        let Listing {
+            prefix, delimiter, ..
+        } = &self.target;
+        (
+            prefix.clone().unwrap_or_default(),
+            delimiter.clone().filter(|text| !text.is_empty()),
+        )
+    }
+}

@@ -1,0 +1,364 @@
+//! The one function that decides an access. It fetches what the [rules](crate::auth::decision) need, and no more.
+//!
+//! ```text
+//! the owner, and no policy ------------------------------------------------> rules
+//! anybody else --> tags or upload, if a policy asks --> rules --> the object's list --> rules
+//! ```
+//!
+//! An owner's request to a bucket without a policy costs no call.
+
+use super::access::{Change, Need, OpenUpload, Scope};
+use super::asker::Asker;
+use super::conditions::{CHANGE_KEYS, Conditions, EXISTING_TAGS};
+use super::settings::AccessSettings;
+use crate::auth::acl::{AclRule, granted};
+use crate::auth::action::Action;
+use crate::auth::decision::{
+    AccessCase, AclGrant, Clearance, PublicAccess, Standing, Verdict, decide,
+};
+use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::version::version_in;
+use client::GetError;
+use policy::{Decision, Policy};
+use s3s::S3Result;
+use types::TenantId;
+use types::acl::AclPermission;
+use types::wire::metadata::{
+    Bucket, BucketSetting, ListParts, LookupRange, ObjectGuards, ObjectVersion, Versioning,
+};
+
+/// A bucket that a caller's label lets it see. That alone allows nothing.
+pub(crate) struct SeenBucket {
+    pub(super) bucket: Bucket,
+    /// `None`: no decision about this caller depends on them.
+    settings: Option<AccessSettings>,
+}
+
+/// One question to [`Asker::decide`].
+#[derive(Clone, Copy)]
+pub(super) struct Question<'q> {
+    pub(super) action: Action,
+    pub(super) scope: Scope<'q>,
+    pub(super) change: &'q Change,
+    pub(super) need: Need,
+}
+
+/// Where an access happens.
+#[derive(Clone, Copy)]
+pub(super) enum Place<'p> {
+    Bucket(&'p SeenBucket),
+    /// In the caller's tenant, about a bucket of this name that does not exist yet, or about all (`*`).
+    Account(TenantId, &'p str),
+}
+
+/// The answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Answer {
+    Allowed,
+    Denied,
+    /// Only the list of the object or the initiator of the upload could allow it, and there is no such thing.
+    Missing,
+}
+
+/// What a decision knows about an upload.
+struct KnownUpload {
+    initiator: Option<String>,
+    begun_with: Change,
+}
+
+impl SeenBucket {
+    pub(crate) fn has_setting(&self, kind: BucketSetting) -> bool {
+        self.bucket.setting(kind).is_some()
+    }
+
+    /// A bucket that the caller has just created. Only its first settings are written with it.
+    pub(super) fn new(bucket: Bucket) -> Self {
+        Self {
+            bucket,
+            settings: None,
+        }
+    }
+}
+
+impl Asker {
+    /// Fetches the settings of a bucket, if decisions about this caller depend on them.
+    pub(super) async fn see(&self, bucket: Bucket) -> S3Result<SeenBucket> {
+        let matter = self.requester().standing(&bucket) != Standing::Owner
+            || self.own_policies().next().is_some()
+            || bucket.setting(BucketSetting::Policy).is_some();
+        let settings = match matter {
+            true => Some(Box::pin(self.settings(&bucket)).await?),
+            false => None,
+        };
+        Ok(SeenBucket { bucket, settings })
+    }
+
+    pub(super) async fn settings(&self, bucket: &Bucket) -> S3Result<AccessSettings> {
+        let house = &self.house;
+        house
+            .caches
+            .get(&house.client, bucket, house.sharing.public_buckets)
+            .await
+    }
+
+    /// Decides one access.
+    pub(super) async fn decide(
+        &self,
+        place: Place<'_>,
+        question: Question<'_>,
+    ) -> S3Result<Answer> {
+        let case = self.case(place, question.action);
+        let (seen, settings) = match place {
+            Place::Bucket(
+                seen @ SeenBucket {
+                    settings: Some(settings),
+                    ..
+                },
+            ) => (seen, settings),
+            Place::Bucket(_) => return Ok(answer(&case)),
+            Place::Account(..) => {
+                return Ok(answer(
+                    &self.with_policies(case, place, question, None, None),
+                ));
+            }
+        };
+        Box::pin(async move {
+            let (bucket, scope) = (&seen.bucket, question.scope);
+            let asks = |key: &str| {
+                let mut policies = self.own_policies().chain(settings.policy.as_deref());
+                policies.any(|policy| policy.uses_condition_key(key))
+            };
+            let mut guards = None;
+            if asks(EXISTING_TAGS) {
+                guards = Some(self.guards(bucket, scope).await?);
+            }
+            let mut upload = None;
+            if CHANGE_KEYS.into_iter().any(asks) {
+                upload = Some(self.upload(bucket, scope).await?);
+            }
+            let known = (
+                guards.as_ref().and_then(Option::as_ref),
+                upload.as_ref().and_then(Option::as_ref),
+            );
+            let mut case = self.with_policies(case, place, question, known.0, known.1);
+            case.acl = AclGrant::Unknown;
+            if decide(&case) != Verdict::DependsOnAcl {
+                return Ok(answer(&case));
+            }
+            let rule = match question.need {
+                Need::GrantOrWriter => Some(AclRule::Bucket(AclPermission::Write)),
+                _ => AclRule::of(question.action),
+            };
+            let requester = self.requester();
+            let is_caller = |id: Option<&str>| id.is_some() && id == requester.principal().id();
+            case.acl = match rule {
+                Some(AclRule::Bucket(wanted)) => granted(settings.bucket_list(), requester, wanted),
+                Some(AclRule::Object(wanted)) if settings.has_lists() => {
+                    let guards = match guards {
+                        Some(known) => known,
+                        None => self.guards(bucket, scope).await?,
+                    };
+                    match guards {
+                        None => return Ok(Answer::Missing),
+                        Some(guards) if is_caller(guards.owner.as_deref()) => AclGrant::ToCaller,
+                        Some(guards) => granted(guards.acl.as_ref(), requester, wanted),
+                    }
+                }
+                Some(AclRule::Initiator) => {
+                    let upload = match upload {
+                        Some(known) => known,
+                        None => self.upload(bucket, scope).await?,
+                    };
+                    match upload.and_then(|upload| upload.initiator) {
+                        None => return Ok(Answer::Missing),
+                        Some(id) if is_caller(Some(&id)) => AclGrant::ToCaller,
+                        Some(_) => AclGrant::Nothing,
+                    }
+                }
+                _ => AclGrant::Nothing,
+            };
+            Ok(answer(&case))
+        })
+        .await
+    }
+
+    /// Whether anything could allow this action on some object of the bucket.
+    pub(super) fn could_allow(&self, seen: &SeenBucket, action: Action) -> bool {
+        let is_shared = seen
+            .settings
+            .as_ref()
+            .is_some_and(|it| it.policy.is_some() || it.bucket_list().is_some());
+        let may_be_granted = is_shared || !self.requester().policies().is_empty();
+        let at_best = AccessCase {
+            user_policies: if may_be_granted {
+                Decision::Allow
+            } else {
+                Decision::Neither
+            },
+            ..self.case(Place::Bucket(seen), action)
+        };
+        answer(&at_best) == Answer::Allowed
+    }
+
+    /// The case without any policy or access control list.
+    fn case(&self, place: Place<'_>, action: Action) -> AccessCase {
+        let requester = self.requester();
+        let (standing, clearance, is_owner_only) = match place {
+            Place::Bucket(SeenBucket { bucket, .. }) => (
+                requester.standing(bucket),
+                requester.clearance(bucket),
+                bucket.owner_only,
+            ),
+            Place::Account(..) => (requester.standing_in_account(), Clearance::Write, false),
+        };
+        AccessCase {
+            standing,
+            clearance,
+            action,
+            is_owner_only,
+            user_policies: Decision::Neither,
+            session_policy: Decision::Allow,
+            bucket_policy: Decision::Neither,
+            has_public_policy: false,
+            acl: AclGrant::Nothing,
+            public: PublicAccess::BLOCKED,
+        }
+    }
+
+    /// The case with what the policies say.
+    fn with_policies(
+        &self,
+        case: AccessCase,
+        place: Place<'_>,
+        question: Question<'_>,
+        guards: Option<&ObjectGuards>,
+        upload: Option<&KnownUpload>,
+    ) -> AccessCase {
+        let (tenant, name, version, settings) = match place {
+            Place::Account(tenant, name) => (tenant, name, None, None),
+            Place::Bucket(SeenBucket { bucket, settings }) => {
+                let (tenant, own) = (bucket.tenant, bucket.name.as_str());
+                // A data set version has two names: that of its bucket, and its own.
+                match &bucket.dataset {
+                    Some(source) => (tenant, source.name.as_str(), Some(own), settings.as_ref()),
+                    None => (tenant, own, None, settings.as_ref()),
+                }
+            }
+        };
+        let arn = |name: &str| match question.scope.key() {
+            Some(key) => format!("arn:aws:s3:::{name}/{}", key.as_str()),
+            None => format!("arn:aws:s3:::{name}"),
+        };
+        let conditions = Conditions {
+            global: self.global_keys(tenant),
+            signature: self.identity.signature.as_ref(),
+            scope: question.scope,
+            change: question.change,
+            begun_with: upload.map(|upload| &upload.begun_with),
+            tags: guards.map(|guards| &guards.tags),
+        };
+        let requester = self.requester();
+        let (resource, version) = (arn(name), version.map(arn));
+        let request = policy::Request {
+            principal: requester.principal(),
+            action: question.action.name,
+            resource: &resource,
+            context: &conditions,
+        };
+        let ask = |policy: &Policy| match &version {
+            Some(version) => policy.decide_as(&request, version),
+            None => policy.decide(&request),
+        };
+        let unless_denied = |decision| match (question.need, decision) {
+            (Need::NoDenial, Decision::Neither) => Decision::Allow,
+            _ => decision,
+        };
+        let bucket_policy = settings
+            .and_then(|it| it.policy.as_deref())
+            .map_or(Decision::Neither, ask);
+        AccessCase {
+            user_policies: unless_denied(Decision::combine(
+                requester.policies().iter().map(|policy| ask(policy)),
+            )),
+            session_policy: requester
+                .session_policy()
+                .map_or(Decision::Allow, |policy| unless_denied(ask(policy))),
+            bucket_policy,
+            // It matters only then.
+            has_public_policy: bucket_policy == Decision::Allow
+                && settings.is_some_and(AccessSettings::has_public_policy),
+            public: settings.map_or(PublicAccess::BLOCKED, |settings| settings.public),
+            ..case
+        }
+    }
+
+    /// The policies of the caller and of its session.
+    fn own_policies(&self) -> impl Iterator<Item = &Policy> {
+        let requester = self.requester();
+        requester
+            .policies()
+            .iter()
+            .chain(requester.session_policy())
+            .map(|policy| &**policy)
+    }
+
+    /// The tags and the list of the object. `None`: there is no such object.
+    async fn guards(&self, bucket: &Bucket, scope: Scope<'_>) -> S3Result<Option<ObjectGuards>> {
+        let (Some(key), Ok(version)) = (scope.key(), version_in(bucket, scope.version())) else {
+            return Ok(None);
+        };
+        let guards = self.scope(self.client().object_guards(bucket, key, version));
+        guards.await.map_err(ToS3::to_s3)
+    }
+
+    /// `None`: the access is about no upload that exists.
+    async fn upload(&self, bucket: &Bucket, scope: Scope<'_>) -> S3Result<Option<KnownUpload>> {
+        let Scope::Upload(OpenUpload { key, id: Some(id) }) = scope else {
+            return Ok(None);
+        };
+        let list = ListParts {
+            bucket: bucket.id,
+            key: key.clone(),
+            upload: *id,
+            after: 0,
+            limit: 0,
+        };
+        let found = match self
+            .scope(self.client().parts(list))
+            .await
+            .map(|page| page.upload)
+        {
+            Ok(Some(open)) => Ok((Some(open.owner), open.attributes)),
+            // A client that has lost the response completes its upload again.
+            Ok(None) => {
+                let version = (bucket.versioning != Versioning::Unversioned)
+                    .then_some(ObjectVersion::Id(*id));
+                let head = self
+                    .client()
+                    .head_version(bucket, key, version, LookupRange::Nothing);
+                self.scope(head).await.map(|head| (None, head.attributes))
+            }
+            Err(error) => Err(error),
+        };
+        match found {
+            Ok((initiator, attributes)) => Ok(Some(KnownUpload {
+                initiator,
+                begun_with: Change::of_upload(&attributes),
+            })),
+            Err(
+                GetError::NoSuchUpload
+                | GetError::NoSuchObject
+                | GetError::NoSuchVersion
+                | GetError::DeleteMarker { .. },
+            ) => Ok(None),
+            Err(error) => Err(error.to_s3()),
+        }
+    }
+}
+
+fn answer(case: &AccessCase) -> Answer {
+    match decide(case) {
+        Verdict::Allowed => Answer::Allowed,
+        Verdict::Denied | Verdict::NoSuchBucket | Verdict::DependsOnAcl => Answer::Denied,
+    }
+}

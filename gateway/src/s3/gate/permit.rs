@@ -1,0 +1,186 @@
+//! A permit: what the decision returns, and what every kind of permit can do.
+
+use super::access::{Change, NO_CHANGE, Need, Target};
+use super::asker::Asker;
+use super::decision::{Answer, Place, Question, SeenBucket};
+use super::setting_cache::SettingCache;
+use super::settings::AccessSettings;
+use crate::auth::action::{Action, ActionKind};
+use crate::auth::caller::Requester;
+use crate::s3::protocol::error::{ToS3, is_of_named_key};
+use crate::s3::protocol::ownership::ObjectOwnership;
+use client::{Client, GetError};
+use s3s::dto::Owner;
+use s3s::{S3Error, S3ErrorCode, S3Result};
+use seal::binding::BindingKey;
+use std::sync::Arc;
+use types::encryption::ObjectEncryption;
+use types::secret::OutsideKey;
+use types::wire::metadata::Bucket;
+
+/// One access that was allowed, with its caller. Its methods are the data path.
+pub(crate) struct Permit<T> {
+    pub(super) asker: Arc<Asker>,
+    seen: Arc<SeenBucket>,
+    action: Action,
+    pub(super) target: T,
+}
+
+impl<T: Target> Permit<T> {
+    pub(super) fn new(asker: Arc<Asker>, seen: Arc<SeenBucket>, action: Action, target: T) -> Self {
+        Self {
+            asker,
+            seen,
+            action,
+            target,
+        }
+    }
+
+    pub(crate) fn bucket(&self) -> &Bucket {
+        &self.seen.bucket
+    }
+
+    pub(crate) fn target(&self) -> &T {
+        &self.target
+    }
+
+    pub(crate) fn requester(&self) -> &Requester {
+        self.asker.requester()
+    }
+
+    /// Whether the caller may also do this to the same target. No is not a refusal: the operation does less then.
+    pub(crate) async fn may(&self, action: Action) -> S3Result<bool> {
+        self.allows(action, &NO_CHANGE, Need::Grant).await
+    }
+
+    /// Decides a further action on the same target, without which the request is refused.
+    pub(crate) async fn require(
+        &self,
+        action: Action,
+        change: &Change,
+        need: Need,
+    ) -> S3Result<()> {
+        match self.allows(action, change, need).await? {
+            true => Ok(()),
+            false => Err(self.refuse(S3ErrorCode::AccessDenied.into()).await),
+        }
+    }
+
+    /// Records the access as refused if it has failed because its named key is closed.
+    pub(crate) async fn record_closed_key(&self, error: S3Error) -> S3Error {
+        match is_of_named_key(&error) {
+            true => self.refuse(error).await,
+            false => error,
+        }
+    }
+
+    async fn refuse(&self, error: S3Error) -> S3Error {
+        self.asker
+            .record_access(self.bucket(), self.target.scope(), error.code().as_str())
+            .await;
+        error
+    }
+
+    /// A parsed setting of the bucket. `None`: it has none.
+    pub(crate) async fn setting<S>(&self, cache: &SettingCache<S>) -> S3Result<Option<Arc<S>>> {
+        cache.get(self.asker.client(), self.bucket()).await
+    }
+
+    /// What the settings of the bucket say about access.
+    pub(crate) async fn access_settings(&self) -> S3Result<AccessSettings> {
+        self.asker.settings(self.bucket()).await
+    }
+
+    pub(crate) async fn ownership(&self) -> S3Result<ObjectOwnership> {
+        self.asker
+            .house
+            .caches
+            .ownership(self.asker.client(), self.bucket())
+            .await
+    }
+
+    /// Whether every server of the cluster has this feature level.
+    pub(crate) async fn has_feature_level(&self, level: u32) -> S3Result<bool> {
+        self.asker
+            .client()
+            .has_feature_level(level)
+            .await
+            .map_err(ToS3::to_s3)
+    }
+
+    /// The name of a user of the bucket's tenant. `None`: no user has this id.
+    pub(crate) async fn user_name(&self, id: &str) -> S3Result<Option<String>> {
+        let name = self
+            .asker
+            .house
+            .authenticator
+            .users()
+            .name(self.bucket().tenant, id);
+        name.await.map_err(|error| {
+            tracing::warn!(%error, "the users could not be read");
+            S3ErrorCode::SlowDown.into()
+        })
+    }
+
+    /// A user as S3 shows it. `None`: the owner of the bucket.
+    pub(crate) async fn owner(&self, id: Option<&str>) -> S3Result<Owner> {
+        let id = id.unwrap_or(&self.bucket().owner);
+        if let Requester::User(caller) = self.requester()
+            && caller.id() == id
+        {
+            return Ok(caller.owner());
+        }
+        // The user may have been removed.
+        let name = self.user_name(id).await?.unwrap_or_else(|| id.to_owned());
+        Ok(Owner {
+            id: Some(id.to_owned()),
+            display_name: Some(name),
+        })
+    }
+
+    /// What the data keys of a new object with this encryption are bound to.
+    pub(crate) async fn binding_key(
+        &self,
+        encryption: Option<&ObjectEncryption>,
+        customer: Option<&OutsideKey>,
+    ) -> Result<Option<BindingKey>, GetError> {
+        self.write(|client, bucket| client.binding_key(bucket, encryption, customer))
+            .await
+    }
+
+    /// Calls the data path in the caller's name.
+    pub(super) fn read<'p, F: Future>(
+        &'p self,
+        call: impl FnOnce(&'p Client, &'p Bucket) -> F,
+    ) -> impl Future<Output = F::Output> {
+        self.asker.scope(call(self.asker.client(), self.bucket()))
+    }
+
+    /// The same for a change.
+    pub(super) fn write<'p, F: Future>(
+        &'p self,
+        call: impl FnOnce(&'p Client, &'p Bucket) -> F,
+    ) -> impl Future<Output = F::Output> {
+        assert_eq!(
+            self.action.kind,
+            ActionKind::Write,
+            "{} allows no change",
+            self.action.name
+        );
+        self.read(call)
+    }
+
+    async fn allows(&self, action: Action, change: &Change, need: Need) -> S3Result<bool> {
+        let question = Question {
+            action,
+            scope: self.target.scope(),
+            change,
+            need,
+        };
+        Ok(self
+            .asker
+            .decide(Place::Bucket(&self.seen), question)
+            .await?
+            == Answer::Allowed)
+    }
+}
