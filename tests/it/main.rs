@@ -13,6 +13,7 @@ mod copy;
 mod datasets;
 mod deploy;
 mod disks;
+mod gate;
 mod holes;
 mod hostile;
 mod kill;

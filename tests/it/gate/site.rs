@@ -1,0 +1,117 @@
+//! The cluster of the table test, and the people who use it.
+
+use crate::accounts::Key;
+use serde_json::Value;
+use std::net::SocketAddr;
+use strongroom_tests::{Joined, Machines};
+use strongroom_wire::{Ask, Reply};
+use tokio::task::block_in_place;
+
+/// A cluster of processes with the audit on, and a webhook `indexer` without a label.
+pub(super) struct Site {
+    cluster: Joined,
+    pub(super) address: SocketAddr,
+    /// Owns the buckets that get closed.
+    pub(super) owner: Person,
+    /// Gets `s3:*` from their policies.
+    pub(super) guest: Person,
+    /// The owner with a key that covers every label in the test.
+    pub(super) witness: Person,
+    /// The id of the guest in ACLs, and the account of all.
+    pub(super) guest_id: String,
+    pub(super) account: String,
+}
+
+/// A user with an access key or a session.
+#[derive(Clone)]
+pub(super) struct Person {
+    pub(super) user: &'static str,
+    pub(super) key: String,
+    pub(super) secret: String,
+    pub(super) token: Option<String>,
+    /// The access key itself, or the one that has asked for the session.
+    pub(super) lasting_key: String,
+}
+
+impl Site {
+    pub(super) async fn start(webhook: SocketAddr) -> Self {
+        let audited = Machines {
+            keys: &["audit = true"],
+            ..Machines::default()
+        };
+        let cluster = block_in_place(|| {
+            let mut cluster = Joined::start_on("gate", audited, 1, 1, 1).unwrap();
+            let target = format!("webhooks.indexer.address = \"http://{webhook}/\"");
+            cluster.configure("gateway", "gateway", &target).unwrap();
+            cluster.gateway.stop().unwrap();
+            cluster.gateway.start().unwrap();
+            cluster.find_gateway().unwrap();
+            cluster
+        });
+        let address = cluster.gateway.address("s3").unwrap();
+        let added = json(&cluster, &["user", "add", "guest"]);
+        let guest = Person::new(&cluster, "guest", "level 0");
+        let identity = guest.ask_sts(address, "GetCallerIdentity").await;
+        Self {
+            address,
+            owner: Person::new(&cluster, "steward", "level 0"),
+            witness: Person::new(&cluster, "steward", "level 1"),
+            guest,
+            guest_id: added["id"].as_str().expect("an id").to_owned(),
+            account: identity.all("Account").concat(),
+            cluster,
+        }
+    }
+
+    /// Runs an operator's command, which must succeed.
+    pub(super) fn command(&self, arguments: &[&str]) {
+        block_in_place(|| self.cluster.command(arguments)).unwrap();
+    }
+
+    /// The same user with a new access key.
+    pub(super) fn with_new_key(&self, person: &Person) -> Person {
+        Person::new(&self.cluster, person.user, "level 0")
+    }
+
+    /// All records of the audit.
+    pub(super) fn report(&self) -> Vec<Value> {
+        serde_json::from_value(json(&self.cluster, &["audit", "report"])).unwrap()
+    }
+}
+
+impl Person {
+    fn new(cluster: &Joined, user: &'static str, label: &str) -> Self {
+        let key = Key::of(&json(cluster, &["key", "add", user, "--label", label]));
+        Self {
+            user,
+            lasting_key: key.id.clone(),
+            key: key.id,
+            secret: key.secret,
+            token: None,
+        }
+    }
+
+    /// The same user with a session that this key asks for.
+    pub(super) async fn in_session(self, at: SocketAddr) -> Self {
+        let reply = self.ask_sts(at, "GetSessionToken").await;
+        Self {
+            key: reply.all("AccessKeyId").concat(),
+            secret: reply.all("SecretAccessKey").concat(),
+            token: Some(reply.all("SessionToken").concat()),
+            ..self
+        }
+    }
+
+    async fn ask_sts(&self, at: SocketAddr, action: &str) -> Reply {
+        let mut ask = Ask::new("POST", "/", &self.key, &self.secret);
+        ask.service = "sts".to_owned();
+        let reply = ask.body(format!("Action={action}")).send(at).await;
+        assert_eq!(reply.status, 200, "{action}: {}", reply.text());
+        reply
+    }
+}
+
+fn json(cluster: &Joined, arguments: &[&str]) -> Value {
+    let output = block_in_place(|| cluster.command(&[arguments, &["--json"]].concat()));
+    serde_json::from_slice(&output.unwrap().stdout).unwrap()
+}
