@@ -119,8 +119,9 @@ impl Policy {
                     name,
                     value,
                 } => {
-                    let sent = field(name);
-                    if !sent.is_some_and(|sent| operator.holds(name, sent, value)) {
+                    // A condition that allows any value also allows none. S3 wants an empty field then.
+                    let allows_any = *operator == Operator::StartsWith && value.is_empty();
+                    if !field(name).map_or(allows_any, |sent| operator.holds(name, sent, value)) {
                         return Err(failed(*operator, name, value));
                     }
                 }
@@ -154,12 +155,14 @@ impl Policy {
     }
 }
 
-/// Whether a field needs no condition, as on S3: it is the signature, or has no effect.
+/// Whether a field needs no condition: it is the signature, or has no effect. Unlike on S3, a checksum needs none
+/// either. Only the sender can know it, and it can only make an upload fail.
 fn is_exempt(field: &str) -> bool {
     matches!(
         field,
         "policy" | "x-amz-signature" | "signature" | "awsaccesskeyid"
     ) || field.starts_with("x-ignore-")
+        || field.starts_with("x-amz-checksum-")
 }
 
 impl Operator {
@@ -350,7 +353,17 @@ mod tests {
             (
                 r#"["starts-with", "$key", ""], ["starts-with", "$acl", ""]"#,
                 &[("key", "")],
-                failed(r#"["starts-with","$acl",""]"#),
+                any.clone(),
+            ),
+            (
+                r#"["starts-with", "$key", ""], ["starts-with", "$acl", "p"]"#,
+                &[("key", "")],
+                failed(r#"["starts-with","$acl","p"]"#),
+            ),
+            (
+                r#"{"key": "a"}"#,
+                &[("key", "a"), ("x-amz-checksum-crc32", "AAAAAA==")],
+                any.clone(),
             ),
             (
                 r#"["starts-with", "$key", ""]"#,
@@ -498,7 +511,7 @@ mod tests {
             let all: Vec<String> = listed.chain([r#"{"bucket": "b"}"#.to_owned()]).collect();
             let sent: Vec<(&str, &str)> = fields.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
             let holds = conditions.iter().all(|(name, value, exact)| {
-                fields.get(name).is_some_and(|sent| if *exact { sent == value } else { sent.starts_with(value) })
+                fields.get(name).map_or(!exact && value.is_empty(), |sent| if *exact { sent == value } else { sent.starts_with(value) })
             });
             let covered = fields.keys().all(|name| conditions.iter().any(|(known, ..)| known == name));
             prop_assert_eq!(check(&with(&all.join(",")), &sent).is_ok(), holds && covered);
