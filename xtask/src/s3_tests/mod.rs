@@ -36,8 +36,10 @@ const FILES: [&str; 2] = [
     "s3tests/functional/test_s3.py",
     "s3tests/functional/test_headers.py",
 ];
-/// The suite shares by access control lists and with everybody, and signs its forms with version 2.
-const OPTIONS: [&str; 3] = ["--public-buckets", "--s3-acls", "--s3-signature-v2-forms"];
+/// The suite shares by access control lists and with everybody, and signs forms and some URLs with version 2.
+const OPTIONS: [&str; 3] = ["--public-buckets", "--s3-acls", "--s3-signature-v2"];
+/// The suite skips its test of a bucket's location unless it is configured with a region.
+const REGION: &str = "eu-central-1";
 /// The suite has no limit of its own. Its slowest cleanup waits a minute for locks to end.
 const TEST_TIMEOUT_SECONDS: &str = "300";
 /// The sections of the suite's configuration that describe users, and the names of these users.
@@ -174,6 +176,10 @@ fn measure(
     pytest
         .current_dir(checkout)
         .env("S3TEST_CONF", configuration)
+        .env("AWS_DEFAULT_REGION", REGION)
+        // Some tests send requests without boto3, and verify the certificate.
+        .env("SSL_CERT_FILE", cluster.data().join("ca.pem"))
+        .env("REQUESTS_CA_BUNDLE", cluster.data().join("ca.pem"))
         .args(["-q", "-p", "no:cacheprovider", "--tb=no", "-m", CORE])
         .args(["--timeout", TEST_TIMEOUT_SECONDS, "--junitxml"])
         .arg(&results)
@@ -211,7 +217,7 @@ fn configure(cluster: &Cluster, scheme: Scheme) -> Result<String> {
             user.id, key.id, key.secret
         )?;
         match section {
-            "s3 main" => out.push_str("api_name = default\n"),
+            "s3 main" => writeln!(out, "api_name = {REGION}")?,
             "s3 tenant" => out.push_str("tenant = tenant\n"),
             _ => {}
         }
