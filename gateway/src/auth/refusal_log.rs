@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Nobody needs a valid key to be refused, so the records of such requests must not become as many as the requests. A
-//! known caller waits for room in the queue instead. If the gateway fails, the refusals of the last second are lost.
+//! known caller waits for room in the queue instead. If the gateway fails, the refusals that still wait are lost.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -102,16 +102,15 @@ async fn report(
                 biased;
                 () = &mut interval => true,
                 received = waiting.recv_many(&mut requests, room) => received == 0,
+                // A record has the time at which it arrives, so nothing waits for company.
+                () = std::future::ready(()), if !requests.is_empty() => false,
             };
             if is_over {
-                counts
-                    .unproven
-                    .add_permits(MAX_UNPROVEN - counts.unproven.available_permits());
+                let used = MAX_UNPROVEN - counts.unproven.available_permits();
+                counts.unproven.add_permits(used);
             }
-            if is_over || requests.len() == MAX_REPORTED {
-                let more = counts.more.swap(0, Ordering::Relaxed);
-                send(&*accounts, std::mem::take(&mut requests), more).await;
-            }
+            let more = counts.more.swap(0, Ordering::Relaxed);
+            send(&*accounts, std::mem::take(&mut requests), more).await;
         }
     }
 }

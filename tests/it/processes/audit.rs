@@ -79,6 +79,22 @@ async fn refused_requests_are_recorded() {
     get(&client, BUCKET, "closed").await;
     get(&client, "plans", "x").await;
     get(&client, "missing", "x").await;
+    support::put(&client, BUCKET, "shared", content(2 << 20))
+        .await
+        .unwrap();
+    let again = client.put_object().bucket(BUCKET).key("shared");
+    again.if_none_match("*").send().await.unwrap_err();
+    let copy = |source| {
+        client
+            .copy_object()
+            .bucket(BUCKET)
+            .key("copy")
+            .copy_source(source)
+            .send()
+    };
+    copy("corpus/closed").await.unwrap_err();
+    copy("plans/y").await.unwrap_err();
+    copy("corpus/shared").await.unwrap();
     let mut unsigned = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
     let ask = format!("GET /{BUCKET}/unsigned HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
     unsigned.write_all(ask.as_bytes()).unwrap();
@@ -88,10 +104,23 @@ async fn refused_requests_are_recorded() {
 
     block_in_place(|| {
         let refusals = [
-            ("not known", "GET", BUCKET, "unsigned", "AccessDenied"),
-            ("not known", "GET", BUCKET, "large", "SignatureDoesNotMatch"),
+            ("not known", "GetObject", BUCKET, "unsigned", "AccessDenied"),
+            (
+                "not known",
+                "GetObject",
+                BUCKET,
+                "large",
+                "SignatureDoesNotMatch",
+            ),
             ("steward", "GetObject", BUCKET, "closed", "AccessDenied"),
             ("steward", "GetObject", "plans", "x", "NoSuchBucket"),
+            (
+                "steward",
+                "PutObject",
+                BUCKET,
+                "shared",
+                "PreconditionFailed",
+            ),
         ];
         let recorded = || {
             let rows = report(&cluster, &[]);
@@ -107,7 +136,17 @@ async fn refused_requests_are_recorded() {
                 has(&rows, &facts)
             })
         };
-        wait_until("they are reported", SOON, || recorded() == [true; 4]);
+        wait_until("they are reported", SOON, || recorded() == [true; 5]);
+        let reads = report(&cluster, &["--reads"]);
+        assert!(!has(&reads, &[("operation", "PutObject")]), "{reads:#?}");
+        let source = |object: &str| {
+            let mut copies = reads.iter().filter(|row| row["operation"] == "CopyObject");
+            let row = copies.find(|row| row["object"] == object).expect(object);
+            (row["result"].as_str().unwrap(), row["bytes"].as_u64())
+        };
+        assert_eq!(source("closed"), ("AccessDenied", None));
+        assert_eq!(source("y"), ("NoSuchBucket", None));
+        assert_eq!(source("shared"), ("done", Some(2 << 20)));
         let of_key = report(&cluster, &["--user", &keys.access_key]);
         let wrong = [("result", "SignatureDoesNotMatch"), ("user", "not known")];
         assert!(has(&of_key, &wrong), "{of_key:#?}");

@@ -97,7 +97,7 @@ impl Planner {
             async move {
                 let target = target?;
                 match self.check(&target, answer).await {
-                    Err(error) => Err(target.permit.record_closed_key(error).await),
+                    Err(error) => Err(target.permit.record_failure(error).await),
                     found => found,
                 }
             }

@@ -84,7 +84,7 @@ impl SourceName {
         let owner = request.header("x-amz-source-expected-bucket-owner")?;
         let bucket = call
             .gate
-            .bucket(&self.bucket, self.object.key.as_str(), owner)
+            .source_bucket(&self.bucket, self.object.key.as_str(), owner)
             .await?;
         let action = versioned(GET_OBJECT, GET_OBJECT_VERSION, self.object.version);
         Ok(CopySourceObject {

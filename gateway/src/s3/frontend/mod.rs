@@ -294,7 +294,9 @@ impl S3Frontend {
         key: &str,
         error: &S3Error,
     ) -> Response {
-        if is_refusal(error) {
+        let is_malformed = error.status_code() == Some(http::StatusCode::BAD_REQUEST);
+        // Such as a signature of Version 2 where it is not accepted.
+        if is_refusal(error) || is_malformed && request.parts.method != Method::OPTIONS {
             let sender = RequestOrigin {
                 key: key.to_owned(),
                 ..RequestOrigin::default()

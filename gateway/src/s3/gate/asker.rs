@@ -2,6 +2,7 @@
 
 use super::access::Scope;
 use super::settings::AccessCaches;
+use crate::auth::action::{Action, ActionKind};
 use crate::auth::authenticator::Authenticator;
 use crate::auth::caller::Requester;
 use crate::auth::global_keys::GlobalKeys;
@@ -48,6 +49,8 @@ pub(super) struct Asker {
     headers: HeaderMap,
     /// The person, for the audit. Each call to the data path runs in its scope.
     pub(super) origins: Origins,
+    /// Whether the objects that it reads are the sources of copies.
+    is_copy: bool,
     /// Whether a refusal of this request is recorded.
     pub(super) is_recorded: AtomicBool,
 }
@@ -99,6 +102,7 @@ impl Asker {
             connection: request.connection,
             headers,
             origins,
+            is_copy: operation.contains("Copy"),
             is_recorded: AtomicBool::new(false),
         }
     }
@@ -147,7 +151,13 @@ impl Asker {
     }
 
     /// Records that an access in a bucket was refused.
-    pub(super) async fn record_access(&self, bucket: &Bucket, scope: Scope<'_>, why: &str) {
+    pub(super) async fn record_access(
+        &self,
+        bucket: &Bucket,
+        action: Action,
+        scope: Scope<'_>,
+        why: &str,
+    ) {
         let object = match scope {
             Scope::Listing(listing) => listing.prefix.as_deref(),
             scope => scope.key().map(|key| key.as_str()),
@@ -161,6 +171,7 @@ impl Asker {
             bucket_id: Some(bucket.id),
             object: object.unwrap_or_default().to_owned(),
             version,
+            is_source: self.is_copy && action.kind == ActionKind::Read && scope.key().is_some(),
             ..RefusedRequest::default()
         };
         self.record(refused, why).await;

@@ -35,7 +35,7 @@ use crate::auth::action::{Action, ActionKind, DELETE_BUCKET, LIST_BUCKET};
 use crate::auth::caller::{Requester, account_id};
 use crate::auth::signature::Identity;
 use crate::config::SharingConfig;
-use crate::s3::protocol::error::{LOCKED, ToS3, is_of_named_key};
+use crate::s3::protocol::error::{LOCKED, ToS3, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::request::Request;
 use access::{NO_CHANGE, Scope};
 use asker::Asker;
@@ -57,7 +57,7 @@ pub(crate) struct Gate {
     last: Arc<Mutex<LastAsked>>,
 }
 
-type LastAsked = Option<(Arc<SeenBucket>, Option<ObjectKey>)>;
+type LastAsked = Option<(Arc<SeenBucket>, Action, Option<Object>)>;
 
 impl Gate {
     /// The gate for a request whose caller is known.
@@ -116,9 +116,32 @@ impl Gate {
         object: &str,
         owner: Option<&str>,
     ) -> S3Result<Arc<SeenBucket>> {
+        self.find(name, named(name.as_str(), object), owner).await
+    }
+
+    /// The same for the source of a copy.
+    pub(crate) async fn source_bucket(
+        &self,
+        name: &BucketName,
+        object: &str,
+        owner: Option<&str>,
+    ) -> S3Result<Arc<SeenBucket>> {
+        let wanted = RefusedRequest {
+            is_source: true,
+            ..named(name.as_str(), object)
+        };
+        self.find(name, wanted, owner).await
+    }
+
+    async fn find(
+        &self,
+        name: &BucketName,
+        wanted: RefusedRequest,
+        owner: Option<&str>,
+    ) -> S3Result<Arc<SeenBucket>> {
         let bucket = match self.look_for(name).await? {
             Sight::Seen(bucket) => bucket,
-            Sight::Hidden => return Err(self.refuse_hidden(name, object).await),
+            Sight::Hidden => return Err(self.hide(wanted).await),
             Sight::Nothing => return Err(S3ErrorCode::NoSuchBucket.into()),
         };
         let is_owner =
@@ -147,10 +170,12 @@ impl Gate {
 
     /// Records that something was asked for in a hidden bucket. The caller gets the answer for a missing one.
     pub(crate) async fn refuse_hidden(&self, bucket: &BucketName, object: &str) -> S3Error {
+        self.hide(named(bucket.as_str(), object)).await
+    }
+
+    async fn hide(&self, wanted: RefusedRequest) -> S3Error {
         let error = S3Error::from(S3ErrorCode::NoSuchBucket);
-        self.asker
-            .record(named(bucket.as_str(), object), error.code().as_str())
-            .await;
+        self.asker.record(wanted, error.code().as_str()).await;
         error
     }
 
@@ -204,6 +229,7 @@ impl Gate {
         self.asker
             .record_access(
                 &bucket.bucket,
+                action,
                 object.as_ref().map_or(Scope::Whole, Scope::Object),
                 DENIED,
             )
@@ -218,7 +244,12 @@ impl Gate {
         access: Access<'_, T>,
     ) -> S3Result<Permit<T>> {
         check_changeable(bucket, access.action)?;
-        *self.last() = Some((Arc::clone(bucket), access.target.scope().key().cloned()));
+        let scope = access.target.scope();
+        let object = scope.key().map(|key| Object {
+            key: key.clone(),
+            version: scope.version(),
+        });
+        *self.last() = Some((Arc::clone(bucket), access.action, object));
         self.permit_item(bucket, access).await
     }
 
@@ -258,7 +289,7 @@ impl Gate {
             }
             Answer::Missing | Answer::Denied => {
                 self.asker
-                    .record_access(&bucket.bucket, scope, DENIED)
+                    .record_access(&bucket.bucket, action, scope, DENIED)
                     .await;
                 Err(S3ErrorCode::AccessDenied.into())
             }
@@ -317,7 +348,7 @@ impl Gate {
     pub(crate) fn label(&self) -> Option<Label> {
         self.last()
             .as_ref()
-            .map(|(seen, _)| seen.bucket.label.clone())
+            .map(|(seen, ..)| seen.bucket.label.clone())
     }
 
     /// Ends a request that has failed: returns the error that its caller may see, and records it if it is a refusal that
@@ -328,29 +359,30 @@ impl Gate {
             error.code(),
             S3ErrorCode::NoSuchKey | S3ErrorCode::NoSuchVersion
         );
-        if let Some((bucket, Some(key))) = last.as_ref().filter(|_| is_missing) {
-            match self.may_list(bucket, Some(key)).await {
+        if let Some((bucket, _, Some(object))) = last.as_ref().filter(|_| is_missing) {
+            match self.may_list(bucket, Some(&object.key)).await {
                 Ok(true) => {}
                 Ok(false) => error = S3ErrorCode::AccessDenied.into(),
                 Err(failure) => error = failure,
             }
         }
-        if is_refusal(&error) && !self.asker.is_recorded.load(Ordering::Relaxed) {
-            let target = &request.target;
-            let refused = match &last {
-                Some((seen, key)) => RefusedRequest {
-                    bucket_id: Some(seen.bucket.id),
-                    ..named(
-                        seen.bucket.name.as_str(),
-                        key.as_ref().map_or("", ObjectKey::as_str),
-                    )
-                },
-                None => named(
-                    target.bucket.as_deref().unwrap_or_default(),
-                    target.key.as_deref().unwrap_or_default(),
-                ),
-            };
-            self.asker.record(refused, error.code().as_str()).await;
+        let is_about_object = matches!(last, Some((.., Some(_))));
+        let is_refused = is_refusal(&error) || is_about_object && undoes_lookup(&error);
+        if is_refused && !self.asker.is_recorded.load(Ordering::Relaxed) {
+            let (target, why) = (&request.target, error.code().as_str());
+            match &last {
+                Some((seen, action, object)) => {
+                    let scope = object.as_ref().map_or(Scope::Whole, Scope::Object);
+                    self.asker
+                        .record_access(&seen.bucket, *action, scope, why)
+                        .await;
+                }
+                None => {
+                    let bucket = target.bucket.as_deref().unwrap_or_default();
+                    let key = target.key.as_deref().unwrap_or_default();
+                    self.asker.record(named(bucket, key), why).await;
+                }
+            }
         }
         error
     }

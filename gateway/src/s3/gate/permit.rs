@@ -7,7 +7,7 @@ use super::setting_cache::SettingCache;
 use super::settings::AccessSettings;
 use crate::auth::action::{Action, ActionKind};
 use crate::auth::caller::Requester;
-use crate::s3::protocol::error::{ToS3, is_of_named_key};
+use crate::s3::protocol::error::{ToS3, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::ownership::ObjectOwnership;
 use client::{Client, GetError};
 use s3s::dto::Owner;
@@ -74,9 +74,22 @@ impl<T: Target> Permit<T> {
         }
     }
 
+    /// Records the access as refused if it has failed by a fault of the request. Its lookup is recorded as done.
+    pub(crate) async fn record_failure(&self, error: S3Error) -> S3Error {
+        match undoes_lookup(&error) {
+            true => self.refuse(error).await,
+            false => error,
+        }
+    }
+
     async fn refuse(&self, error: S3Error) -> S3Error {
         self.asker
-            .record_access(self.bucket(), self.target.scope(), error.code().as_str())
+            .record_access(
+                self.bucket(),
+                self.action,
+                self.target.scope(),
+                error.code().as_str(),
+            )
             .await;
         error
     }

@@ -152,9 +152,13 @@ pub(crate) async fn precheck(permit: &Permit<Object>, condition: &WriteCondition
         return Ok(());
     }
     permit_condition(permit, condition).await?;
-    match permit.head(LookupRange::Nothing).await {
-        Ok(head) => check_write(condition, Some(&head.attributes.etag)),
-        Err(GetError::NoSuchObject | GetError::DeleteMarker { .. }) => check_write(condition, None),
-        Err(error) => Err(error.to_s3()),
+    let etag = match permit.head(LookupRange::Nothing).await {
+        Ok(head) => Some(head.attributes.etag),
+        Err(GetError::NoSuchObject | GetError::DeleteMarker { .. }) => None,
+        Err(error) => return Err(error.to_s3()),
+    };
+    match check_write(condition, etag.as_deref()) {
+        Err(error) => Err(permit.record_failure(error).await),
+        holds => holds,
     }
 }

@@ -300,6 +300,19 @@ pub(crate) fn refused_read(refusal: KeyRefusal) -> S3Error {
     }
 }
 
+/// Whether an error refuses an access to an object for a reason that no metadata server has recorded, such as a condition
+/// or a missing customer's key.
+pub(crate) fn undoes_lookup(error: &S3Error) -> bool {
+    use S3ErrorCode::{MethodNotAllowed, NoSuchKey, NoSuchUpload, NoSuchVersion};
+    let is_missing = matches!(
+        error.code(),
+        NoSuchKey | NoSuchVersion | NoSuchUpload | MethodNotAllowed
+    );
+    let is_refused =
+        |status: StatusCode| status.is_client_error() || status == StatusCode::NOT_MODIFIED;
+    error.status_code().is_some_and(is_refused) && !is_missing && error.message() != Some(LOCKED)
+}
+
 /// Whether an error says that a named key cannot be used.
 pub(crate) fn is_of_named_key(error: &S3Error) -> bool {
     error.code().as_str().starts_with("KMS.")

@@ -1,14 +1,15 @@
 //! Commands that concern whole buckets: new labels, data set versions, destructions. Their records name the data, so
-//! that reports on an object or a data set have them.
+//! that reports on an object or a data set have them. Copies by reference name the bytes that they take.
 
 use super::subject::CallSubject;
 use crate::server::MetadataServer;
+use metadata_state::queries::versions::find_object;
 use metadata_state::tables::DESTRUCTIONS;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use types::wire::destruction::DestructionTarget;
 use types::wire::labels::Relabel;
-use types::wire::metadata::{DropDataset, MetadataError, NameDataset};
+use types::wire::metadata::{CopySource, DropDataset, MetadataError, NameDataset};
 use types::wire::usage::QuotaHolder;
 use types::{BucketId, Label, codec};
 
@@ -37,6 +38,15 @@ struct Destroy {
 #[derive(Deserialize)]
 struct OfBucket {
     bucket: BucketId,
+}
+
+#[derive(Deserialize)]
+struct CopiedRange {
+    source: CopySource,
+    #[serde(default)]
+    first: u64,
+    /// `None`: the whole object.
+    length: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -96,6 +106,13 @@ impl MetadataServer {
                 let bucket = decode::<OfBucket>(body)?.bucket;
                 vec![whole(bucket, "opens the bucket after a restore".to_owned())]
             }
+            "/metadata/copy_object" | "/metadata/copy_part" => {
+                let range = self.copied_range(argument(body)?).await?;
+                if let Some(source) = subjects.last_mut() {
+                    source.range = range;
+                }
+                return Ok(());
+            }
             "/usages/rotate_key" => {
                 first.bucket = Some(decode::<OfBucket>(body)?.bucket);
                 "replaces the key of the bucket".clone_into(&mut first.text);
@@ -125,6 +142,20 @@ impl MetadataServer {
         let row = self.read(move |store| DESTRUCTIONS.get(store, &number));
         let targets = row.await?.map(|row| row.targets).unwrap_or_default();
         Ok(of_targets(targets, &format!("destruction {number} {what}")))
+    }
+
+    /// A copy by reference looks no bytes up, yet its target has them. `None`: its source is gone.
+    async fn copied_range(&self, copy: CopiedRange) -> Result<Option<(u64, u64)>, MetadataError> {
+        if let Some(length) = copy.length {
+            return Ok(Some((copy.first, length)));
+        }
+        let CopySource {
+            bucket,
+            key,
+            version,
+        } = copy.source;
+        let head = self.read(move |store| find_object(store, &(bucket, key), version));
+        Ok(head.await?.map(|head| (0, head.length.get())))
     }
 
     async fn new_label(&self, from: &Label, to: &Label) -> Result<String, MetadataError> {

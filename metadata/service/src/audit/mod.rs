@@ -197,6 +197,7 @@ impl CallAudit {
                 object: subject.object,
                 covers_all: subject.covers_all,
                 version: subject.version,
+                range: subject.range,
                 subject: subject.text,
                 refused: subject.refused,
                 ..common.clone()

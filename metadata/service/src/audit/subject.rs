@@ -86,6 +86,8 @@ pub(super) struct CallSubject {
     /// As in [`AuditRecord`].
     pub(super) covers_all: bool,
     pub(super) version: Option<VersionId>,
+    /// The first byte and the length of what a copy by reference takes from its source.
+    pub(super) range: Option<(u64, u64)>,
     pub(super) text: String,
     /// Why a gateway has refused it.
     pub(super) refused: String,
@@ -175,6 +177,11 @@ fn refused_subjects(refused: RefusedRequests) -> Vec<CallSubject> {
         bucket_name: request.bucket,
         version: request.version,
         object: request.object,
+        text: if request.is_source {
+            AuditRecord::COPY_SOURCE.to_owned()
+        } else {
+            String::new()
+        },
         refused: request.why,
         ..CallSubject::default()
     };

@@ -137,6 +137,9 @@ pub struct RefusedRequest {
     /// The version of the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionId>,
+    /// Whether the object was wanted as the source of a copy.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub is_source: bool,
 }
 
 /// The state of a trail after one of its records.

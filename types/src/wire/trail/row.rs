@@ -152,6 +152,7 @@ fn access(record: &AuditRecord) -> &'static str {
         let operation = &record.origin.operation;
         return match verbs.iter().any(|verb| operation.starts_with(verb)) {
             _ if operation.is_empty() => "",
+            _ if record.subject == AuditRecord::COPY_SOURCE => AuditRow::READ,
             true => AuditRow::READ,
             false => AuditRow::CHANGE,
         };
