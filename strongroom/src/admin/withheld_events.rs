@@ -25,7 +25,7 @@ impl fmt::Display for WithheldAt {
         write!(
             f,
             "{waiting} WITHHELD from target {target} on gateway {gateway}: its label does not cover their bucket. Give it a \
-             label that does, or remove the bucket's notification"
+             label that does, or stop the gateway and delete server.events/{target}.withheld"
         )?;
         if *full {
             f.write_str("; the queue is FULL")?;

@@ -98,8 +98,19 @@ impl ReportArgs {
             until.is_none_or(|until| until > since),
             "--until must be later than --since"
         );
+        let dataset = self.dataset.as_deref();
+        let dataset = dataset.map(|name| name.trim_start_matches("s3://").trim_end_matches('/'));
+        let buckets: Vec<String> = bucket
+            .into_iter()
+            .chain(dataset.map(str::to_owned))
+            .collect();
+        for name in &buckets {
+            // An empty report would read as "nobody has read it".
+            let is_name = types::BucketName::try_from(name.clone()).is_ok();
+            ensure!(is_name, "no bucket can have the name {name:?}");
+        }
         Ok(AuditFilter {
-            buckets: bucket.into_iter().chain(self.dataset.clone()).collect(),
+            buckets,
             object,
             user: self.user.clone(),
             since,
