@@ -326,3 +326,37 @@ async fn parts_are_judged_by_their_upload() {
         }
     }
 }
+
+/// A policy about a named key holds however the policy and the client spell that key.
+#[tokio::test]
+async fn a_named_key_has_many_spellings() {
+    let spellings = [
+        "aws/s3",
+        "alias/aws/s3",
+        "arn:aws:kms:us-east-1:000000000001:key/aws/s3",
+    ];
+    let key = "s3:x-amz-server-side-encryption-aws-kms-key-id";
+    let mut verdicts = Verdicts::default();
+    let world = world().await;
+    for (operator, verdict) in [("StringEquals", DENIED), ("StringNotEquals", ALLOWED)] {
+        for written in spellings {
+            deny_if(
+                &world,
+                "s3:PutObject",
+                json!({ operator: { key: written } }),
+            )
+            .await;
+            for sent in spellings {
+                let put = ask("PUT", "/bucket/new")
+                    .body("x")
+                    .header("x-amz-server-side-encryption", "aws:kms")
+                    .header("x-amz-server-side-encryption-aws-kms-key-id", sent);
+                verdicts.expect(
+                    verdict,
+                    &format!("{operator} {written}, {sent}"),
+                    &put.send(world.address).await,
+                );
+            }
+        }
+    }
+}

@@ -12,6 +12,7 @@ use crate::s3::protocol::request::joined_header;
 use crate::s3::protocol::version_headers::version_text;
 use policy::Context;
 use std::time::SystemTime;
+use types::encryption::key_name;
 use types::wire::metadata::Tags;
 
 /// Begins the keys for the tags that an object has.
@@ -62,14 +63,33 @@ impl Context for Conditions<'_> {
         if let Some(value) = self.of_scope(name).or_else(|| self.of_request(name)) {
             return vec![value];
         }
-        match (of_change(self.change, name), self.begun_with) {
+        let mut values = match (of_change(self.change, name), self.begun_with) {
             (values, Some(begun_with)) if values.is_empty() => of_change(begun_with, name),
             (values, _) => values,
+        };
+        if name == "x-amz-server-side-encryption-aws-kms-key-id" {
+            values.extend(self.spellings_of_key(&values));
         }
+        values
     }
 }
 
 impl Conditions<'_> {
+    /// A named key has several spellings. A policy means the key, whichever of them it and the client have chosen.
+    fn spellings_of_key(&self, sent: &[String]) -> Vec<String> {
+        let Some(name) = sent.first().and_then(|sent| key_name(sent)) else {
+            return Vec::new();
+        };
+        let account = account_id(self.global.resource_tenant);
+        let arn = format!("arn:aws:kms:{}:{account}", self.global.region);
+        vec![
+            name.to_owned(),
+            format!("alias/{name}"),
+            format!("{arn}:key/{name}"),
+            format!("{arn}:alias/{name}"),
+        ]
+    }
+
     fn of_scope(&self, name: &str) -> Option<String> {
         match (name, self.scope) {
             ("prefix", Scope::Listing(listing)) => listing.prefix.clone(),
