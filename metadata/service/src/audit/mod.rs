@@ -41,6 +41,7 @@ use std::time::Duration;
 use subject::{CallSubject, call_class};
 use tokio::sync::watch;
 use tokio::time::Instant;
+use types::wire::calls::calls;
 use types::wire::metadata::MetadataError;
 use types::wire::trail::{AuditKind, AuditRecord};
 use types::{BucketId, ByteCount, ByteOffset, NodeId, VersionId, codec};
@@ -146,10 +147,7 @@ impl CallAudit {
         let name = path.rsplit('/').next().unwrap_or(path);
         let mut subjects = CallSubject::of_call(path, name, body)?;
         server.name_data(path, body, &mut subjects).await?;
-        let who = match caller.node.is_some() || caller.role == Role::Operator {
-            true => format!("{} {}", caller.role, caller.number()),
-            false => caller.role.to_string(),
-        };
+        let who = name_of(caller);
         let is_disclosure = ["credential", "session"].contains(&name);
         let disclosed = subjects.first().filter(|_| is_disclosure);
         let disclosure = disclosed.map(|key| (who.clone(), key.text.clone()));
@@ -344,6 +342,27 @@ impl MetadataServer {
         }
     }
 
+    /// Records that a person's certificate does not allow a call. What is routine if it is allowed is routine here, too.
+    pub(crate) async fn record_forbidden(&self, caller: &Identity, path: &str) {
+        let is_person = matches!(caller.role, Role::Operator | Role::Monitor | Role::Auditor);
+        let is_recorded = call_class(path).is_some() && calls().any(|(known, _)| known == path);
+        let audit = self.audit.get().filter(|audit| audit.mode == AuditMode::On);
+        let Some(audit) = audit.filter(|_| is_person && is_recorded) else {
+            return;
+        };
+        let record = AuditRecord {
+            time: self.log.wall_now(),
+            kind: AuditKind::Read,
+            call: path.rsplit('/').next().unwrap_or(path).to_owned(),
+            caller: name_of(caller),
+            refused: "the certificate does not allow it".to_owned(),
+            ..AuditRecord::default()
+        };
+        if let Err(error) = audit.append(&[record]).await {
+            tracing::warn!(path, %error, "a refused call could not be recorded");
+        }
+    }
+
     /// Records that a destruction has deleted its targets.
     pub(crate) async fn record_deleted_targets(&self, number: u64) {
         let Some(audit) = self.audit.get().filter(|audit| audit.mode == AuditMode::On) else {
@@ -374,5 +393,13 @@ impl MetadataServer {
             Ok(()) => answer,
             Err(error) => codec::encode(&Err::<(), _>(error)),
         }
+    }
+}
+
+/// The holder of a certificate, as records name it.
+fn name_of(caller: &Identity) -> String {
+    match caller.node.is_some() || caller.role == Role::Operator {
+        true => format!("{} {}", caller.role, caller.number()),
+        false => caller.role.to_string(),
     }
 }

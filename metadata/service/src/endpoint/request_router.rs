@@ -147,6 +147,9 @@ impl RequestRouter {
         let (head, body) = request.into_parts();
         let path = head.uri.path();
         if !is_allowed(caller.role, path) || !is_peer {
+            if let Some(registrar) = self.registrar() {
+                registrar.server().record_forbidden(caller, path).await;
+            }
             return forbidden(caller, path);
         }
         if path.starts_with("/raft/") && !PEER_PATHS.contains(&path) {

@@ -81,10 +81,10 @@ fn call_with(
     (status.as_u16(), answer.to_vec())
 }
 
-/// The report that an operator gets.
+/// The report that an operator gets. Without the name of a bucket it is about all.
 fn report(world: &World, bucket: &str, object: Option<&str>, user: Option<&str>) -> Vec<AuditRow> {
     let filter = AuditFilter {
-        buckets: vec![bucket.into()],
+        buckets: Vec::from_iter((!bucket.is_empty()).then(|| bucket.into())),
         object: object.map(Into::into),
         user: user.map(Into::into),
         ..AuditFilter::default()
@@ -322,6 +322,10 @@ fn auditors_only_read() {
         "/members/trails/trail_anchors",
     ];
     assert_eq!(open.collect::<Vec<_>>(), expected);
+    let rows = report(&world, "", None, None);
+    let removal = rows.iter().find(|row| row.call == "remove_server").unwrap();
+    assert!(removal.user.starts_with("auditor"), "{removal:?}");
+    assert_eq!(removal.result, "the certificate does not allow it");
 
     let first = operator(&world, None);
     let withdrawn = first.withdraw_operator(CertificateRole::Auditor, 3);
