@@ -218,7 +218,7 @@ fn state(one: &Destruction) -> String {
             match servers.len() {
                 0 => "metadata servers erase the old key".to_owned(),
                 _ => format!(
-                    "old key erased by {}, not yet by others",
+                    "old key erased by {}, not yet by the others of `strongroom server ls`; remove a lost one with `strongroom server rm`",
                     servers_text(servers)
                 ),
             }

@@ -112,7 +112,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 let removed = super::audit::remove_member(servers, node).await;
                 removed.with_context(|| format!("removing {node}"))
             })?;
-            report_change(&target, node, "is no longer a metadata server")
+            report_change(
+                &target,
+                node,
+                "is no longer a metadata server; it keeps its certificate and keys until `strongroom server rm`",
+            )
         }
         Some(Action::Transfer { node: to, target }) => {
             let leader = ask_metadata(&target, async |servers: &RemoteMetadata| {

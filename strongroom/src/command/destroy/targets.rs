@@ -257,7 +257,7 @@ impl DeletionPlans {
         for (target, plan) in &self.0 {
             if let Some(key) = &plan.locked_key {
                 let (locked, key) = (locked_text(plan), key.as_str().escape_debug());
-                bail!("{target} has locked versions: {locked}, such as {key}");
+                bail!("{target} has locked versions: {locked}. The first is {key}");
             }
             if let DestructionTarget::Object { .. } = target {
                 if let Some(name) = plan.datasets.iter().find(|name| !is_named(name)) {
