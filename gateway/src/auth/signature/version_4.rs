@@ -136,27 +136,25 @@ impl<'r> Claim<'r> {
             compare(&expected, self.signature)
         };
         let path = percent_decode(sent);
-        // Some clients sign the path as they send it.
-        match self.lifetime {
-            None => fits(s3s_sigv4::create_canonical_request(
-                method, &path, query, &headers, payload,
-            ))
-            .or_else(|_| {
-                fits(s3s_sigv4::create_canonical_request_with_raw_uri_path(
-                    method, sent, query, &headers, payload,
-                ))
-            }),
-            Some(_) => fits(s3s_sigv4::create_presigned_canonical_request(
-                method, &path, query, &headers,
-            ))
-            .or_else(|_| {
-                fits(
-                    s3s_sigv4::create_presigned_canonical_request_with_raw_uri_path(
-                        method, sent, query, &headers,
-                    ),
-                )
-            }),
+        let canonical = fits(match self.lifetime {
+            None => s3s_sigv4::create_canonical_request(method, &path, query, &headers, payload),
+            Some(_) => {
+                s3s_sigv4::create_presigned_canonical_request(method, &path, query, &headers)
+            }
+        });
+        // Some clients leave characters such as `=` unescaped, and sign the path as they send it.
+        let is_escaped = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~/%".contains(&byte);
+        if canonical.is_ok() || sent.bytes().all(is_escaped) {
+            return canonical;
         }
+        fits(match self.lifetime {
+            None => s3s_sigv4::create_canonical_request_with_raw_uri_path(
+                method, sent, query, &headers, payload,
+            ),
+            Some(_) => s3s_sigv4::create_presigned_canonical_request_with_raw_uri_path(
+                method, sent, query, &headers,
+            ),
+        })
     }
 
     /// Begins the chain of chunk signatures with this one.
