@@ -327,6 +327,16 @@ async fn parts_are_judged_by_their_upload() {
     }
 }
 
+/// A policy refuses an encryption before its name is checked.
+#[tokio::test]
+async fn an_unknown_encryption_is_denied_first() {
+    let (world, mut verdicts) = (world().await, Verdicts::default());
+    let condition = json!({ "StringNotEquals": { "s3:x-amz-server-side-encryption": "AES256" } });
+    deny_if(&world, "s3:PutObject", condition).await;
+    let put = ask("PUT", "/bucket/new").header("x-amz-server-side-encryption", "AES192");
+    verdicts.expect(DENIED, "AES192", &put.send(world.address).await);
+}
+
 /// A policy about a named key holds however the policy and the client spell that key.
 #[tokio::test]
 async fn a_named_key_has_many_spellings() {

@@ -143,8 +143,7 @@ pub(crate) async fn copy_to_bucket(
         attributes: Attributes::default(),
         change,
         acl: RequestedAcl::Default,
-        method,
-        customer: None,
+        encryption: Ok((method, None)),
     };
     let target = CopyTarget {
         object: requested.with_permit(call, permit).await?,

@@ -45,8 +45,8 @@ pub(crate) struct RequestedObject {
     /// Has its tags and its lock.
     pub(crate) change: Change,
     pub(crate) acl: RequestedAcl,
-    pub(crate) method: Method,
-    pub(crate) customer: Option<CustomerKey>,
+    /// A mistake in it is reported only to a caller who may write, as on S3.
+    pub(crate) encryption: S3Result<(Method, Option<CustomerKey>)>,
 }
 
 /// An object that may be written.
@@ -70,8 +70,8 @@ impl RequestedObject {
             attributes: headers::attributes(request)?,
             change,
             acl: RequestedAcl::of(request.headers())?,
-            method: parse_method(request.headers())?,
-            customer: CustomerKey::of(&OBJECT_KEY, request)?,
+            encryption: parse_method(request.headers())
+                .and_then(|method| Ok((method, CustomerKey::of(&OBJECT_KEY, request)?))),
         })
     }
 
@@ -116,8 +116,8 @@ impl RequestedObject {
         }
         (attributes.owner, attributes.acl) =
             sharing::of_new_object(&permit, self.acl, &change).await?;
-        let encryption =
-            NewEncryption::of_object(call, &permit, self.method, self.customer).await?;
+        let (method, customer) = self.encryption?;
+        let encryption = NewEncryption::of_object(call, &permit, method, customer).await?;
         attributes.encryption.clone_from(&encryption.stored);
         Ok(NewObject {
             permit,
