@@ -271,7 +271,7 @@ groups:
           summary: '{{ $value }} events wait for the notification target {{ $labels.target }}'
           description: >-
             It has taken none for an hour. The log of the gateway at {{ $labels.instance }} says what it answers.
-          runbook: docs/notifications.md
+          runbook: docs/stewarding/notifications.md
 
       - alert: StrongroomCertificateExpires
         expr: strongroom_certificate_expires_timestamp_seconds - time() < 10 * 86400
@@ -380,4 +380,4 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot send its audit records to the {{ $labels.to }}'
           description: The server's log says why. The records wait in its trail.
-          runbook: docs/audit.md
+          runbook: docs/stewarding/audit.md

@@ -5,7 +5,7 @@
 //!
 //! Puts and deletes name the epoch in which they were decided, and outdated ones are refused. Reads name
 //! none: the bytes under a key never change. So a disk that has left its slot returns the right bytes, or
-//! says that it has none (`docs/formats/wire.md`).
+//! says that it has none (`docs/reference/formats/wire.md`).
 
 use crate::disks::drive::DriveHandle;
 use crate::disks::drive::queue::DeleteError;

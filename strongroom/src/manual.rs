@@ -9,7 +9,11 @@ use std::path::{Path, PathBuf};
 /// What words in capitals may stand for.
 const VALUES: [&str; 6] = ["1", "name", "3d", "level 1", "name/key", "127.0.0.1:9100"];
 /// Documents that name tests and byte strings in the form of commands.
-const OTHERS: [&str; 3] = ["docs/evidence.md", "docs/formats.md", "docs/formats/"];
+const OTHERS: [&str; 3] = [
+    "docs/reference/evidence.md",
+    "docs/reference/formats.md",
+    "docs/reference/formats/",
+];
 /// What ends a command for a shell.
 const ENDS: [&str; 6] = ["|", "||", "&&", ";", "&", ")"];
 

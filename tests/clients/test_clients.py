@@ -1,6 +1,6 @@
 """One scenario, gone through by every client over http and https.
 
-Each test is an operation, and a column of the table in docs/s3-compatibility.md. What a client wrote is read
+Each test is an operation, and a column of the table in docs/reference/s3-compatibility.md. What a client wrote is read
 by the reference client, and the other way round, so that two mistakes of one client cannot hide each other.
 """
 

@@ -5,7 +5,7 @@
 //! tests/clients/         with_NAME: implements the scenario's operations with that client
 //!                        test_clients.py: the scenario    test_operations.py: every operation of S3
 //! target/clients/        installed clients; results of the last run
-//! docs/s3-compatibility/ kept results, from which `report` writes docs/s3-compatibility.md
+//! docs/reference/s3-compatibility/ kept results, from which `report` writes docs/reference/s3-compatibility.md
 //! ```
 //!
 //! If a client cannot be installed, the results contain the error. `cargo xtask test` runs a few of the clients, too.

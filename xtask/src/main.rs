@@ -126,7 +126,7 @@ enum Command {
         /// Only these clients
         #[arg(value_name = "NAME")]
         names: Vec<String>,
-        /// Keep the results and write docs/s3-compatibility.md
+        /// Keep the results and write docs/reference/s3-compatibility.md
         #[arg(long)]
         report: bool,
     },
@@ -135,7 +135,7 @@ enum Command {
         /// Only these programs
         #[arg(value_name = "NAME")]
         names: Vec<String>,
-        /// Keep the results and write docs/s3-compatibility.md
+        /// Keep the results and write docs/reference/s3-compatibility.md
         #[arg(long)]
         report: bool,
     },

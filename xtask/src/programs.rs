@@ -5,7 +5,7 @@
 //! PROGRAMS below         the programs, and the packages that they come in
 //! tests/programs/        test_NAME.py: what each does; a test is a row of the table
 //! target/programs/       results of the last run
-//! docs/s3-compatibility/ kept results, from which `report` writes docs/s3-compatibility.md
+//! docs/reference/s3-compatibility/ kept results, from which `report` writes docs/reference/s3-compatibility.md
 //! ```
 //!
 //! If a program cannot be installed, the results contain the error. Programs that no registry has yet are listed, too:

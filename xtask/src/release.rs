@@ -1,4 +1,4 @@
-//! `cargo xtask release`: builds the program with profile-guided optimisation (docs/performance.md has what it gains).
+//! `cargo xtask release`: builds the program with profile-guided optimisation (docs/reference/performance.md has what it gains).
 //!
 //! ```text
 //! target/guided/counting/         a build that counts which branches it takes

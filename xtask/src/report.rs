@@ -1,4 +1,4 @@
-//! Writes `docs/s3-compatibility.md` from the kept results of `cargo xtask clients`, `programs` and `s3-tests`. Nobody
+//! Writes `docs/reference/s3-compatibility.md` from the kept results of `cargo xtask clients`, `programs` and `s3-tests`. Nobody
 //! edits that page by hand: a test writes it again and compares.
 
 use crate::s3_tests::kept::Kept;
@@ -10,10 +10,10 @@ use std::fs;
 use std::path::Path;
 
 /// The folder of the kept results.
-pub(crate) const KEPT: &str = "docs/s3-compatibility";
+pub(crate) const KEPT: &str = "docs/reference/s3-compatibility";
 /// The results of `cargo xtask programs`.
 pub(crate) const PROGRAMS: &str = "programs.json";
-const DOCUMENT: &str = "docs/s3-compatibility.md";
+const DOCUMENT: &str = "docs/reference/s3-compatibility.md";
 
 /// The scenario's operations in the order of the table, with their descriptions.
 const COLUMNS: [(&str, &str); 19] = [

@@ -1,4 +1,4 @@
-"""The programs of docs/frameworks.md: each is killed, resumed on another number of ranks, and
+"""The programs of docs/training/frameworks.md: each is killed, resumed on another number of ranks, and
 compared with a local run.
 """
 
@@ -22,7 +22,7 @@ import torch
 from strongroom import Client
 from strongroom.order import Permutation
 
-MANUAL = Path(__file__).parents[3] / "docs" / "frameworks.md"
+MANUAL = Path(__file__).parents[3] / "docs" / "training" / "frameworks.md"
 LENGTH = 97
 """One sample is left over with steps of 4, 8, 12 and 16."""
 CHECKPOINT_STEPS = 5

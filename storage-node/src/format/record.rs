@@ -11,7 +11,7 @@
 //! there: a client could forge a tombstone. If one would, all bytes of the shard are stored inverted. The blocks'
 //! checksums tell which form was stored.
 //!
-//! `docs/formats/storage.md` draws every byte.
+//! `docs/reference/formats/storage.md` draws every byte.
 
 use crate::format::fields::{CHECKSUM_BYTES, FieldReader, FieldWriter, record_checksum};
 use crate::format::tombstone;

@@ -6,7 +6,7 @@
 //!
 //! The last byte of the block is zero, like that of every record (see `footer`).
 //!
-//! `docs/formats/storage.md` draws every byte.
+//! `docs/reference/formats/storage.md` draws every byte.
 
 use crate::format::fields::{CHECKSUM_BYTES, FieldReader, FieldWriter, record_checksum};
 use crate::format::record::RecordDecodeError;

@@ -14,7 +14,7 @@
 //! its deletion, and it has no live shards. When a disk opens while its file system is full, a new volume may not
 //! get onto the list. It is then added with the next change, before `next_id` passes it.
 //!
-//! `docs/formats/storage.md` draws every byte.
+//! `docs/reference/formats/storage.md` draws every byte.
 
 use crate::format::fields::{CHECKSUM_BYTES, FieldReader, FieldWriter, keyed_checksum};
 use crate::format::volume::VolumeId;

@@ -1,4 +1,4 @@
-//! Reads and writes disk formats without the tested code, at the positions in `docs/formats/storage.md`.
+//! Reads and writes disk formats without the tested code, at the positions in `docs/reference/formats/storage.md`.
 
 use crc_fast::{CrcAlgorithm, Digest};
 use storage_node::volume::VolumeId;

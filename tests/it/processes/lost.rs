@@ -15,7 +15,7 @@ use tokio::task::block_in_place;
 
 const SOON: Duration = Duration::from_secs(60);
 const BLOCK: usize = 4096;
-/// Each frame of a log begins with this, at the beginning of a block (docs/formats/raft.md).
+/// Each frame of a log begins with this, at the beginning of a block (docs/reference/formats/raft.md).
 const FRAME: &[u8] = b"SRfr";
 
 /// The newest file of a server's log, and the positions of its frames.

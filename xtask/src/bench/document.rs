@@ -1,4 +1,4 @@
-//! Writes the results of a run into `docs/performance.md`, between two marks, and draws the chart beside it. People
+//! Writes the results of a run into `docs/reference/performance.md`, between two marks, and draws the chart beside it. People
 //! write the rest of that file.
 
 use super::run::Run;
@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use std::fs;
 use std::path::Path;
 
-const DOCUMENT: &str = "docs/performance.md";
-const PICTURE: &str = "docs/performance.svg";
+const DOCUMENT: &str = "docs/reference/performance.md";
+const PICTURE: &str = "docs/reference/performance.svg";
 const BEGIN: &str = "<!-- measured: by `cargo xtask bench report` -->\n";
 const END: &str = "<!-- end of measured -->\n";
 

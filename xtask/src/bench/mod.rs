@@ -13,7 +13,7 @@
 //! goals.rs      the performance goals
 //! table.rs      a run as a table          chart.rs     a run as a chart
 //! compare.rs    two runs                  ratios.rs    a short run and the kept ratios
-//! document.rs   docs/performance.md
+//! document.rs   docs/reference/performance.md
 //! epochs.rs     the read cache while a data set is read again and again
 //! audit.rs      what labels, TLS and the audit cost
 //! beside.rs     this build beside another one
@@ -100,7 +100,7 @@ pub(crate) enum Bench {
         /// The later run
         new: PathBuf,
     },
-    /// Write the results of a run into docs/performance.md, with a chart
+    /// Write the results of a run into docs/reference/performance.md, with a chart
     Report {
         /// The run, such as target/bench/s3.json
         run: PathBuf,

@@ -1,4 +1,4 @@
-//! Kept results of ceph/s3-tests: `docs/s3-compatibility/s3-tests.json`, and their part of the page.
+//! Kept results of ceph/s3-tests: `docs/reference/s3-compatibility/s3-tests.json`, and their part of the page.
 //!
 //! Figures and names of failing tests come from the last run over each scheme. The reasons (`why`) are written by hand
 //! into the file; an update keeps them.

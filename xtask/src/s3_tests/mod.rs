@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! results.rs       reads pytest's results, and sorts the tests into areas
-//! kept.rs          docs/s3-compatibility/s3-tests.json, and its part of docs/s3-compatibility.md
+//! kept.rs          docs/reference/s3-compatibility/s3-tests.json, and its part of docs/reference/s3-compatibility.md
 //! target/s3-tests/ Python environment, configuration and results of the last run
 //! ```
 //!
@@ -61,7 +61,7 @@ pub(crate) struct Options {
     /// Run over https instead of http
     #[arg(long)]
     https: bool,
-    /// Keep the results of this scheme and write docs/s3-compatibility.md
+    /// Keep the results of this scheme and write docs/reference/s3-compatibility.md
     #[arg(long, conflicts_with = "pytest")]
     report: bool,
     /// Arguments of pytest, such as `-k tagging`

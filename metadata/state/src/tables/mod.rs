@@ -2,7 +2,7 @@
 //!
 //! All tables share one tree, and the first byte of a key names the table. Integers in keys are fixed-width and
 //! big-endian, so that rows are sorted by number. Values are encoded by `types::codec`. The byte and the name of a
-//! table never change their meaning. A value may get a new field (with `#[serde(default)]`). `docs/formats/metadata.md`
+//! table never change their meaning. A value may get a new field (with `#[serde(default)]`). `docs/reference/formats/metadata.md`
 //! describes every table.
 //!
 //! Tables below 0x40 belong to the cluster half, the others to the namespace half.

@@ -1,6 +1,6 @@
 //! How far the scrub of a disk has come, in a file `scrub` on that disk.
 //!
-//! If the file is missing, damaged or of another version, a new round begins. `docs/formats/storage.md` draws
+//! If the file is missing, damaged or of another version, a new round begins. `docs/reference/formats/storage.md` draws
 //! every byte.
 
 use crate::disks::drive::state_file;

@@ -1,4 +1,4 @@
-//! Audit records as a Parquet file. `docs/audit.md` has the columns.
+//! Audit records as a Parquet file. `docs/stewarding/audit.md` has the columns.
 
 use anyhow::{Context, Result};
 use parquet::basic::Compression;

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! A day means 24 hours in which the process runs, so nobody can shorten it by changing a clock. If the file is
-//! missing or damaged, counting starts again, and waiting orphans are found again. `docs/formats/storage.md` draws
+//! missing or damaged, counting starts again, and waiting orphans are found again. `docs/reference/formats/storage.md` draws
 //! every byte.
 
 use crate::disks::drive::state_file;
