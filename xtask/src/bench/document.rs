@@ -2,7 +2,7 @@
 //! write the rest of that file.
 
 use super::run::Run;
-use super::{chart, goals, table};
+use super::{chart, table};
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::Path;
@@ -24,12 +24,11 @@ pub(crate) fn write(root: &Path, run: &Path) -> Result<()> {
 
 fn results(run: &Run) -> Result<String> {
     let machine = &run.machine;
-    let commit = &run.commit;
     let repetitions = run.cases.values().flat_map(|servers| servers.values());
     let repetitions = repetitions.map(Vec::len).min().unwrap_or(0);
     Ok(format!(
-        "\n{}, {} cores, {} GiB of memory, Linux {}, {}; {} profile, commit {commit}, {repetitions} repetitions.\n\n\
-         ![GB/s by case and server](performance.svg)\n\n{}\n### Goals\n\n{}\n",
+        "\n{}, {} cores, {} GiB of memory, Linux {}, {}; {} profile, at least {repetitions} repetitions.\n\n\
+         ![GB/s by case and server](performance.svg)\n\n{}\n",
         machine.processor,
         machine.cores,
         machine.memory_gib,
@@ -37,7 +36,6 @@ fn results(run: &Run) -> Result<String> {
         machine.file_system,
         run.profile,
         table::of(run)?,
-        goals::table(run),
     ))
 }
 
