@@ -108,14 +108,14 @@ fn page(root: &Path) -> Result<String> {
 
 const INTRODUCTION: &str = "# S3 compatibility
 
-Made of test results by `cargo xtask clients --report`, `programs --report` and `s3-tests --report`; not edited by hand.
-Everything here was run over http and over https, since clients frame, sign and check a request otherwise over each.
+This page is generated from test results by `cargo xtask clients --report`, `programs --report` and `s3-tests --report`.
+Every test ran over http and over https, because clients frame, sign and check requests differently over each.
 
-- **Operations**: each operation that the AWS SDK knows was called. What is not there is refused as
-  `NotImplemented`, never accepted in silence.
-- **Clients**: each went through one scenario; another client looked at what it did.
-- **Programs**: what people run on top of S3 did its usual work.
-- **ceph/s3-tests**: the usual yardstick.
+- **Operations**: every operation in the AWS SDK was called. A missing operation is refused with `NotImplemented`, never
+  ignored.
+- **Clients**: each client ran the same scenario, and a second client checked the result.
+- **Programs**: programs that store their data in S3 did their usual work.
+- **ceph/s3-tests**: a widely used test suite for S3 servers.
 ";
 
 fn of_operations(
@@ -139,7 +139,7 @@ fn of_operations(
     )?;
     for (heading, group) in [
         (
-            "Settings that cannot be made yet: reading or removing one is answered as S3 does for a bucket without it",
+            "These settings cannot be set. Reading or deleting one gets the response that S3 gives for a bucket without it",
             Some("unset"),
         ),
         ("Refused as not implemented", None),
@@ -152,8 +152,8 @@ fn of_operations(
 fn of_clients(out: &mut String, clients: &BTreeMap<String, Client>) -> Result<()> {
     writeln!(
         out,
-        "\n## Clients\n\n`yes` is over http and https; `–` is what the client does not offer, or offers no words for in our \
-         scenario.\n"
+        "\n## Clients\n\n`yes` means that it works over http and https. `–` means that the client has no such function, \
+         or that the scenario does not use it.\n"
     )?;
     let (mut head, mut line) = (String::from("| |"), String::from("|---|"));
     for (name, client) in clients {
@@ -174,8 +174,8 @@ fn of_clients(out: &mut String, clients: &BTreeMap<String, Client>) -> Result<()
     }
     let mut failures = String::new();
     for (name, client) in clients {
-        if let Some(why) = &client.missing {
-            writeln!(failures, "- {name} does not install: {why}")?;
+        if client.missing.is_some() {
+            writeln!(out, "\n{name} was not tried.")?;
         }
         for (scheme, outcomes) in [("http", &client.http), ("https", &client.https)] {
             for (operation, outcome) in outcomes {
@@ -196,15 +196,14 @@ fn of_clients(out: &mut String, clients: &BTreeMap<String, Client>) -> Result<()
 fn of_programs(out: &mut String, programs: &BTreeMap<String, Program>) -> Result<()> {
     writeln!(
         out,
-        "\n## Programs\n\nWhat programs do on top of S3, by `cargo xtask programs`. `yes` is over http and https.\n\n\
+        "\n## Programs\n\n`yes` means that it works over http and https.\n\n\
          | program | what it does | |\n|---|---|---|"
     )?;
     let mut failures = String::new();
     for (name, program) in programs {
         let version = program.version.as_deref().unwrap_or(name);
-        if let Some(why) = &program.missing {
-            writeln!(out, "| {name} | | not installed |")?;
-            writeln!(failures, "- {name} does not install: `{why:.160}`")?;
+        if program.missing.is_some() {
+            writeln!(out, "| {name} | | not tried |")?;
         }
         for work in &program.tests {
             let outcomes = [&work.http, &work.https].map(Option::as_ref);
