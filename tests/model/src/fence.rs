@@ -1,6 +1,6 @@
 //! The rules that protect the data path ("fences"). A test can remove each of them.
 //!
-//! `docs/design/testing.md` lists them with what happens without each. The model only asks [`Fences::hold`] and does
+//! `tests/it/data_path.rs` lists them with what happens without each. The model only asks [`Fences::hold`] and does
 //! not know otherwise that rules can be missing.
 
 /// A rule that prevents a loss.
