@@ -66,7 +66,7 @@ const PROGRAMS: [(&str, Source); 14] = [
 enum Installation {
     /// Its environment, and the packages that it consists of.
     Installed { folder: PathBuf, version: String },
-    /// Why it could not be installed.
+    /// It could not be installed. The text goes into the kept results, so it names nothing of this machine.
     Missing(String),
 }
 
@@ -89,8 +89,10 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
     let mut installations = BTreeMap::new();
     for (name, source) in &PROGRAMS {
         if names.is_empty() || names.iter().any(|wanted| wanted == name) {
-            let installation = installed(&workspace, name, source)
-                .unwrap_or_else(|error| Installation::Missing(format!("{error:#}")));
+            let installation = installed(&workspace, name, source).unwrap_or_else(|error| {
+                eprintln!("{name} is not tried: {error:#}");
+                Installation::Missing("not installed".into())
+            });
             installations.insert(*name, installation);
         }
     }
