@@ -27,6 +27,7 @@ mod subject;
 pub use export::AuditSink;
 pub use reading::{TrailCheck, TrailReading};
 pub use selection::RecordSelection;
+pub(crate) use subject::call_class;
 
 use crate::server::{MetadataServer, lock};
 use buckets::{BucketFinder, NamedBucket};
@@ -38,7 +39,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use subject::{CallSubject, call_class};
+use subject::CallSubject;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use types::wire::calls::calls;

@@ -59,7 +59,7 @@ const ROUTINE: [&str; 35] = [
 const NOTE_REFUSED: &str = "/accounts/note_refused";
 
 /// How a call is recorded. `None`: not at all. A call that is new is recorded.
-pub(super) fn call_class(path: &str) -> Option<AuditKind> {
+pub(crate) fn call_class(path: &str) -> Option<AuditKind> {
     match path {
         "/metadata/lookup"
         | "/metadata/lookups"

@@ -398,3 +398,52 @@ fn forbidden(caller: &Identity, path: &str) -> CallResponse {
         "your certificate's role does not allow this call",
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::audit::call_class;
+    use std::collections::BTreeSet;
+
+    /// Who may make a call, whether it may be repeated and how the audit records it change only on purpose.
+    /// Method: a line for each call, and for paths that this build does not know, compared with `tests/permissions.txt`.
+    #[test]
+    fn permissions_stay_the_same() {
+        let known = calls().map(|(path, retry)| (path, format!("{retry:?}")));
+        let others = [
+            LEADER_PATH,
+            CERTIFICATES_PATH,
+            "/raft/vote",
+            "/new",
+            "/metadata/new",
+            "/accounts/new",
+            "/usages/new",
+            "/upkeep/new",
+            "/members/new",
+            "/members/new/new",
+            "/members/trails/new",
+            "/enrolment/new",
+        ];
+        let line = |(path, retry): (&str, String)| {
+            let roles = ADMITTED_ROLES
+                .iter()
+                .filter(|role| is_allowed(**role, path));
+            let roles: Vec<_> = roles.map(|role| role.name()).collect();
+            let audit = call_class(path).map_or("-".to_owned(), |kind| format!("{kind:?}"));
+            format!("{path:<45} {retry:<14} {audit:<8} {}", roles.join(" "))
+        };
+        let others = others.map(|path| (path, "-".to_owned()));
+        let found: BTreeSet<String> = known.chain(others).map(line).collect();
+        let kept = include_str!("../../tests/permissions.txt").lines();
+        let kept: BTreeSet<String> = kept.map(str::to_owned).collect();
+        let differing: Vec<&str> = found
+            .symmetric_difference(&kept)
+            .map(|line| &**line)
+            .collect();
+        assert!(
+            differing.is_empty(),
+            "these lines are only in the code, or only in tests/permissions.txt:\n{}",
+            differing.join("\n")
+        );
+    }
+}
