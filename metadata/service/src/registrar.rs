@@ -26,7 +26,6 @@ mod ring_key_rotation;
 mod server_removal;
 mod tokens;
 
-pub(crate) use downtime::DowntimeOperator;
 pub(crate) use enrolment::CallerEnrolment;
 
 use crate::server::MetadataServer;
@@ -82,6 +81,27 @@ pub struct Registrar {
     watch_task: JoinHandle<()>,
     ring_task: JoinHandle<()>,
     this: Weak<Self>,
+}
+
+/// The registrar for one operator, monitor or auditor. It answers the calls that may have to know who asks, such as
+/// those that take two operators.
+pub(crate) struct CallingOperator {
+    registrar: Arc<Registrar>,
+    /// The number in the caller's certificate.
+    number: u64,
+}
+
+impl CallingOperator {
+    pub(crate) fn new(registrar: &Arc<Registrar>, holder: &Identity) -> Self {
+        Self {
+            registrar: Arc::clone(registrar),
+            number: holder.number(),
+        }
+    }
+
+    pub(crate) fn server(&self) -> &MetadataServer {
+        &self.registrar.server
+    }
 }
 
 impl Registrar {

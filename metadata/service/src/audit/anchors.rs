@@ -4,7 +4,7 @@
 use super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART};
 use super::{AuditMode, CallAudit};
 use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
-use crate::registrar::DowntimeOperator;
+use crate::registrar::CallingOperator;
 use crate::server::{MetadataServer, unavailable};
 use metadata_state::apply::DAY_MS;
 use metadata_state::command::{ClusterCommand, Command};
@@ -186,7 +186,7 @@ impl MetadataServer {
 }
 
 /// For operators and auditors.
-impl AuditTrails for DowntimeOperator {
+impl AuditTrails for CallingOperator {
     fn trail(&self, from: Option<TrailPosition>) -> MetadataFuture<'_, TrailPage> {
         Box::pin(async move {
             let mut page = self.server().own_trail_page(from).await?;

@@ -26,7 +26,7 @@ use crate::peer_calls::{
     ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS, RING_PATH, RingKeyTransfer,
     TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
-use crate::registrar::{CallerEnrolment, DowntimeOperator, Registrar, RegistrarConfig};
+use crate::registrar::{CallerEnrolment, CallingOperator, Registrar, RegistrarConfig};
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -308,7 +308,7 @@ async fn serve(
         gateway: caller.node.filter(|_| caller.role == Role::Gateway),
         label: caller.label.clone(),
     };
-    let operator = DowntimeOperator::new(registrar, caller);
+    let operator = CallingOperator::new(registrar, caller);
     let enrolling = CallerEnrolment {
         registrar: Arc::clone(registrar),
         caller: Arc::clone(holder),

@@ -1,6 +1,6 @@
 //! Approvals by two operators.
 
-use super::DowntimeOperator;
+use super::CallingOperator;
 use crate::objects::write::bounded_label;
 use crate::server::unexpected_reply;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command};
@@ -12,7 +12,7 @@ use types::wire::Approvals;
 use types::wire::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
 use types::wire::metadata::{MetadataError, MetadataFuture};
 
-impl DowntimeOperator {
+impl CallingOperator {
     async fn decide(&self, command: ApprovalCommand) -> Result<Reply, MetadataError> {
         let server = &self.registrar.server;
         // A server of an earlier build could no longer read the log.
@@ -62,7 +62,7 @@ impl DowntimeOperator {
     }
 }
 
-impl Approvals for DowntimeOperator {
+impl Approvals for CallingOperator {
     fn key_rule(&self) -> MetadataFuture<'_, KeyRule> {
         Box::pin(self.registrar.server.read(read_rule))
     }

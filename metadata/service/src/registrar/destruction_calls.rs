@@ -1,6 +1,6 @@
 //! What operators ask about destructions: plans, requests, progress and receipts.
 
-use super::DowntimeOperator;
+use super::CallingOperator;
 use super::destruction::metadata_nodes;
 use crate::keyring::KeyError;
 use crate::keyring::targets::DestroyedTarget;
@@ -31,7 +31,7 @@ use types::wire::metadata::{MetadataError, MetadataFuture};
 /// How long one call counts what would be deleted.
 const COUNTING: Duration = Duration::from_millis(500);
 
-impl DowntimeOperator {
+impl CallingOperator {
     async fn ask(
         &self,
         reason: String,
@@ -211,7 +211,7 @@ impl DowntimeOperator {
     }
 }
 
-impl Destructions for DowntimeOperator {
+impl Destructions for CallingOperator {
     fn destroy(
         &self,
         reason: String,

@@ -1,38 +1,17 @@
 //! Shows cluster time to operators, and lets two of them add downtime to it.
 
-use super::Registrar;
-use crate::server::{MetadataServer, unexpected_reply};
-use ca::Identity;
+use super::CallingOperator;
+use crate::server::unexpected_reply;
 use metadata_state::command::{Command, DowntimeCommand};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CLOCK, DOWNTIME, DowntimeRow};
-use std::sync::Arc;
 use types::wire::DowntimeService;
 use types::wire::downtime::{ClusterTime, Downtime};
 use types::wire::metadata::{MetadataError, MetadataFuture};
 
-/// The operator who calls.
-pub(crate) struct DowntimeOperator {
-    pub(super) registrar: Arc<Registrar>,
-    pub(super) number: u64,
-}
-
-impl DowntimeOperator {
-    /// The holder of this certificate.
-    pub(crate) fn new(registrar: &Arc<Registrar>, holder: &Identity) -> Self {
-        Self {
-            registrar: Arc::clone(registrar),
-            number: holder.number(),
-        }
-    }
-
-    /// The service behind the registrar.
-    pub(crate) fn server(&self) -> &MetadataServer {
-        &self.registrar.server
-    }
-
+impl CallingOperator {
     async fn command(&self, command: DowntimeCommand) -> Result<Reply, MetadataError> {
         let server = &self.registrar.server;
         // A server of an earlier build could no longer read the log.
@@ -75,7 +54,7 @@ impl DowntimeOperator {
     }
 }
 
-impl DowntimeService for DowntimeOperator {
+impl DowntimeService for CallingOperator {
     fn cluster_time(&self) -> MetadataFuture<'_, ClusterTime> {
         Box::pin(self.registrar.server.read(read_time))
     }

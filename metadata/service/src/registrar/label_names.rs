@@ -1,6 +1,6 @@
 //! The names of labels, and the labels of buckets, as operators change them.
 
-use super::DowntimeOperator;
+use super::CallingOperator;
 use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::command::{ClusterCommand, Command, LabelWord};
 use metadata_state::feature_level;
@@ -82,7 +82,7 @@ fn checked_words(entries: &[LabelEntry]) -> Result<Vec<LabelWord>, MetadataError
     Ok(entries.iter().flat_map(LabelWord::of_entry).collect())
 }
 
-impl LabelNames for DowntimeOperator {
+impl LabelNames for CallingOperator {
     fn labels(&self) -> MetadataFuture<'_, Vec<LabelEntry>> {
         Box::pin(self.registrar.server.label_names())
     }

@@ -1,6 +1,6 @@
 //! Tells operators whether the cluster could be restored, and records what they keep for that.
 
-use super::{DowntimeOperator, Registrar};
+use super::{CallingOperator, Registrar};
 use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::command::{ClusterCommand, RecoveryCommand};
 use metadata_state::feature_level;
@@ -67,7 +67,7 @@ impl Registrar {
     }
 }
 
-impl Recovery for DowntimeOperator {
+impl Recovery for CallingOperator {
     fn recovery_status(&self) -> MetadataFuture<'_, RecoveryStatus> {
         Box::pin(async {
             self.registrar.require_config()?;
