@@ -89,8 +89,6 @@ pub const RING_KEY_ROTATION: u32 = 7;
 pub const APPROVALS: u32 = 7;
 /// Buckets may keep versions.
 pub const VERSIONS: u32 = 7;
-/// Buckets may have settings that clients store.
-pub const BUCKET_SETTINGS: u32 = 7;
 /// Objects may need another key besides their data keys.
 pub const OTHER_KEYS: u32 = 7;
 

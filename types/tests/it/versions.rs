@@ -94,6 +94,8 @@ fn answers_about_versions() {
         BucketSetting::Policy,
         BucketSetting::PublicAccessBlock,
     ];
+    // The numbers are in the keys of stored rows, and in seals.
+    assert_eq!(kinds.map(BucketSetting::number), [1, 2, 3, 4, 5, 6, 7, 8]);
     let settings = kinds.map(|kind| StoredSetting { kind, revision: 7 });
     let with_settings = Bucket {
         settings: settings.into(),

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use metadata_state::restore::bucket_sealer::BucketSealer;
-use metadata_state::tables::setting_number;
 use seal::row::{self, RowKey};
 use seal::{Kek, Provider, RingKey, wrap};
 use types::id::BucketId;
@@ -35,7 +34,7 @@ impl BucketSealer for RingSealer<'_> {
         let ring = self.rings.iter().find(|ring| ring.version() == under)?;
         let kek = wrap::unwrap_kek(self.provider, ring, wrapped, bucket, version).ok()?;
         let key = RowKey::derive(&kek.with_item_keys());
-        let setting = (bucket, setting_number(kind));
+        let setting = (bucket, kind.number());
         let sealed = row::seal_bucket_setting(self.provider, &key, setting, document.as_bytes());
         Some(sealed)
     }

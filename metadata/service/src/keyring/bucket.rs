@@ -6,7 +6,7 @@
 use super::KeyError;
 use crate::keyring::sealed_values::{PartFacts, UploadFacts};
 use bytes::Bytes;
-use metadata_state::tables::{ManifestEntry, ManifestRow, setting_number};
+use metadata_state::tables::{ManifestEntry, ManifestRow};
 use seal::key::random_data_key;
 use seal::manifest::{self, MAX_ROW_PARTS, ManifestKey, ManifestPart};
 use seal::row::{self, RowContext, RowKey, RowKind};
@@ -240,7 +240,7 @@ impl BucketKey {
 
     /// Seals the document of a setting for its row.
     pub fn seal_setting(&self, kind: BucketSetting, document: &str) -> Bytes {
-        let setting = (self.bucket, setting_number(kind));
+        let setting = (self.bucket, kind.number());
         row::seal_bucket_setting(&*self.provider, &self.row, setting, document.as_bytes())
     }
 
@@ -249,7 +249,7 @@ impl BucketKey {
     /// # Errors
     /// When the row belongs to another bucket or setting.
     pub fn open_setting(&self, kind: BucketSetting, sealed: &[u8]) -> Result<String, KeyError> {
-        let setting = (self.bucket, setting_number(kind));
+        let setting = (self.bucket, kind.number());
         let plain = row::open_bucket_setting(&*self.provider, &self.row, setting, sealed);
         String::from_utf8(plain.map_err(|_| KeyError::Refused)?).map_err(|_| KeyError::Refused)
     }

@@ -5,7 +5,7 @@ use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, BucketRow, HeadRow, KEKS, KeptVersion, MANIFESTS, PARTS,
-    SealedRow, TAGS, TableKey, prefix_end, setting_number,
+    SealedRow, TAGS, TableKey, prefix_end,
 };
 use std::collections::BTreeMap;
 use types::name::ObjectKey;
@@ -61,7 +61,7 @@ impl Rehearsal {
             self.open(&opener, &SealedRow::BucketTags(tags));
         }
         for StoredSetting { kind, .. } in row.bucket.settings.clone() {
-            let sealed = BUCKET_SETTINGS.get(store, &(bucket, setting_number(kind)))?;
+            let sealed = BUCKET_SETTINGS.get(store, &(bucket, kind.number()))?;
             let sealed = sealed.ok_or(StoreError::Damaged)?;
             self.open(&opener, &SealedRow::BucketSetting { kind, sealed });
         }

@@ -19,7 +19,7 @@ use metadata_state::queries::expiry::{ExpiryPosition, ExpiryRules};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     BUCKET_SETTINGS, BUCKETS, CLOCK, DELETION_HOLD, LIFECYCLES, LifecyclePosition, LifecycleRow,
-    LifecycleWalk, setting_number,
+    LifecycleWalk,
 };
 use seal::row;
 use std::collections::BTreeMap;
@@ -171,7 +171,7 @@ impl MetadataServer {
             if DELETION_HOLD.contains(store, &())? {
                 return Ok(None);
             }
-            let sealed = BUCKET_SETTINGS.get(store, &(bucket, setting_number(kind)))?;
+            let sealed = BUCKET_SETTINGS.get(store, &(bucket, kind.number()))?;
             let sealed = sealed.ok_or(StoreError::Damaged)?;
             Ok(Some((revision, sealed, versions(store, bucket)?)))
         };

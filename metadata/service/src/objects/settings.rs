@@ -2,10 +2,9 @@
 
 use crate::server::{MetadataServer, report_damaged};
 use metadata_state::command::{self, Command, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::store::Store;
-use metadata_state::tables::{BUCKET_SETTINGS, BUCKETS, setting_number};
+use metadata_state::tables::{BUCKET_SETTINGS, BUCKETS};
 use types::id::BucketId;
 use types::wire::metadata::{BucketSetting, MAX_SETTING_BYTES, MetadataError, SetBucketSetting};
 
@@ -19,7 +18,7 @@ impl MetadataServer {
             let text = format!("a setting of {length} bytes; {MAX_SETTING_BYTES} are allowed");
             return Err(MetadataError::Malformed(text));
         }
-        self.require_level(feature_level::BUCKET_SETTINGS).await?;
+        self.require_level(request.kind.feature_level()).await?;
         let bucket = request.bucket;
         let set = self.seal_and_set_setting(request).await;
         self.forget_if_failed(bucket, set)
@@ -50,7 +49,7 @@ impl MetadataServer {
             let bucket = storing_bucket(store, bucket)?;
             Ok(match BUCKETS.contains(store, &bucket)? {
                 true => {
-                    let row = BUCKET_SETTINGS.get(store, &(bucket, setting_number(kind)))?;
+                    let row = BUCKET_SETTINGS.get(store, &(bucket, kind.number()))?;
                     Ok((bucket, row))
                 }
                 false => Err(MetadataError::NoSuchBucket),

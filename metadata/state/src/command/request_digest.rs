@@ -7,7 +7,6 @@ use crate::command::{
     Commit, CommitPart, CompleteUpload, CopiedVersion, CopyPart, CreateUpload, Delete,
     DeleteVersion, SetObjectLock,
 };
-use crate::tables::setting_number;
 use types::codec;
 use types::id::{BucketId, VersionId};
 use types::label::LengthPrefixedHasher;
@@ -185,7 +184,7 @@ impl RequestDigest {
 
     /// Bucket, and the kind of the setting.
     pub fn set_bucket_setting(bucket: BucketId, kind: BucketSetting) -> Self {
-        let number = setting_number(kind).to_be_bytes();
+        let number = kind.number().to_be_bytes();
         Self::of(26, &[&bucket.to_be_bytes(), &number])
     }
 

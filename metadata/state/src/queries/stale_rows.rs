@@ -16,7 +16,7 @@ use crate::store::txn::Rows;
 use crate::tables::{
     BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, HeadRow, KEPT_HEADS, KeptHeadRow, KeptVersion,
     LAST_GUARDS, MANIFESTS, OldVersionRow, PARTS, ReadKey, SealedRow, TAGS, TableKey, UPLOADS,
-    UploadRow, decode_upload_key, prefix_end, setting_number,
+    UploadRow, decode_upload_key, prefix_end,
 };
 use types::codec;
 use types::id::{BucketId, VersionId};
@@ -76,7 +76,7 @@ pub fn find_stale_rows(
             }
             let settings = BUCKETS.get(rows, &bucket)?.map(|row| row.bucket.settings);
             for StoredSetting { kind, .. } in settings.unwrap_or_default() {
-                let sealed = BUCKET_SETTINGS.get(rows, &(bucket, setting_number(kind)))?;
+                let sealed = BUCKET_SETTINGS.get(rows, &(bucket, kind.number()))?;
                 let sealed = sealed.ok_or(StoreError::Damaged)?;
                 walk.look_at(SealedRow::BucketSetting { kind, sealed });
                 if walk.is_full() {

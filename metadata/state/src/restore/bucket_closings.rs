@@ -16,7 +16,7 @@ use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
     BUCKET_CHANGES, BUCKET_SETTINGS, BUCKETS, BucketRow, KEKS, LIFECYCLES, NAMED_REVISIONS,
-    REVISION, TableKey, setting_number,
+    REVISION, TableKey,
 };
 use std::collections::BTreeSet;
 use types::wire::metadata::{Bucket, BucketSetting, StoredSetting};
@@ -142,7 +142,7 @@ fn restore_settings(
             report.closed.insert(ClosedBecause::SettingLost);
             continue;
         };
-        BUCKET_SETTINGS.put(txn, &(report.id, setting_number(kind)), &sealed);
+        BUCKET_SETTINGS.put(txn, &(report.id, kind.number()), &sealed);
         row.bucket.settings.push(StoredSetting { kind, revision });
         row.bucket.settings.sort_by_key(|setting| setting.kind);
     }
@@ -150,7 +150,7 @@ fn restore_settings(
 }
 
 pub(super) fn remove_setting(txn: &mut Txn<'_>, bucket: &mut Bucket, kind: BucketSetting) {
-    BUCKET_SETTINGS.delete(txn, &(bucket.id, setting_number(kind)));
+    BUCKET_SETTINGS.delete(txn, &(bucket.id, kind.number()));
     bucket.settings.retain(|setting| setting.kind != kind);
 }
 

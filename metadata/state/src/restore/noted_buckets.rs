@@ -12,7 +12,7 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     BUCKET_CHANGES, BUCKET_SETTINGS, BUCKETS, ChangeMarks, Descending, LOCK_CHANGES, LockChangeRow,
-    NAMED_REVISIONS, setting_number,
+    NAMED_REVISIONS,
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -121,7 +121,7 @@ impl NotedBuckets {
         settings.sort_by_key(|(_, setting)| Reverse(setting.revision));
         let (mut kept, mut wanted, mut bytes) = (SettingDocuments::new(), Vec::new(), 0);
         for (bucket, setting) in settings {
-            let row = BUCKET_SETTINGS.get(rows, &(bucket, setting_number(setting.kind)))?;
+            let row = BUCKET_SETTINGS.get(rows, &(bucket, setting.kind.number()))?;
             let Some(sealed) = row else { continue };
             bytes += sealed.len();
             if bytes > MAX_DOCUMENT_BYTES {

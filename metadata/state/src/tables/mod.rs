@@ -59,7 +59,7 @@ pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk};
 pub use namespace::{
     BlobRow, BlobRowLocation, BucketIdRow, BucketRow, ClockRow, DeadBlobRow, DeletionHoldRow,
     DowntimeRow, ExtentRow, GroupEpochRow, GroupRunRow, HeadRow, LeaseRow, PastVersionRow,
-    RepairRow, ReplyRow, RequestDigest, SessionRow, ShardDeletionRow, VersionRow, setting_number,
+    RepairRow, ReplyRow, RequestDigest, SessionRow, ShardDeletionRow, VersionRow,
 };
 pub use object_lock::{LockRow, RetentionRow};
 pub use policies::{PolicyRow, RoleRow, UserGroupRow};

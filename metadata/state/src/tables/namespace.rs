@@ -9,7 +9,7 @@ use types::id::{BlobId, ChunkId, NodeId, VersionId};
 use types::manifest::ChunkRun;
 use types::placement::Epoch;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{Bucket, BucketSetting, WallTime};
+use types::wire::metadata::{Bucket, WallTime};
 
 /// Cluster time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,24 +121,6 @@ pub struct BucketRow {
     /// The labels that it had before, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_labels: Vec<EarlierLabel>,
-}
-
-/// The number of a setting in the key of its row and in its seal. It never changes its meaning.
-///
-/// # Panics
-/// On a kind that has no number here.
-pub fn setting_number(kind: BucketSetting) -> u32 {
-    match kind {
-        BucketSetting::Acl => 1,
-        BucketSetting::Cors => 2,
-        BucketSetting::Encryption => 3,
-        BucketSetting::Lifecycle => 4,
-        BucketSetting::Notification => 5,
-        BucketSetting::Ownership => 6,
-        BucketSetting::Policy => 7,
-        BucketSetting::PublicAccessBlock => 8,
-        _ => panic!("a setting without a number"),
-    }
 }
 
 /// The state of a bucket's id while no bucket has it.

@@ -3,7 +3,7 @@
 use super::{
     BUCKET_SETTINGS, BUCKET_TAGS, Descending, GuardsRow, HEADS, HeadRow, KEPT_HEADS, KeptHeadRow,
     KeptVersion, LAST_GUARDS, LockRow, MANIFESTS, ManifestRow, OLD_VERSIONS, OldVersionRow, PARTS,
-    PartRow, TAGS, UPLOADS, UploadRow, setting_number,
+    PartRow, TAGS, UPLOADS, UploadRow,
 };
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -176,7 +176,7 @@ impl SealedRow {
         let there = match &mut now {
             Self::BucketTags(tags) => take(tags, BUCKET_TAGS.get(rows, &bucket)?),
             Self::BucketSetting { kind, sealed } => {
-                let row_key = (bucket, setting_number(*kind));
+                let row_key = (bucket, kind.number());
                 take(sealed, BUCKET_SETTINGS.get(rows, &row_key)?)
             }
             Self::Upload { key, began, row } => {
@@ -212,7 +212,7 @@ impl SealedRow {
         match self {
             Self::BucketTags(tags) => BUCKET_TAGS.put(txn, &bucket, tags),
             Self::BucketSetting { kind, sealed } => {
-                BUCKET_SETTINGS.put(txn, &(bucket, setting_number(*kind)), sealed);
+                BUCKET_SETTINGS.put(txn, &(bucket, kind.number()), sealed);
             }
             Self::Upload { key, began, row } => {
                 UPLOADS.put(txn, &(bucket, key.clone(), *began), row);

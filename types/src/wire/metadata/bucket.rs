@@ -74,6 +74,53 @@ pub enum BucketSetting {
     PublicAccessBlock,
 }
 
+/// What a setting has an effect on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SettingEffect {
+    /// Who has access.
+    Access,
+    /// How requests are answered, also those that read.
+    Answers,
+    /// What is written or removed.
+    Changes,
+}
+
+impl BucketSetting {
+    /// The setting's number, its feature level and its effect.
+    fn facts(self) -> (u32, u32, SettingEffect) {
+        use SettingEffect::{Access, Answers, Changes};
+        match self {
+            Self::Acl => (1, 7, Access),
+            Self::Cors => (2, 7, Answers),
+            Self::Encryption => (3, 7, Changes),
+            Self::Lifecycle => (4, 7, Changes),
+            Self::Notification => (5, 7, Changes),
+            Self::Ownership => (6, 7, Access),
+            Self::Policy => (7, 7, Access),
+            Self::PublicAccessBlock => (8, 7, Access),
+        }
+    }
+
+    /// The number in the key of the setting's row and in its seal. It never changes its meaning.
+    pub fn number(self) -> u32 {
+        self.facts().0
+    }
+
+    /// The feature level from which a bucket may have the setting. Builds below it cannot decode its name.
+    pub fn feature_level(self) -> u32 {
+        self.facts().1
+    }
+
+    pub fn decides_access(self) -> bool {
+        self.facts().2 == SettingEffect::Access
+    }
+
+    /// Whether the bucket's data set versions have the setting, too. They never change.
+    pub fn applies_to_datasets(self) -> bool {
+        self.facts().2 != SettingEffect::Changes
+    }
+}
+
 /// Says that a bucket has a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredSetting {

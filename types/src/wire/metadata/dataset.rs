@@ -3,7 +3,7 @@
 //! Such a version is itself a bucket, which nobody can change: version 3 of the bucket `corpus` is the bucket
 //! `corpus--v3`. Clients read and list it like any other. No byte is copied for it.
 
-use super::{Bucket, BucketSetting, Versioning, WallTime};
+use super::{Bucket, Versioning, WallTime};
 use crate::id::{BucketId, RequestId};
 use crate::name::{BucketName, ObjectKey};
 use crate::size::ByteCount;
@@ -119,16 +119,7 @@ impl Dataset {
     /// The bucket as which clients see it. `source` is the bucket that it belongs to, and still decides about access.
     pub fn as_bucket(&self, source: Bucket) -> Bucket {
         let mut settings = source.settings;
-        settings.retain(|setting| {
-            matches!(
-                setting.kind,
-                BucketSetting::Acl
-                    | BucketSetting::Cors
-                    | BucketSetting::Ownership
-                    | BucketSetting::Policy
-                    | BucketSetting::PublicAccessBlock
-            )
-        });
+        settings.retain(|setting| setting.kind.applies_to_datasets());
         Bucket {
             id: self.id,
             name: self.name.clone(),

@@ -195,6 +195,6 @@ pub(super) fn rows(golden: &mut Samples) {
     };
     golden.check_row("bucket with settings", &BUCKETS, &BUCKET, &with_setting);
     let sealed = Bytes::from_static(b"sealed policy");
-    let place = (BUCKET, setting_number(kind));
+    let place = (BUCKET, kind.number());
     golden.check_row("bucket setting", &BUCKET_SETTINGS, &place, &sealed);
 }

@@ -20,7 +20,6 @@ use crate::tables::{
     LockChangeRow, LockRow, REVISION,
 };
 use types::id::BucketId;
-use types::wire::metadata::BucketSetting;
 
 /// How many changes of locks a restore can repeat.
 pub const MAX_LOCK_CHANGES: u64 = 4096;
@@ -63,8 +62,7 @@ pub(super) fn note_removal(
 
 /// Records a new setting, if it decides who has access.
 pub(super) fn note_setting(txn: &mut Txn<'_>, set: &SetBucketSetting) -> Result<(), StoreError> {
-    use BucketSetting::{Acl, Ownership, Policy, PublicAccessBlock};
-    if !matches!(set.kind, Acl | Ownership | Policy | PublicAccessBlock) {
+    if !set.kind.decides_access() {
         return Ok(());
     }
     change(txn, set.bucket, |row| {

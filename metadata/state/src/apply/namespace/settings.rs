@@ -4,19 +4,18 @@ use super::blobs::writable_bucket;
 use super::next_revision;
 use crate::apply::{ApplyResult, level_checks};
 use crate::command::SetBucketSetting;
-use crate::feature_level;
 use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use crate::tables::{BUCKET_SETTINGS, BUCKETS, LIFECYCLES, LifecycleRow, setting_number};
+use crate::tables::{BUCKET_SETTINGS, BUCKETS, LIFECYCLES, LifecycleRow};
 use types::id::BucketId;
 use types::wire::metadata::{Bucket, BucketSetting, StoredSetting};
 
 pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyResult {
-    level_checks::require_namespace_level(txn, feature_level::BUCKET_SETTINGS)?;
+    level_checks::require_namespace_level(txn, set.kind.feature_level())?;
     let mut row = writable_bucket(txn, set.bucket, set.kek_version)?;
     let revision = next_revision(txn)?;
-    let row_key = (set.bucket, setting_number(set.kind));
+    let row_key = (set.bucket, set.kind.number());
     let settings = &mut row.bucket.settings;
     settings.retain(|setting| setting.kind != set.kind);
     match &set.sealed {
@@ -49,7 +48,7 @@ fn note_lifecycle(txn: &mut Txn<'_>, bucket: BucketId, has_rules: bool) -> Resul
 /// Removes the settings of a deleted bucket.
 pub(super) fn clear(txn: &mut Txn<'_>, bucket: &Bucket) {
     for setting in &bucket.settings {
-        BUCKET_SETTINGS.delete(txn, &(bucket.id, setting_number(setting.kind)));
+        BUCKET_SETTINGS.delete(txn, &(bucket.id, setting.kind.number()));
     }
     LIFECYCLES.delete(txn, &bucket.id);
 }
