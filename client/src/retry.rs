@@ -8,7 +8,7 @@
 //!
 //! `MetadataRouter` repeats its calls here, because it alone knows whether an attempt reached a server. A client
 //! therefore sends it each call once, and repeats only calls to a service that does not repeat them itself, such as one
-//! in the same process ([`MetadataService::repeats_calls`]).
+//! in the same process ([`CallRepetition`](types::wire::metadata::CallRepetition)).
 //!
 //! What always holds: nobody hears that a command was refused if an earlier attempt may have executed it. The service
 //! remembers the answers to a session's requests, so that a repeated one gets the first answer again; but it forgets

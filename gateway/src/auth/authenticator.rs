@@ -327,8 +327,7 @@ mod tests {
     use futures::FutureExt;
     use futures::future::join_all;
     use std::sync::atomic::{AtomicUsize, Ordering};
-    use types::TenantId;
-    use types::wire::accounts::{AccessKeyInfo, AccessKeyState, Credential, NewAccessKey, User};
+    use types::wire::accounts::{AccessKeyState, Credential};
 
     /// Accounts with one key. They take `delay` to answer, and count the lookups.
     struct Fake {
@@ -359,28 +358,7 @@ mod tests {
 
     type Reply<'a, T> = types::wire::metadata::MetadataFuture<'a, T>;
 
-    impl AccountService for Fake {
-        fn add_user(&self, _: String, _: TenantId) -> Reply<'_, User> {
-            unreachable!("gateways change nothing")
-        }
-        fn users(&self) -> Reply<'_, Vec<User>> {
-            unreachable!("gateways list nobody")
-        }
-        fn remove_user(&self, _: String) -> Reply<'_, ()> {
-            unreachable!("gateways change nothing")
-        }
-        fn add_key(&self, _: NewAccessKey) -> Reply<'_, Credential> {
-            unreachable!("gateways change nothing")
-        }
-        fn keys(&self, _: Option<String>) -> Reply<'_, Vec<AccessKeyInfo>> {
-            unreachable!("gateways list nothing")
-        }
-        fn set_key_state(&self, _: String, _: AccessKeyState) -> Reply<'_, ()> {
-            unreachable!("gateways change nothing")
-        }
-        fn remove_key(&self, _: String) -> Reply<'_, ()> {
-            unreachable!("gateways change nothing")
-        }
+    impl types::wire::account_calls::Fake for Fake {
         fn credential(&self, id: String) -> Reply<'_, Option<Credential>> {
             self.lookups.fetch_add(1, Ordering::Relaxed);
             async move {

@@ -139,39 +139,13 @@ async fn send(accounts: &dyn AccountService, requests: Vec<RefusedRequest>, more
 mod tests {
     use super::*;
     use std::sync::Mutex;
-    use types::TenantId;
-    use types::wire::accounts::{AccessKeyInfo, AccessKeyState, Credential, NewAccessKey, User};
     use types::wire::metadata::MetadataFuture;
 
     /// Fails at first.
     #[derive(Default)]
     struct Audit(Mutex<Vec<(Vec<RefusedRequest>, u64)>>);
 
-    impl AccountService for Audit {
-        fn add_user(&self, _: String, _: TenantId) -> MetadataFuture<'_, User> {
-            unreachable!()
-        }
-        fn users(&self) -> MetadataFuture<'_, Vec<User>> {
-            unreachable!()
-        }
-        fn remove_user(&self, _: String) -> MetadataFuture<'_, ()> {
-            unreachable!()
-        }
-        fn add_key(&self, _: NewAccessKey) -> MetadataFuture<'_, Credential> {
-            unreachable!()
-        }
-        fn keys(&self, _: Option<String>) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
-            unreachable!()
-        }
-        fn set_key_state(&self, _: String, _: AccessKeyState) -> MetadataFuture<'_, ()> {
-            unreachable!()
-        }
-        fn remove_key(&self, _: String) -> MetadataFuture<'_, ()> {
-            unreachable!()
-        }
-        fn credential(&self, _: String) -> MetadataFuture<'_, Option<Credential>> {
-            unreachable!()
-        }
+    impl types::wire::account_calls::Fake for Audit {
         fn note_refused(&self, requests: Vec<RefusedRequest>, more: u64) -> MetadataFuture<'_, ()> {
             let mut noted = self.0.lock().unwrap();
             noted.push((requests, more));

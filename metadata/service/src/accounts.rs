@@ -8,7 +8,7 @@
 //! user.
 
 use crate::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
-use crate::server::{MetadataServer, boxed_calls, lock, unavailable, unexpected_reply};
+use crate::server::{MetadataServer, lock, unavailable, unexpected_reply};
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
@@ -22,16 +22,12 @@ use seal::access_key::{AccessKeyContext, random_access_key};
 use std::time::Duration;
 use types::codec;
 use types::id::{BucketId, NodeId, TenantId};
-use types::label_catalogue::LabelEntry;
-use types::name::ObjectKey;
 use types::wire::accounts::{
-    AccessKeyInfo, AccessKeySecret, AccessKeyState, AccountService, Credential,
-    MAX_ACCESS_KEY_LENGTH, NewAccessKey, PolicyDocument, User, is_access_key_id, is_user_name,
+    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, MAX_ACCESS_KEY_LENGTH,
+    NewAccessKey, PolicyDocument, User, is_access_key_id, is_user_name,
 };
-use types::wire::metadata::{MetadataError, MetadataFuture};
-use types::wire::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyUses, NewNamedKey};
-use types::wire::policies::{HeldPolicy, PolicyChange, PolicyHolder, UserGroup};
-use types::wire::roles::{FoundSession, IssuedSession, NewSession, Role};
+use types::wire::metadata::MetadataError;
+use types::wire::policies::UserGroup;
 use types::wire::trail::RefusedRequest;
 
 /// Most disclosures that are remembered.
@@ -45,65 +41,36 @@ pub(crate) fn cluster(command: ClusterCommand) -> Command {
     Command::Cluster(command)
 }
 
-impl AccountService for MetadataServer {
-    boxed_calls! {
-        add_user(name: String, tenant: TenantId) -> User;
-        remove_user(name: String) -> ();
-        add_key(new: NewAccessKey) -> Credential;
-        add_own_key(of: String) -> Credential;
-        credential(id: String) -> Option<Credential>;
-        add_named_key(new: NewNamedKey) -> ();
-        named_keys() -> Vec<NamedKeyInfo>;
-        change_named_key(name: String, change: NamedKeyChange) -> ();
-        change_policies(change: PolicyChange) -> ();
-        policies(holder: PolicyHolder) -> Vec<HeldPolicy>;
-        roles(name: Option<String>) -> Vec<Role>;
-        issue_session(new: NewSession) -> IssuedSession;
-        session(key: String, token: AccessKeySecret) -> FoundSession;
-        label_names() -> Vec<LabelEntry>;
-    }
-
-    /// The audit has read the requests from the call.
-    fn note_refused(&self, _: Vec<RefusedRequest>, _: u64) -> MetadataFuture<'_, ()> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-
-    fn users(&self) -> MetadataFuture<'_, Vec<User>> {
-        Box::pin(self.read(all_users))
-    }
-
-    fn keys(&self, user: Option<String>) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
-        Box::pin(async { self.read(move |store| keys(store, user)).await? })
-    }
-
-    fn set_key_state(&self, id: String, state: AccessKeyState) -> MetadataFuture<'_, ()> {
-        Box::pin(async move {
-            let set = ClusterCommand::SetKeyState { id, state };
-            self.propose(cluster(set)).await.map(drop)
-        })
-    }
-
-    fn remove_key(&self, id: String) -> MetadataFuture<'_, ()> {
-        Box::pin(async move {
-            let remove = ClusterCommand::RemoveKey { id };
-            self.propose(cluster(remove)).await.map(drop)
-        })
-    }
-
-    fn named_key_uses(
-        &self,
-        name: String,
-        after: Option<(BucketId, ObjectKey)>,
-    ) -> MetadataFuture<'_, NamedKeyUses> {
-        Box::pin(self.named_key_uses(name, after))
-    }
-
-    fn groups(&self) -> MetadataFuture<'_, Vec<UserGroup>> {
-        Box::pin(self.read(crate::policies::all_groups))
-    }
-}
+types::account_calls!(answered by MetadataServer);
 
 impl MetadataServer {
+    /// The audit has read the requests from the call.
+    async fn note_refused(&self, _: Vec<RefusedRequest>, _: u64) -> Result<(), MetadataError> {
+        Ok(())
+    }
+
+    async fn users(&self) -> Result<Vec<User>, MetadataError> {
+        self.read(all_users).await
+    }
+
+    async fn keys(&self, user: Option<String>) -> Result<Vec<AccessKeyInfo>, MetadataError> {
+        self.read(move |store| keys(store, user)).await?
+    }
+
+    async fn set_key_state(&self, id: String, state: AccessKeyState) -> Result<(), MetadataError> {
+        let set = ClusterCommand::SetKeyState { id, state };
+        self.propose(cluster(set)).await.map(drop)
+    }
+
+    async fn remove_key(&self, id: String) -> Result<(), MetadataError> {
+        let remove = ClusterCommand::RemoveKey { id };
+        self.propose(cluster(remove)).await.map(drop)
+    }
+
+    async fn groups(&self) -> Result<Vec<UserGroup>, MetadataError> {
+        self.read(crate::policies::all_groups).await
+    }
+
     /// Gives every bucket of `from` to `to`, and returns how many there were. Both are values of `Bucket::owner`.
     ///
     /// # Errors
@@ -291,7 +258,7 @@ impl MetadataServer {
         .await
     }
 
-    async fn credential(&self, id: String) -> Result<Option<Credential>, MetadataError> {
+    pub(crate) async fn credential(&self, id: String) -> Result<Option<Credential>, MetadataError> {
         let found = self.read(move |store| key_and_user(store, &id)).await?;
         let Some((key, user, sealed, policies)) = found else {
             return Ok(None);

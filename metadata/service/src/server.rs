@@ -29,22 +29,11 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
-use types::id::{BucketId, LeaseId, NodeId, SessionId, VersionId};
+use types::id::{BucketId, NodeId, SessionId};
 use types::placement::GroupTable;
 use types::profile::Profile;
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    AbortUpload, Bucket, BucketSetting, CommitObject, CommitPart, CompleteUpload, CopyObject,
-    CopyPart, CreateBucket, CreateUpload, Dataset, DeleteBucket, DeleteObject, DeletedObject,
-    DropDataset, IssuedBlob, ListObjects, ListPage, ListParts, ListUploads, ListVersions,
-    LocatedObject, LocatedVersion, Lookup, MetadataError, MetadataFuture, NameDataset, NamedKey,
-    ObjectGuards, ObjectVersion, PartPage, Session, SetBucketLock, SetBucketSetting, SetBucketTags,
-    SetObjectAcl, SetObjectLock, SetTags, SetVersioning, Tags, UploadPage, VersionPage,
-    VersionTags, WallTime, WriteLease,
-};
+use types::wire::metadata::{CallRepetition, MetadataError};
 use types::wire::recovery::ServerBackups;
-use types::wire::usage::QuotaCheck;
-use types::{BucketName, Label, ObjectKey};
 
 /// Settings of the service.
 #[derive(Clone, Debug)]
@@ -238,7 +227,7 @@ impl MetadataServer {
     }
 
     /// The feature level of buckets and objects.
-    async fn feature_level(&self) -> Result<u32, MetadataError> {
+    pub(crate) async fn feature_level(&self) -> Result<u32, MetadataError> {
         self.read(feature_level::of_namespace).await
     }
 
@@ -292,69 +281,11 @@ pub(crate) async fn run_to_completion<T: Send + 'static>(
     }
 }
 
-/// Implements calls of a service's trait, which returns boxed futures, by the server's `async fn`s of the same names.
-macro_rules! boxed_calls {
-    ($($name:ident($($argument:ident: $type:ty),*) -> $output:ty;)*) => {
-        $(fn $name(&self, $($argument: $type),*) -> MetadataFuture<'_, $output> {
-            Box::pin(Self::$name(self, $($argument),*))
-        })*
-    };
-}
-pub(crate) use boxed_calls;
+types::metadata_calls!(answered by MetadataServer);
 
-impl MetadataService for MetadataServer {
-    boxed_calls! {
-        open_session(gateway: NodeId) -> Session;
-        renew_session(session: SessionId) -> Session;
-        open_lease(session: SessionId) -> WriteLease;
-        close_lease(session: SessionId, lease: LeaseId) -> ();
-        issue_blobs(session: SessionId, bucket: BucketId, count: u32) -> Vec<IssuedBlob>;
-        group_table(known: u64) -> Option<GroupTable>;
-        create_bucket(request: CreateBucket) -> Bucket;
-        delete_bucket(request: DeleteBucket) -> ();
-        bucket(name: BucketName) -> Bucket;
-        buckets_named(name: BucketName) -> Vec<Bucket>;
-        buckets() -> Vec<Bucket>;
-        fits(request: QuotaCheck) -> ();
-        commit_object(request: CommitObject) -> WallTime;
-        delete_object(request: DeleteObject) -> ();
-        lookup(request: Lookup) -> LocatedObject;
-        lookups(requests: Vec<Lookup>) -> Vec<Result<LocatedObject, MetadataError>>;
-        list(request: ListObjects) -> ListPage;
-        set_tags(request: SetTags) -> ();
-        tags(bucket: BucketId, key: ObjectKey) -> Tags;
-        set_bucket_tags(request: SetBucketTags) -> ();
-        bucket_tags(bucket: BucketId) -> Option<Tags>;
-        set_bucket_setting(request: SetBucketSetting) -> ();
-        bucket_setting(bucket: BucketId, kind: BucketSetting) -> Option<String>;
-        named_key(bucket: BucketId, name: String) -> NamedKey;
-        set_object_acl(request: SetObjectAcl, version: Option<ObjectVersion>) -> Option<ObjectVersion>;
-        create_upload(request: CreateUpload) -> WallTime;
-        commit_part(request: CommitPart) -> WallTime;
-        list_parts(request: ListParts) -> PartPage;
-        complete_upload(request: CompleteUpload) -> WallTime;
-        abort_upload(request: AbortUpload) -> ();
-        list_uploads(request: ListUploads) -> UploadPage;
-        copy_object(request: CopyObject) -> WallTime;
-        copy_part(request: CopyPart) -> WallTime;
-        set_versioning(request: SetVersioning) -> ();
-        lookup_version(request: Lookup, version: Option<ObjectVersion>) -> LocatedVersion;
-        delete_version(request: DeleteObject, version: Option<ObjectVersion>, marker: VersionId) -> DeletedObject;
-        list_versions(request: ListVersions) -> VersionPage;
-        set_version_tags(request: SetTags, version: Option<ObjectVersion>) -> Option<ObjectVersion>;
-        version_tags(bucket: BucketId, key: ObjectKey, version: Option<ObjectVersion>) -> VersionTags;
-        object_guards(bucket: BucketId, key: ObjectKey, version: Option<ObjectVersion>) -> Option<ObjectGuards>;
-        create_locked_bucket(request: CreateBucket) -> Bucket;
-        set_bucket_lock(request: SetBucketLock) -> ();
-        set_object_lock(request: SetObjectLock, version: Option<ObjectVersion>) -> ();
-        delete_governed_version(request: DeleteObject, version: ObjectVersion) -> DeletedObject;
-        raise_label(bucket: BucketId, from: Label, to: Label) -> ();
-        release_bucket(bucket: BucketId) -> ();
-        name_dataset(request: NameDataset) -> Dataset;
-        drop_dataset(request: DropDataset) -> ();
-        datasets(bucket: BucketId) -> Vec<Dataset>;
-        signed_list(dataset: BucketId, after: Option<String>) -> String;
-        feature_level() -> u32;
+impl CallRepetition for MetadataServer {
+    fn repeats_calls(&self) -> bool {
+        false
     }
 }
 

@@ -13,7 +13,7 @@ pub(crate) mod sealed_access;
 pub(crate) mod slot_moves;
 pub(crate) mod unreadable_objects;
 
-use crate::server::{MetadataServer, boxed_calls};
+use crate::server::MetadataServer;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -21,16 +21,18 @@ use metadata_state::tables::{
 };
 use std::collections::BTreeSet;
 use types::id::{ChunkId, DiskId, GroupId};
-use types::placement::{Disk, Group, GroupTable, Slot};
+use types::placement::{Group, GroupTable, Slot};
 use types::shard::ShardKey;
-use types::wire::UpkeepService;
-use types::wire::metadata::{MetadataError, MetadataFuture};
-use types::wire::upkeep::{
-    ChunkCoverage, ClusterHealth, CompletedRepair, DeleteTask, DiskCapacityReport, MAX_TASKS,
-    MoveTask, RepairTask, RunSlot, SealedAccess,
-};
+use types::wire::metadata::MetadataError;
+use types::wire::upkeep::{CompletedRepair, DeleteTask, MAX_TASKS, RunSlot};
+
+types::upkeep_calls!(answered by MetadataServer);
 
 impl MetadataServer {
+    async fn table(&self, known: u64) -> Result<Option<GroupTable>, MetadataError> {
+        self.group_table(known).await
+    }
+
     async fn deletes(
         &self,
         disk: DiskId,
@@ -199,54 +201,4 @@ fn unrecorded(store: &Store, shard: &ShardKey) -> Result<Option<RunSlot>, StoreE
         first_chunk: row.first,
         slot,
     }))
-}
-
-impl UpkeepService for MetadataServer {
-    boxed_calls! {
-        deletes(disk: DiskId, after: Option<RunSlot>) -> Vec<DeleteTask>;
-        deleted(disk: DiskId, done: Vec<RunSlot>) -> ();
-        repaired(disk: DiskId, done: Vec<CompletedRepair>) -> ();
-        moves(disk: DiskId, room: u32) -> Vec<MoveTask>;
-        report_bad(disk: DiskId, shards: Vec<ShardKey>) -> ();
-        covered(group: GroupId, from: ChunkId) -> ChunkCoverage;
-        successor(lost: DiskId) -> Option<DiskId>;
-    }
-
-    fn repairs(&self, disk: DiskId, after: Option<RunSlot>) -> MetadataFuture<'_, Vec<RepairTask>> {
-        Box::pin(async move { self.shared().repairs(disk, after).await })
-    }
-
-    fn health(&self, away: Vec<DiskId>) -> MetadataFuture<'_, ClusterHealth> {
-        Box::pin(async move { self.shared().health(away).await })
-    }
-
-    fn replace_disk(&self, lost: DiskId, new: Disk) -> MetadataFuture<'_, ()> {
-        Box::pin(async move { self.shared().replace_disk(lost, new).await })
-    }
-
-    fn access(&self, known: Option<u64>) -> MetadataFuture<'_, Option<SealedAccess>> {
-        Box::pin(async move { self.shared().access(known).await })
-    }
-
-    fn table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>> {
-        Box::pin(self.group_table(known))
-    }
-
-    fn moved(&self, disk: DiskId, done: MoveTask) -> MetadataFuture<'_, ()> {
-        self.moved(disk, done);
-        Box::pin(std::future::ready(Ok(())))
-    }
-
-    fn note_disks(&self, notes: Vec<DiskCapacityReport>) -> MetadataFuture<'_, ()> {
-        let noted = bounded(notes.len()).map(|()| self.note_disks(&notes));
-        Box::pin(std::future::ready(noted))
-    }
-
-    fn reserve_disk_id(&self) -> MetadataFuture<'_, DiskId> {
-        Box::pin(MetadataServer::reserve_disk_id(self))
-    }
-
-    fn admit_disk(&self, disk: Disk) -> MetadataFuture<'_, ()> {
-        Box::pin(MetadataServer::admit_disk(self, disk))
-    }
 }

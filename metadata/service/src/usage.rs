@@ -4,7 +4,7 @@
 
 use crate::leader::key_rotation::key_versions;
 use crate::objects::read::buckets_named;
-use crate::server::{MetadataServer, boxed_calls, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::apply;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::reply::{Refusal, Reply};
@@ -14,32 +14,29 @@ use metadata_state::tables::{
     UsageCountRow,
 };
 use std::collections::BTreeMap;
-use types::id::{BucketId, TenantId};
+use types::id::TenantId;
 use types::name::BucketName;
-use types::wire::UsageService;
-use types::wire::metadata::{Bucket, MetadataError, MetadataFuture};
+use types::wire::metadata::{Bucket, MetadataError};
 use types::wire::usage::{
-    BucketKeyVersions, BucketUsage, LifecycleUsage, Quota, QuotaChange, QuotaCheck, QuotaHolder,
-    TenantUsage, UsageCount,
+    BucketUsage, LifecycleUsage, Quota, QuotaChange, QuotaCheck, QuotaHolder, TenantUsage,
+    UsageCount,
 };
 
-impl UsageService for MetadataServer {
-    boxed_calls! {
-        set_quota(holder: QuotaHolder, change: QuotaChange) -> Quota;
-        rotate_key(bucket: BucketId, from: u32) -> BucketKeyVersions;
-    }
-
-    fn bucket_usages(&self, name: Option<BucketName>) -> MetadataFuture<'_, Vec<BucketUsage>> {
-        let prefix = name.map(|name| name.bytes()).unwrap_or_default();
-        Box::pin(self.read(move |store| bucket_usages(store, &prefix)))
-    }
-
-    fn tenant_usages(&self) -> MetadataFuture<'_, Vec<TenantUsage>> {
-        Box::pin(self.read(tenant_usages))
-    }
-}
+types::usage_calls!(answered by MetadataServer);
 
 impl MetadataServer {
+    async fn bucket_usages(
+        &self,
+        name: Option<BucketName>,
+    ) -> Result<Vec<BucketUsage>, MetadataError> {
+        let prefix = name.map(|name| name.bytes()).unwrap_or_default();
+        self.read(move |store| bucket_usages(store, &prefix)).await
+    }
+
+    async fn tenant_usages(&self) -> Result<Vec<TenantUsage>, MetadataError> {
+        self.read(tenant_usages).await
+    }
+
     /// Whether an object of this size would be accepted now.
     pub(super) async fn fits(&self, asked: QuotaCheck) -> Result<(), MetadataError> {
         let exceeded = self

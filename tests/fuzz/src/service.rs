@@ -14,7 +14,7 @@ use types::wire::accounts::*;
 use types::wire::metadata::*;
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::wire::usage::QuotaCheck;
-use types::wire::{AccountService, MetadataService, ShardStore};
+use types::wire::{ShardStore, account_calls, metadata_calls};
 use types::{
     BlobId, BucketId, BucketName, ChunkId, DiskId, Label, LeaseId, NodeId, ObjectKey, SessionId,
     ShardKey, TenantId, VersionId,
@@ -120,9 +120,15 @@ fn no<T>() -> Result<T, MetadataError> {
     Err(MetadataError::NoSuchObject)
 }
 
-impl MetadataService for Service {
+impl CallRepetition for Service {
+    fn repeats_calls(&self) -> bool {
+        false
+    }
+}
+
+impl metadata_calls::Fake for Service {
     fn open_session(&self, _: NodeId) -> MetadataFuture<'_, Session> {
-        self.renew_session(SessionId::new(1))
+        metadata_calls::Fake::renew_session(self, SessionId::new(1))
     }
 
     fn renew_session(&self, id: SessionId) -> MetadataFuture<'_, Session> {
@@ -346,7 +352,7 @@ impl MetadataService for Service {
 }
 
 /// One user with one access key. Nothing can be changed.
-impl AccountService for Service {
+impl account_calls::Fake for Service {
     fn add_user(&self, _: String, _: TenantId) -> MetadataFuture<'_, User> {
         async { Err(MetadataError::UserExists) }.boxed()
     }

@@ -14,11 +14,12 @@ use std::sync::Mutex;
 use std::time::Duration;
 use strongroom_tests::Dice;
 use types::placement::GroupTable;
-use types::wire::calls::{Call, METADATA_PREFIX, RetrySafety, Transport};
+use types::wire::calls::{Call, RetrySafety, Transport};
 use types::wire::metadata::{
     CommitObject, DeleteObject, LocatedObject, MetadataError, SetObjectLock, WriteLease,
     WrittenLocation,
 };
+use types::wire::metadata_calls;
 use types::wire::upkeep::{ChunkCoverage, ChunkRange, CompletedRepair, MoveTask, RepairTask};
 use types::{ChunkId, DiskId, RequestId, SessionId, codec};
 
@@ -353,7 +354,7 @@ fn numbered(call: &Call) -> Option<RequestId> {
         "delete_version",
         "set_object_lock",
     ];
-    let name = call.path.strip_prefix(METADATA_PREFIX)?;
+    let name = call.path.strip_prefix(metadata_calls::PREFIX)?;
     let asked = numbered.contains(&name);
     asked.then(|| decode::<Request<Numbered>>(&call.body).request.request)
 }

@@ -9,12 +9,9 @@ use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use types::codec;
-use types::wire::calls::{
-    Call, METADATA_PREFIX, RetrySafety, Transport, UPKEEP_PREFIX, USAGES_PREFIX, answer_metadata,
-    answer_upkeep, answer_usages,
-};
+use types::wire::calls::{Call, RetrySafety, Transport};
 use types::wire::metadata::MetadataError;
-use types::wire::{MetadataService, UpkeepService, UsageService};
+use types::wire::{metadata_calls, upkeep_calls, usage_calls};
 
 /// Carries the calls of one end to the leader.
 pub(crate) struct Way {
@@ -82,12 +79,12 @@ impl Transport for Way {
 }
 
 async fn answer(server: SimMetadataServer, call: Call) -> Vec<u8> {
-    let answered = if let Some(name) = call.path.strip_prefix(METADATA_PREFIX) {
-        answer_metadata(&*server as &dyn MetadataService, name, &call.body)
-    } else if let Some(name) = call.path.strip_prefix(UPKEEP_PREFIX) {
-        answer_upkeep(&*server as &dyn UpkeepService, name, &call.body)
-    } else if let Some(name) = call.path.strip_prefix(USAGES_PREFIX) {
-        answer_usages(&*server as &dyn UsageService, name, &call.body)
+    let answered = if let Some(name) = call.path.strip_prefix(metadata_calls::PREFIX) {
+        metadata_calls::answer(&*server, name, &call.body)
+    } else if let Some(name) = call.path.strip_prefix(upkeep_calls::PREFIX) {
+        upkeep_calls::answer(&*server, name, &call.body)
+    } else if let Some(name) = call.path.strip_prefix(usage_calls::PREFIX) {
+        usage_calls::answer(&*server, name, &call.body)
     } else {
         None
     };

@@ -3,10 +3,11 @@
 //! A user owns buckets. An access key acts for one user, and has one label. Secrets are stored encrypted. Only the
 //! operator who creates a key and the gateways that check signatures receive its secret.
 
-use super::metadata::{MetadataFuture, WallTime, unknown_call};
+use super::metadata::WallTime;
 use super::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyUses, NewNamedKey};
 use super::policies::{HeldPolicy, PolicyChange, PolicyHolder, UserGroup};
 use super::roles::{FoundSession, IssuedSession, NewSession, Role};
+use super::service::service;
 use super::trail::RefusedRequest;
 use crate::codec;
 use crate::id::{BucketId, TenantId};
@@ -130,93 +131,81 @@ pub struct NewAccessKey {
     pub given: Option<(String, AccessKeySecret)>,
 }
 
-/// Manages users and access keys. Unknown names and ids give `NoSuchUser` and `NoSuchKey`.
-pub trait AccountService: Send + Sync + 'static {
-    /// Creates a user. `UserExists` if the name is in use.
-    fn add_user(&self, name: String, tenant: TenantId) -> MetadataFuture<'_, User>;
-    /// All users, in the order of their names.
-    fn users(&self) -> MetadataFuture<'_, Vec<User>>;
-    /// Removes a user. `UserInUse` if the user has keys or owns buckets.
-    fn remove_user(&self, name: String) -> MetadataFuture<'_, ()>;
-    /// Creates an access key. Its secret is not shown again. `KeyExists` if a given id is in use.
-    fn add_key(&self, new: NewAccessKey) -> MetadataFuture<'_, Credential>;
-    /// Creates another access key with the user and the label of the active key `of`, which has signed the request. It
-    /// needs no approval, since whoever gets it has as much already.
-    fn add_own_key(&self, of: String) -> MetadataFuture<'_, Credential> {
-        drop(of);
-        unknown_call()
-    }
-    /// All keys, or those of one user, in the order of their ids.
-    fn keys(&self, user: Option<String>) -> MetadataFuture<'_, Vec<AccessKeyInfo>>;
-    /// Disables or enables a key.
-    fn set_key_state(&self, id: String, state: AccessKeyState) -> MetadataFuture<'_, ()>;
-    /// Removes a key permanently. Its id is never used again.
-    fn remove_key(&self, id: String) -> MetadataFuture<'_, ()>;
-    /// A key with its secret, for a gateway. `None` if it does not exist. Linearizable.
-    fn credential(&self, id: String) -> MetadataFuture<'_, Option<Credential>>;
+service! {
+    /// Manages users and access keys. Unknown names and ids give `NoSuchUser` and `NoSuchKey`.
+    pub trait AccountService at "/accounts/" in account_calls {
+        /// Creates a user. `UserExists` if the name is in use.
+        // Users have no label.
+        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: none)]
+        fn add_user(name: String, tenant: TenantId) -> User;
+        /// All users, in the order of their names.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: none)]
+        fn users() -> Vec<User>;
+        /// Removes a user. `UserInUse` if the user has keys or owns buckets.
+        // Whether a user can be removed depends on keys and buckets at every label.
+        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: all_labels())]
+        fn remove_user(name: String) -> ();
+        /// Creates an access key. Its secret is not shown again. `KeyExists` if a given id is in use.
+        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: new_key(new), then disclose)]
+        fn add_key(new: NewAccessKey) -> Credential;
+        /// Creates another access key with the user and the label of the active key `of`, which has signed the request.
+        /// It needs no approval, since whoever gets it has as much already.
+        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: known_key(of), then disclose)]
+        fn add_own_key(of: String) -> Credential;
+        /// All keys, or those of one user, in the order of their ids.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: then covered)]
+        fn keys(user: Option<String>) -> Vec<AccessKeyInfo>;
+        /// Disables or enables a key.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: known_key(id))]
+        fn set_key_state(id: String, state: AccessKeyState) -> ();
+        /// Removes a key permanently. Its id is never used again.
+        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: known_key(id))]
+        fn remove_key(id: String) -> ();
+        /// A key with its secret, for a gateway. `None` if it does not exist. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Secret, scope: then disclose_covered)]
+        fn credential(id: String) -> Option<Credential>;
 
-    /// Creates a named key. `NamedKeyExists` if the name is or was in use.
-    fn add_named_key(&self, new: NewNamedKey) -> MetadataFuture<'_, ()> {
-        let _ = new;
-        unknown_call()
-    }
-    /// All named keys, in the order of their names.
-    fn named_keys(&self) -> MetadataFuture<'_, Vec<NamedKeyInfo>> {
-        unknown_call()
-    }
-    /// Enables, disables or removes a named key. `NoSuchNamedKey` if there is none with that name.
-    fn change_named_key(&self, name: String, change: NamedKeyChange) -> MetadataFuture<'_, ()> {
-        let _ = (name, change);
-        unknown_call()
-    }
-    /// What needs a named key, from `after` on.
-    fn named_key_uses(
-        &self,
-        name: String,
-        after: Option<(BucketId, ObjectKey)>,
-    ) -> MetadataFuture<'_, NamedKeyUses> {
-        let _ = (name, after);
-        unknown_call()
-    }
+        /// Creates a named key. `NamedKeyExists` if the name is or was in use.
+        // The name may belong to a key at any label.
+        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: all_labels())]
+        fn add_named_key(new: NewNamedKey) -> ();
+        /// All named keys, in the order of their names.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: then covered)]
+        fn named_keys() -> Vec<NamedKeyInfo>;
+        /// Enables, disables or removes a named key. `NoSuchNamedKey` if there is none with that name.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: known_named_key(name))]
+        fn change_named_key(name: String, change: NamedKeyChange) -> ();
+        /// What needs a named key, from `after` on.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: known_named_key(name))]
+        fn named_key_uses(name: String, after: Option<(BucketId, ObjectKey)>) -> NamedKeyUses;
 
-    /// Changes groups or policies. The caller has checked the document.
-    fn change_policies(&self, change: PolicyChange) -> MetadataFuture<'_, ()> {
-        drop(change);
-        unknown_call()
-    }
-    /// All groups, in the order of their names.
-    fn groups(&self) -> MetadataFuture<'_, Vec<UserGroup>> {
-        unknown_call()
-    }
-    /// The policies of a user, group or tenant, with those attached to it, in the order of their names.
-    fn policies(&self, holder: PolicyHolder) -> MetadataFuture<'_, Vec<HeldPolicy>> {
-        drop(holder);
-        unknown_call()
-    }
+        /// Changes groups or policies. The caller has checked the document.
+        // Policies apply at every label, and may name buckets at every label.
+        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: all_labels())]
+        fn change_policies(change: PolicyChange) -> ();
+        /// All groups, in the order of their names.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: all_labels())]
+        fn groups() -> Vec<UserGroup>;
+        /// The policies of a user, group or tenant, with those attached to it, in the order of their names.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: only_providers(holder))]
+        fn policies(holder: PolicyHolder) -> Vec<HeldPolicy>;
 
-    /// All roles in the order of their names, or the one with this name.
-    fn roles(&self, name: Option<String>) -> MetadataFuture<'_, Vec<Role>> {
-        drop(name);
-        unknown_call()
-    }
-    /// Creates a session. The caller has checked who asks, and that the trust policy of the role allows it.
-    fn issue_session(&self, new: NewSession) -> MetadataFuture<'_, IssuedSession> {
-        drop(new);
-        unknown_call()
-    }
-    /// The session of an access key with this token. Linearizable.
-    fn session(&self, key: String, token: AccessKeySecret) -> MetadataFuture<'_, FoundSession> {
-        drop((key, token));
-        unknown_call()
-    }
-    /// The names of labels, as far as the caller may know them.
-    fn label_names(&self) -> MetadataFuture<'_, Vec<LabelEntry>> {
-        unknown_call()
-    }
-    /// Has the audit record requests that a gateway has refused by itself, and how many `more` there were.
-    fn note_refused(&self, requests: Vec<RefusedRequest>, more: u64) -> MetadataFuture<'_, ()> {
-        let _ = (requests, more);
-        unknown_call()
+        /// All roles in the order of their names, or the one with this name.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: only_one_role(name))]
+        fn roles(name: Option<String>) -> Vec<Role>;
+        /// Creates a session. The caller has checked who asks, and that the trust policy of the role allows it.
+        // A session is stored nowhere, so a repeated call only makes another one.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: then disclose_issued)]
+        fn issue_session(new: NewSession) -> IssuedSession;
+        /// The session of an access key with this token. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Secret, scope: then disclose_found)]
+        fn session(key: String, token: AccessKeySecret) -> FoundSession;
+        /// The names of labels, as far as the caller may know them.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: then covered_names)]
+        fn label_names() -> Vec<LabelEntry>;
+        /// Has the audit record requests that a gateway has refused by itself, and how many `more` there were.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: none)]
+        fn note_refused(requests: Vec<RefusedRequest>, more: u64) -> ();
     }
 }
 

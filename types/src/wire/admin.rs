@@ -9,7 +9,8 @@
 
 use super::accounts::AccessKeyInfo;
 use super::certificates::{CertificateInfo, CertificateRole};
-use super::metadata::{MetadataFuture, WallTime};
+use super::metadata::WallTime;
+use super::service::service;
 use crate::id::{BucketId, DiskId, NodeId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
@@ -360,129 +361,134 @@ pub struct UnreadablePage {
     pub next: Option<(BucketId, ObjectKey)>,
 }
 
-/// What operators do with metadata servers, other servers and disks.
-pub trait AdminService: Send + Sync + 'static {
-    /// The metadata servers.
-    fn members(&self) -> MetadataFuture<'_, Vec<MetadataMember>>;
-
-    /// Makes a joined server a learner, and a voter when it has the whole log. To be called until the server is a
-    /// voter.
-    fn add_member(&self, node: NodeId) -> MetadataFuture<'_, AddMemberProgress>;
-
-    /// Removes a server from the metadata servers. If it leads, it first transfers leadership; then the call has to be
-    /// repeated at the next leader. Its audit trail is handed over before, which may take several calls as well.
-    fn remove_member(&self, node: NodeId) -> MetadataFuture<'_, ()>;
-
-    /// If `from` leads, transfers leadership to the voter `to`, or to the one with the most recent log. Returns the
-    /// leader.
-    fn transfer(&self, from: NodeId, to: Option<NodeId>) -> MetadataFuture<'_, NodeId>;
-
-    /// Every server that ever got an id.
-    fn servers(&self) -> MetadataFuture<'_, Vec<ServerInfo>>;
-
-    /// Removes a server from the cluster, so that its certificate is refused. This call is refused while the server's
-    /// disks have slots. A metadata server must be removed with [`Self::remove_member`] before.
-    fn remove_server(&self, node: NodeId) -> MetadataFuture<'_, ()>;
-
-    /// The existing access keys whose secrets a gateway has received since feature level 7. They can still be used at
-    /// other gateways after this one was removed. Servers of older builds answer [`MetadataError::NoSuchCall`].
-    ///
-    /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
-    fn learnt_keys(&self, gateway: NodeId) -> MetadataFuture<'_, Vec<AccessKeyInfo>>;
-
-    /// Removes a lost or stolen server at once, although its disks have slots. Their data cannot be read then. Other
-    /// servers may adopt the disks, or they may be replaced or drained. A metadata server must be removed with
-    /// [`Self::remove_member`] before.
-    fn revoke_server(&self, node: NodeId) -> MetadataFuture<'_, ()>;
-
-    /// Admits servers that are refused since the metadata was restored.
-    fn let_in(&self, nodes: Vec<NodeId>) -> MetadataFuture<'_, ()>;
-
-    /// Says in which rack a server stands. `None`: it is not known.
-    fn set_rack(&self, node: NodeId, rack: Option<String>) -> MetadataFuture<'_, ()>;
-
-    /// Objects after `after` that cannot be read, or could not be read `without` a server.
-    fn unreadable(
-        &self,
-        without: Option<NodeId>,
-        after: Option<(BucketId, ObjectKey)>,
-    ) -> MetadataFuture<'_, UnreadablePage>;
-
-    /// Records that a disk of a revoked server is now in the server `node`.
-    fn adopt_disk(&self, disk: DiskId, node: NodeId) -> MetadataFuture<'_, ()>;
-
-    /// Creates a token with which one server of this role may join within this many seconds.
-    fn create_token(&self, role: ServerRole, seconds: u64) -> MetadataFuture<'_, NewToken>;
-
-    /// Creates a token for one gateway, which will only get keys that this label dominates. Servers of older builds
-    /// answer [`MetadataError::NoSuchCall`].
-    ///
-    /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
-    fn create_gateway_token(&self, label: Label, seconds: u64) -> MetadataFuture<'_, NewToken>;
-
-    /// Tokens, except for those that expired long ago.
-    fn tokens(&self) -> MetadataFuture<'_, Vec<TokenInfo>>;
-
-    /// Removes a token, so that nobody can join with it.
-    fn remove_token(&self, number: u64) -> MetadataFuture<'_, ()>;
-
-    /// Creates the groups of a profile on the admitted disks, unless they exist. Returns their number.
-    fn create_groups(&self, profile: Option<Profile>) -> MetadataFuture<'_, u64>;
-
-    /// Compares the rows of all metadata servers now.
-    fn audit(&self) -> MetadataFuture<'_, AuditReport>;
-
-    /// The feature level, and the levels that the metadata servers know.
-    fn levels(&self) -> MetadataFuture<'_, FeatureLevels>;
-
-    /// Raises the feature level permanently: to this one, or to the highest that every metadata server knows.
-    fn raise_level(&self, to: Option<u32>) -> MetadataFuture<'_, FeatureLevels>;
-
-    /// Begins a backup with this name on the leader's machine, or continues it. Returns the leader.
-    fn begin_backup(&self, name: String) -> MetadataFuture<'_, NodeId>;
-
-    /// The progress of a backup that this server began. The backup is aborted when another server becomes the leader.
-    fn backed_up(&self, by: NodeId, name: String) -> MetadataFuture<'_, BackupProgress>;
-
-    /// Writes a whole backup in one call, for earlier builds. It is refused if it takes longer than a call may take.
-    fn backup(&self, name: String) -> MetadataFuture<'_, BackupInfo>;
-
-    /// Whether no data is deleted from disks since a restore.
-    fn held(&self) -> MetadataFuture<'_, Option<DeletionHold>>;
-
-    /// Allows deletions again. Data that the restored metadata does not know is then deleted.
-    fn release(&self) -> MetadataFuture<'_, ()>;
-
-    /// Begins or stops to move all slots of a disk to others. Refused if the other disks have no room for them on
-    /// different servers.
-    fn drain_disk(&self, disk: DiskId, drain: bool) -> MetadataFuture<'_, ()>;
-
-    /// Forgets a drained disk without slots. Its id is never used again.
-    fn remove_disk(&self, disk: DiskId) -> MetadataFuture<'_, ()>;
-
-    /// Begins or stops to move slots from disks with many slots for their size to disks with few.
-    fn balance(&self, on: bool) -> MetadataFuture<'_, ()>;
-
-    /// How the slots are distributed over the disks.
-    fn slots(&self) -> MetadataFuture<'_, SlotDistribution>;
-
-    /// The registered certificates of operators and monitors, including withdrawn ones.
-    fn operators(&self) -> MetadataFuture<'_, Vec<CertificateInfo>>;
-
-    /// Withdraws all certificates of an operator or monitor, so that they are refused.
-    fn withdraw_operator(&self, role: CertificateRole, number: u64) -> MetadataFuture<'_, ()>;
+service! {
+    /// What operators do with metadata servers, other servers and disks.
+    pub trait AdminService at "/members/" in admin_calls {
+        /// The metadata servers.
+        #[call(Idempotent, by: Operator | Monitor | Auditor, audit: Routine, scope: none)]
+        fn members() -> Vec<MetadataMember>;
+        /// Makes a joined server a learner, and a voter when it has the whole log. To be called until the server is a
+        /// voter.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn add_member(node: NodeId) -> AddMemberProgress;
+        /// Removes a server from the metadata servers. If it leads, it first transfers leadership; then the call has to
+        /// be repeated at the next leader. Its audit trail is handed over before, which may take several calls as well.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn remove_member(node: NodeId) -> ();
+        /// If `from` leads, transfers leadership to the voter `to`, or to the one with the most recent log. Returns the
+        /// leader.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn transfer(from: NodeId, to: Option<NodeId>) -> NodeId;
+        /// Every server that ever got an id.
+        #[call(Idempotent, by: Operator | Monitor | Auditor, audit: Routine, scope: none)]
+        fn servers() -> Vec<ServerInfo>;
+        /// Removes a server from the cluster, so that its certificate is refused. This call is refused while the
+        /// server's disks have slots. A metadata server must be removed with [`Self::remove_member`] before.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn remove_server(node: NodeId) -> ();
+        /// The existing access keys whose secrets a gateway has received since feature level 7. They can still be used
+        /// at other gateways after this one was removed. Servers of older builds answer [`MetadataError::NoSuchCall`].
+        ///
+        /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn learnt_keys(gateway: NodeId) -> Vec<AccessKeyInfo>;
+        /// Removes a lost or stolen server at once, although its disks have slots. Their data cannot be read then.
+        /// Other servers may adopt the disks, or they may be replaced or drained. A metadata server must be removed
+        /// with [`Self::remove_member`] before.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn revoke_server(node: NodeId) -> ();
+        /// Admits servers that are refused since the metadata was restored.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn let_in(nodes: Vec<NodeId>) -> ();
+        /// Says in which rack a server stands. `None`: it is not known.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn set_rack(node: NodeId, rack: Option<String>) -> ();
+        /// Objects after `after` that cannot be read, or could not be read `without` a server.
+        // Not `ReadOnly`: only the leader knows which disks are unavailable.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn unreadable(without: Option<NodeId>, after: Option<(BucketId, ObjectKey)>) -> UnreadablePage;
+        /// Records that a disk of a revoked server is now in the server `node`.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn adopt_disk(disk: DiskId, node: NodeId) -> ();
+        /// Creates a token with which one server of this role may join within this many seconds.
+        #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
+        fn create_token(role: ServerRole, seconds: u64) -> NewToken;
+        /// Creates a token for one gateway, which will only get keys that this label dominates. Servers of older builds
+        /// answer [`MetadataError::NoSuchCall`].
+        ///
+        /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+        #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
+        fn create_gateway_token(label: Label, seconds: u64) -> NewToken;
+        /// Tokens, except for those that expired long ago.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn tokens() -> Vec<TokenInfo>;
+        /// Removes a token, so that nobody can join with it.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn remove_token(number: u64) -> ();
+        /// Creates the groups of a profile on the admitted disks, unless they exist. Returns their number.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn create_groups(profile: Option<Profile>) -> u64;
+        /// Compares the rows of all metadata servers now.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn audit() -> AuditReport;
+        /// The feature level, and the levels that the metadata servers know.
+        #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
+        fn levels() -> FeatureLevels;
+        /// Raises the feature level permanently: to this one, or to the highest that every metadata server knows.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn raise_level(to: Option<u32>) -> FeatureLevels;
+        /// Begins a backup with this name on the leader's machine, or continues it. Returns the leader.
+        #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
+        fn begin_backup(name: String) -> NodeId;
+        /// The progress of a backup that this server began. The backup is aborted when another server becomes the
+        /// leader.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn backed_up(by: NodeId, name: String) -> BackupProgress;
+        /// Writes a whole backup in one call, for earlier builds. It is refused if it takes longer than a call may
+        /// take.
+        #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
+        fn backup(name: String) -> BackupInfo;
+        /// Whether no data is deleted from disks since a restore.
+        #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
+        fn held() -> Option<DeletionHold>;
+        /// Allows deletions again. Data that the restored metadata does not know is then deleted.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn release() -> ();
+        /// Begins or stops to move all slots of a disk to others. Refused if the other disks have no room for them on
+        /// different servers.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn drain_disk(disk: DiskId, drain: bool) -> ();
+        /// Forgets a drained disk without slots. Its id is never used again.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn remove_disk(disk: DiskId) -> ();
+        /// Begins or stops to move slots from disks with many slots for their size to disks with few.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn balance(on: bool) -> ();
+        /// How the slots are distributed over the disks.
+        #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
+        fn slots() -> SlotDistribution;
+        /// The registered certificates of operators and monitors, including withdrawn ones.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn operators() -> Vec<CertificateInfo>;
+        /// Withdraws all certificates of an operator or monitor, so that they are refused.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn withdraw_operator(role: CertificateRole, number: u64) -> ();
+    }
 }
 
-/// Issues and registers certificates.
-pub trait EnrolmentService: Send + Sync + 'static {
-    /// Makes the holder of a token a server of the cluster. The same request again gets the same id.
-    fn enrol(&self, request: EnrolRequest) -> MetadataFuture<'_, EnrolResponse>;
-
-    /// Issues a server's next certificate, for a key that it has created. The certificate gets the names of the present
-    /// one, whatever the request says.
-    fn renew(&self, request: Vec<u8>, names: Vec<String>) -> MetadataFuture<'_, String>;
-
-    /// Registers a genuine certificate (DER): one that was used at this server, or, if `made` is true and a metadata
-    /// server calls, one that was created in its folder.
-    fn note(&self, certificate: Vec<u8>, made: bool) -> MetadataFuture<'_, ()>;
+service! {
+    /// Issues and registers certificates.
+    pub trait EnrolmentService at "/enrolment/" in enrolment_calls {
+        /// Makes the holder of a token a server of the cluster. The same request again gets the same id.
+        #[call(Idempotent, by: Joiner, audit: Command, scope: none)]
+        fn enrol(request: EnrolRequest) -> EnrolResponse;
+        /// Issues a server's next certificate, for a key that it has created. The certificate gets the names of the
+        /// present one, whatever the request says.
+        #[call(Idempotent, by: Metadata | Gateway | Storage | Operator | Monitor, audit: Command, scope: none)]
+        fn renew(request: Vec<u8>, names: Vec<String>) -> String;
+        /// Registers a genuine certificate (DER): one that was used at this server, or, if `made` is true and a
+        /// metadata server calls, one that was created in its folder.
+        #[call(Idempotent, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
+        fn note(certificate: Vec<u8>, made: bool) -> ();
+    }
 }

@@ -8,8 +8,8 @@
 //! The servers know from the certificate which operator calls.
 
 use super::destruction::DestructionTarget;
-use super::metadata::MetadataFuture;
 use super::recovery::RecoveryPublicKey;
+use super::service::service;
 use crate::id::BucketId;
 use crate::label::Label;
 use serde::{Deserialize, Serialize};
@@ -79,17 +79,20 @@ pub struct ApprovalRequest {
     pub expires_in_ms: u64,
 }
 
-/// Manages approvals by two operators.
-pub trait Approvals: Send + Sync + 'static {
-    /// The present rule, and the open requests.
-    fn key_rule(&self) -> MetadataFuture<'_, KeyRule>;
-
-    /// Requires two operators from now on.
-    fn require_two_operators(&self) -> MetadataFuture<'_, ()>;
-
-    /// Requests an approval. Returns its number, or the number of an open request for the same action.
-    fn request_approval(&self, subject: ApprovalSubject) -> MetadataFuture<'_, u64>;
-
-    /// Approves a request. Returns whether two different operators have approved it now.
-    fn approve_request(&self, number: u64) -> MetadataFuture<'_, bool>;
+service! {
+    /// Manages approvals by two operators.
+    pub trait Approvals at "/members/approvals/" in approval_calls {
+        /// The present rule, and the open requests.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn key_rule() -> KeyRule;
+        /// Requires two operators from now on.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn require_two_operators() -> ();
+        /// Requests an approval. Returns its number, or the number of an open request for the same action.
+        #[call(NotRepeatable, by: Operator, audit: Request, scope: none)]
+        fn request_approval(subject: ApprovalSubject) -> u64;
+        /// Approves a request. Returns whether two different operators have approved it now.
+        #[call(Idempotent, by: Operator, audit: Approval, scope: none)]
+        fn approve_request(number: u64) -> bool;
+    }
 }

@@ -5,8 +5,9 @@
 //! waiting time. Operators can name what is deleted first.
 
 use super::copies::{CopyHolder, CopyPage, CopyPosition};
-use super::metadata::{MetadataFuture, WallTime};
+use super::metadata::WallTime;
 use super::recovery::RecoveryKeyId;
+use super::service::service;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId};
 use crate::name::{BucketName, ObjectKey};
@@ -248,37 +249,26 @@ impl DestructionReceipt {
     }
 }
 
-/// Destroys what was deleted.
-pub trait Destructions: Send + Sync + 'static {
-    /// Asks for a destruction as one of two operators. The targets are sorted.
-    fn destroy(
-        &self,
-        reason: String,
-        after_ms: u64,
-        targets: Vec<DestructionTarget>,
-    ) -> MetadataFuture<'_, DestructionRequest>;
-
-    /// Counts what deleting a target would delete after a waiting time, from a position on.
-    fn plan_deletion(
-        &self,
-        target: DestructionTarget,
-        after_ms: u64,
-        from: Option<PlanPosition>,
-    ) -> MetadataFuture<'_, DeletionPlan>;
-
-    /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
-    fn find_copies(
-        &self,
-        target: DestructionTarget,
-        from: Option<CopyPosition>,
-    ) -> MetadataFuture<'_, CopyPage>;
-
-    /// All destructions, the oldest first.
-    fn destructions(&self) -> MetadataFuture<'_, Vec<Destruction>>;
-
-    /// Cancels a destruction that has not begun.
-    fn cancel_destruction(&self, number: u64) -> MetadataFuture<'_, ()>;
-
-    /// The signed receipt of a destruction that is done.
-    fn destruction_receipt(&self, number: u64) -> MetadataFuture<'_, String>;
+service! {
+    /// Destroys what was deleted.
+    pub trait Destructions at "/members/destructions/" in destruction_calls {
+        /// Asks for a destruction as one of two operators. The targets are sorted.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn destroy(reason: String, after_ms: u64, targets: Vec<DestructionTarget>) -> DestructionRequest;
+        /// Counts what deleting a target would delete after a waiting time, from a position on.
+        #[call(Idempotent, by: Operator, audit: Read, scope: none)]
+        fn plan_deletion(target: DestructionTarget, after_ms: u64, from: Option<PlanPosition>) -> DeletionPlan;
+        /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
+        #[call(Idempotent, by: Operator, audit: Read, scope: none)]
+        fn find_copies(target: DestructionTarget, from: Option<CopyPosition>) -> CopyPage;
+        /// All destructions, the oldest first.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn destructions() -> Vec<Destruction>;
+        /// Cancels a destruction that has not begun.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn cancel_destruction(number: u64) -> ();
+        /// The signed receipt of a destruction that is done.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn destruction_receipt(number: u64) -> String;
+    }
 }

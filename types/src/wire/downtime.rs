@@ -8,7 +8,7 @@
 //!
 //! The servers know from the certificate which operator calls.
 
-use super::metadata::MetadataFuture;
+use super::service::service;
 use serde::{Deserialize, Serialize};
 
 /// How much time can be added at once, in milliseconds: a minute to 30 days.
@@ -47,15 +47,18 @@ pub struct Downtime {
     pub expires_in_ms: u64,
 }
 
-/// Adds downtimes to cluster time.
-pub trait DowntimeService: Send + Sync + 'static {
-    /// Cluster time, and the last proposal.
-    fn cluster_time(&self) -> MetadataFuture<'_, ClusterTime>;
-
-    /// Proposes a downtime, which replaces an open proposal. Returns its number. The same proposal again gets the same
-    /// number.
-    fn propose_downtime(&self, length_ms: u64, reason: String) -> MetadataFuture<'_, u64>;
-
-    /// Adds a downtime that another operator has proposed. A second call changes nothing.
-    fn approve_downtime(&self, number: u64) -> MetadataFuture<'_, ()>;
+service! {
+    /// Adds downtimes to cluster time.
+    pub trait DowntimeService at "/members/downtimes/" in downtime_calls {
+        /// Cluster time, and the last proposal.
+        #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
+        fn cluster_time() -> ClusterTime;
+        /// Proposes a downtime, which replaces an open proposal. Returns its number. The same proposal again gets the
+        /// same number.
+        #[call(NotRepeatable, by: Operator, audit: Request, scope: none)]
+        fn propose_downtime(length_ms: u64, reason: String) -> u64;
+        /// Adds a downtime that another operator has proposed. A second call changes nothing.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn approve_downtime(number: u64) -> ();
+    }
 }

@@ -3,7 +3,7 @@
 //! Names can be added by one operator. A change by which a name that is in use would mean something else, or nothing,
 //! takes effect when a second operator asks for the same. So does a new label by which more people may read a bucket.
 
-use super::metadata::MetadataFuture;
+use super::service::service;
 use crate::id::BucketId;
 use crate::label::Label;
 use crate::label_catalogue::{LabelEntry, LabelKind};
@@ -62,17 +62,20 @@ pub enum Relabelled {
     },
 }
 
-/// Shows and changes the names of labels, and the labels of buckets.
-pub trait LabelNames: Send + Sync + 'static {
-    /// All entries.
-    fn labels(&self) -> MetadataFuture<'_, Vec<LabelEntry>>;
-
-    /// What would need two operators if these entries replaced the present ones.
-    fn review_labels(&self, entries: Vec<LabelEntry>) -> MetadataFuture<'_, Vec<GuardedChange>>;
-
-    /// Replaces all entries, or asks for that as one of two operators.
-    fn load_labels(&self, entries: Vec<LabelEntry>) -> MetadataFuture<'_, LabelLoad>;
-
-    /// Gives a bucket another label, or asks for that as one of two operators.
-    fn relabel(&self, change: Relabel) -> MetadataFuture<'_, Relabelled>;
+service! {
+    /// Shows and changes the names of labels, and the labels of buckets.
+    pub trait LabelNames at "/members/labels/" in label_calls {
+        /// All entries.
+        #[call(Idempotent, by: Operator | Auditor, audit: Routine, scope: none)]
+        fn labels() -> Vec<LabelEntry>;
+        /// What would need two operators if these entries replaced the present ones.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn review_labels(entries: Vec<LabelEntry>) -> Vec<GuardedChange>;
+        /// Replaces all entries, or asks for that as one of two operators.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn load_labels(entries: Vec<LabelEntry>) -> LabelLoad;
+        /// Gives a bucket another label, or asks for that as one of two operators.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn relabel(change: Relabel) -> Relabelled;
+    }
 }

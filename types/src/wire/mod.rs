@@ -1,7 +1,8 @@
 //! Messages between servers, and the services that answer them.
 //!
 //! Callers use a service as `Arc<dyn …>`. In the same process, a call is a function call. Between processes, [`calls`]
-//! and [`shard_http`] encode the same messages with [`crate::codec`].
+//! and [`shard_http`] encode the same messages with [`crate::codec`]. [`service`] explains how a call to the metadata
+//! servers is declared.
 
 pub mod accounts;
 pub mod admin;
@@ -19,22 +20,56 @@ pub mod policies;
 pub mod recovery;
 pub mod roles;
 pub mod scrub;
+pub mod service;
 pub mod shard_http;
 pub mod shard_store;
 pub mod trail;
 pub mod upkeep;
 pub mod usage;
 
-pub use accounts::AccountService;
-pub use admin::{AdminService, EnrolmentService};
-pub use approvals::Approvals;
-pub use destruction::Destructions;
-pub use downtime::DowntimeService;
-pub use labels::LabelNames;
-pub use metadata::MetadataService;
-pub use recovery::Recovery;
+pub use accounts::{AccountService, account_calls};
+pub use admin::{AdminService, EnrolmentService, admin_calls, enrolment_calls};
+pub use approvals::{Approvals, approval_calls};
+pub use destruction::{Destructions, destruction_calls};
+pub use downtime::{DowntimeService, downtime_calls};
+pub use labels::{LabelNames, label_calls};
+pub use metadata::{MetadataService, metadata_calls};
+pub use recovery::{Recovery, recovery_calls};
 pub use scrub::ScrubService;
 pub use shard_store::ShardStore;
-pub use trail::AuditTrails;
-pub use upkeep::UpkeepService;
-pub use usage::UsageService;
+pub use trail::{AuditTrails, trail_calls};
+pub use upkeep::{UpkeepService, upkeep_calls};
+pub use usage::{UsageService, usage_calls};
+
+use service::CallSpec;
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+/// The calls of all services of the metadata servers.
+///
+/// A new service for operators gets a prefix below `/members/`. There an earlier build answers that it does not know a
+/// call; elsewhere it refuses the operator.
+pub fn all_calls() -> impl Iterator<Item = &'static CallSpec> {
+    let services = [
+        metadata_calls::CALLS,
+        account_calls::CALLS,
+        usage_calls::CALLS,
+        upkeep_calls::CALLS,
+        admin_calls::CALLS,
+        downtime_calls::CALLS,
+        approval_calls::CALLS,
+        label_calls::CALLS,
+        destruction_calls::CALLS,
+        recovery_calls::CALLS,
+        trail_calls::CALLS,
+        enrolment_calls::CALLS,
+    ];
+    services.into_iter().flatten()
+}
+
+/// The call with this path. `None` if this build does not know it.
+pub fn find_call(path: &str) -> Option<&'static CallSpec> {
+    static BY_PATH: LazyLock<HashMap<&str, &CallSpec>> =
+        LazyLock::new(|| all_calls().map(|call| (call.path, call)).collect());
+    BY_PATH.get(path).copied()
+}

@@ -4,7 +4,8 @@
 //! it; the servers have only its public half. Copies of a server's *key files* open backups until the ring key is
 //! replaced. The cluster records what operators have confirmed, so it can tell when that is no longer enough.
 
-use super::metadata::{MetadataFuture, WallTime};
+use super::metadata::WallTime;
+use super::service::service;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId};
 use crate::label::LengthPrefixedHasher;
@@ -166,20 +167,23 @@ pub struct RecoveryStatus {
     pub owner_only_buckets: u64,
 }
 
-/// Records what operators keep for a restore. Servers of older builds answer [`MetadataError::NoSuchCall`].
-///
-/// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
-pub trait Recovery: Send + Sync + 'static {
-    /// Whether the cluster could be restored.
-    fn recovery_status(&self) -> MetadataFuture<'_, RecoveryStatus>;
-
-    /// Has new backups sealed for this key. Returns whether they are: if two operators approve access keys, a second
-    /// one has to confirm the same key within a day.
-    fn confirm_recovery_key(&self, key: RecoveryPublicKey) -> MetadataFuture<'_, bool>;
-
-    /// Records that an operator keeps key files with the ring key in use.
-    fn confirm_key_files(&self, proof: KeyFilesProof) -> MetadataFuture<'_, ()>;
-
-    /// Opens a bucket again that a restore has left open to its owner alone.
-    fn release_restored_bucket(&self, bucket: BucketId) -> MetadataFuture<'_, ()>;
+service! {
+    /// Records what operators keep for a restore. Servers of older builds answer [`MetadataError::NoSuchCall`].
+    ///
+    /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+    pub trait Recovery at "/members/recovery/" in recovery_calls {
+        /// Whether the cluster could be restored.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn recovery_status() -> RecoveryStatus;
+        /// Has new backups sealed for this key. Returns whether they are: if two operators approve access keys, a
+        /// second one has to confirm the same key within a day.
+        #[call(Idempotent, by: Operator, audit: Approval, scope: none)]
+        fn confirm_recovery_key(key: RecoveryPublicKey) -> bool;
+        /// Records that an operator keeps key files with the ring key in use.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn confirm_key_files(proof: KeyFilesProof) -> ();
+        /// Opens a bucket again that a restore has left open to its owner alone.
+        #[call(Idempotent, by: Operator, audit: BucketCommand("opens the bucket after a restore"), scope: none)]
+        fn release_restored_bucket(bucket: BucketId) -> ();
+    }
 }

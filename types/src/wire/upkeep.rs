@@ -5,8 +5,8 @@
 //! it was decided, and is refused if the group has changed since (docs/design/placement.md, "Epochs and fencing").
 //! Nothing here contains names of objects or keys.
 
-use super::metadata::MetadataFuture;
 use super::recovery::RecoveryStatus;
+use super::service::service;
 use crate::id::{ChunkId, DiskId, GroupId};
 use crate::placement::{Disk, Epoch, GroupTable, Slot};
 use crate::profile::Profile;
@@ -174,51 +174,73 @@ pub struct RepairBacklog {
     pub shards: u64,
 }
 
-/// Gives tasks to storage servers, and receives their reports. Also admits disks.
-pub trait UpkeepService: Send + Sync + 'static {
-    /// The group table, unless its version is still `known`.
-    fn table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>>;
-    /// The delete tasks of a disk after `after`, in order. At most [`MAX_TASKS`].
-    fn deletes(&self, disk: DiskId, after: Option<RunSlot>) -> MetadataFuture<'_, Vec<DeleteTask>>;
-    /// Reports that these shards were removed durably. A report may be repeated.
-    fn deleted(&self, disk: DiskId, done: Vec<RunSlot>) -> MetadataFuture<'_, ()>;
-    /// The repair tasks of a disk after `after`, in order. At most [`MAX_TASKS`].
-    fn repairs(&self, disk: DiskId, after: Option<RunSlot>) -> MetadataFuture<'_, Vec<RepairTask>>;
-    /// Reports completed repairs. If a report is refused, the task is handed out again.
-    fn repaired(&self, disk: DiskId, done: Vec<CompletedRepair>) -> MetadataFuture<'_, ()>;
-    /// The slots that a disk should take over, if it has `room` for that many more. The disk then calls
-    /// [`Self::covered`] to get their runs; runs that are committed later are recorded as missing on it. A disk must
-    /// call this from time to time. Otherwise it gets no slots, and its unfinished moves are withdrawn.
-    fn moves(&self, disk: DiskId, room: u32) -> MetadataFuture<'_, Vec<MoveTask>>;
-    /// Reports that all shards of a slot are intact and durable on the disk. The disk then gets the slot, unless the
-    /// move was withdrawn meanwhile. To be repeated until the group table shows the result.
-    fn moved(&self, disk: DiskId, done: MoveTask) -> MetadataFuture<'_, ()>;
-    /// Reports the capacity of a node's disks, and which accept no writes. To be repeated from time to time. At most
-    /// [`MAX_TASKS`] reports. Servers of older builds answer [`MetadataError::NoSuchCall`].
-    ///
-    /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
-    fn note_disks(&self, notes: Vec<DiskCapacityReport>) -> MetadataFuture<'_, ()>;
-    /// Reports shards that are missing or damaged on a disk, so that their runs become repair tasks. Shards of deleted
-    /// runs and of slots that the disk does not have are ignored. At most [`MAX_TASKS`].
-    ///
-    /// A disk must wait for the answer to a report of a repair before it reports the same shard as bad, and the other
-    /// way round. If the task exists already, this report changes nothing, and an older report of a repair that arrives
-    /// later would end the task (docs/design/repair.md).
-    fn report_bad(&self, disk: DiskId, shards: Vec<ShardKey>) -> MetadataFuture<'_, ()>;
-    /// Which chunk ids of a group are in use, from `from` on. Linearizable.
-    fn covered(&self, group: GroupId, from: ChunkId) -> MetadataFuture<'_, ChunkCoverage>;
-    /// How safe the data is while these disks are unavailable. In a large cluster the answer may be some seconds old.
-    fn health(&self, away: Vec<DiskId>) -> MetadataFuture<'_, ClusterHealth>;
-    /// Allocates an id for a disk. It is written on the disk before the disk is admitted.
-    fn reserve_disk_id(&self) -> MetadataFuture<'_, DiskId>;
-    /// Admits a disk with the id that is written on it. Groups that are created later may use it. A second call changes
-    /// nothing.
-    fn admit_disk(&self, disk: Disk) -> MetadataFuture<'_, ()>;
-    /// Admits a disk as the replacement of a lost one. It gets the slots of the lost disk, and all their shards become
-    /// repair tasks. If the call fails, it has to be repeated with the same disks.
-    fn replace_disk(&self, lost: DiskId, new: Disk) -> MetadataFuture<'_, ()>;
-    /// The replacement of a lost disk. It may not have all slots yet.
-    fn successor(&self, lost: DiskId) -> MetadataFuture<'_, Option<DiskId>>;
-    /// Who has access to the cluster, to be stored beside the group table, unless its version is still `known`.
-    fn access(&self, known: Option<u64>) -> MetadataFuture<'_, Option<SealedAccess>>;
+service! {
+    /// Gives tasks to storage servers, and receives their reports. Also admits disks.
+    pub trait UpkeepService at "/upkeep/" in upkeep_calls {
+        /// The group table, unless its version is still `known`.
+        #[call(ReadOnly, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
+        fn table(known: u64) -> Option<GroupTable>;
+        /// The delete tasks of a disk after `after`, in order. At most [`MAX_TASKS`].
+        #[call(ReadOnly, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn deletes(disk: DiskId, after: Option<RunSlot>) -> Vec<DeleteTask>;
+        /// Reports that these shards were removed durably. A report may be repeated.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn deleted(disk: DiskId, done: Vec<RunSlot>) -> ();
+        /// The repair tasks of a disk after `after`, in order. At most [`MAX_TASKS`].
+        // Not `ReadOnly`, like `health`: only the leader has counted the tasks.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn repairs(disk: DiskId, after: Option<RunSlot>) -> Vec<RepairTask>;
+        /// Reports completed repairs. If a report is refused, the task is handed out again.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn repaired(disk: DiskId, done: Vec<CompletedRepair>) -> ();
+        /// The slots that a disk should take over, if it has `room` for that many more. The disk then calls
+        /// [`Self::covered`] to get their runs; runs that are committed later are recorded as missing on it. A disk
+        /// must call this from time to time. Otherwise it gets no slots, and its unfinished moves are withdrawn.
+        // Not `ReadOnly`: the leader remembers this, `moved` and `note_disks` in memory.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn moves(disk: DiskId, room: u32) -> Vec<MoveTask>;
+        /// Reports that all shards of a slot are intact and durable on the disk. The disk then gets the slot, unless
+        /// the move was withdrawn meanwhile. To be repeated until the group table shows the result.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn moved(disk: DiskId, done: MoveTask) -> ();
+        /// Reports the capacity of a node's disks, and which accept no writes. To be repeated from time to time. At
+        /// most [`MAX_TASKS`] reports. Servers of older builds answer [`MetadataError::NoSuchCall`].
+        ///
+        /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_reports(notes))]
+        fn note_disks(notes: Vec<DiskCapacityReport>) -> ();
+        /// Reports shards that are missing or damaged on a disk, so that their runs become repair tasks. Shards of
+        /// deleted runs and of slots that the disk does not have are ignored. At most [`MAX_TASKS`].
+        ///
+        /// A disk must wait for the answer to a report of a repair before it reports the same shard as bad, and the
+        /// other way round. If the task exists already, this report changes nothing, and an older report of a repair
+        /// that arrives later would end the task (docs/design/repair.md).
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn report_bad(disk: DiskId, shards: Vec<ShardKey>) -> ();
+        /// Which chunk ids of a group are in use, from `from` on. Linearizable.
+        #[call(ReadOnly, by: Metadata | Storage, audit: Routine, scope: none)]
+        fn covered(group: GroupId, from: ChunkId) -> ChunkCoverage;
+        /// How safe the data is while these disks are unavailable. In a large cluster the answer may be some seconds
+        /// old.
+        #[call(Idempotent, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
+        fn health(away: Vec<DiskId>) -> ClusterHealth;
+        /// Allocates an id for a disk. It is written on the disk before the disk is admitted.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: none)]
+        fn reserve_disk_id() -> DiskId;
+        /// Admits a disk with the id that is written on it. Groups that are created later may use it. A second call
+        /// changes nothing.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_new_disk(disk))]
+        fn admit_disk(disk: Disk) -> ();
+        /// Admits a disk as the replacement of a lost one. It gets the slots of the lost disk, and all their shards
+        /// become repair tasks. If the call fails, it has to be repeated with the same disks.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: replaceable(lost, new))]
+        fn replace_disk(lost: DiskId, new: Disk) -> ();
+        /// The replacement of a lost disk. It may not have all slots yet.
+        #[call(ReadOnly, by: Metadata | Storage, audit: Routine, scope: instead own_successor)]
+        fn successor(lost: DiskId) -> Option<DiskId>;
+        /// Who has access to the cluster, to be stored beside the group table, unless its version is still `known`.
+        // Not `ReadOnly`: the versions of each leader are its own.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: none)]
+        fn access(known: Option<u64>) -> Option<SealedAccess>;
+    }
 }

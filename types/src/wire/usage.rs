@@ -3,7 +3,8 @@
 //! Usage counts the bytes that clients wrote and have not deleted, and not the space on disks. A copy counts as much as
 //! its source. Replaced and deleted objects do not count, although their bytes are removed from the disks later.
 
-use super::metadata::{Bucket, MetadataFuture, WallTime};
+use super::metadata::{Bucket, WallTime};
+use super::service::service;
 use crate::codec;
 use crate::id::{BucketId, TenantId};
 use crate::name::BucketName;
@@ -243,18 +244,25 @@ pub struct TenantUsage {
     pub quota: Quota,
 }
 
-/// Shows usage and changes quotas and bucket keys. Unknown buckets and tenants give `NoSuchBucket` and `NoSuchTenant`.
-pub trait UsageService: Send + Sync + 'static {
-    /// All buckets with their usage, or those with one name, of which there is at most one for each label. In the order
-    /// of their names.
-    fn bucket_usages(&self, name: Option<BucketName>) -> MetadataFuture<'_, Vec<BucketUsage>>;
-    /// All tenants that have users, buckets or a quota.
-    fn tenant_usages(&self) -> MetadataFuture<'_, Vec<TenantUsage>>;
-    /// Changes a quota, and returns the result. Stored data is not affected.
-    fn set_quota(&self, holder: QuotaHolder, change: QuotaChange) -> MetadataFuture<'_, Quota>;
-    /// Replaces a bucket's key, if its present version is `from`, and returns the versions. The old key is destroyed
-    /// when no stored data needs it any more.
-    fn rotate_key(&self, bucket: BucketId, from: u32) -> MetadataFuture<'_, BucketKeyVersions>;
+service! {
+    /// Shows usage and changes quotas and bucket keys. Unknown buckets and tenants give `NoSuchBucket` and
+    /// `NoSuchTenant`.
+    pub trait UsageService at "/usages/" in usage_calls {
+        /// All buckets with their usage, or those with one name, of which there is at most one for each label. In the
+        /// order of their names.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: then covered)]
+        fn bucket_usages(name: Option<BucketName>) -> Vec<BucketUsage>;
+        /// All tenants that have users, buckets or a quota.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: all_labels())]
+        fn tenant_usages() -> Vec<TenantUsage>;
+        /// Changes a quota, and returns the result. Stored data is not affected.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: quota_holder(holder))]
+        fn set_quota(holder: QuotaHolder, change: QuotaChange) -> Quota;
+        /// Replaces a bucket's key, if its present version is `from`, and returns the versions. The old key is
+        /// destroyed when no stored data needs it any more.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
+        fn rotate_key(bucket: BucketId, from: u32) -> BucketKeyVersions;
+    }
 }
 
 #[cfg(test)]

@@ -337,18 +337,18 @@ fn calls_without(line: &Line) {
 fn read(line: &Line, path: &str, body: &[u8]) {
     let (service, call) = path.split_at(path.rfind('/').expect("a path") + 1);
     let answered = match service {
-        METADATA_PREFIX => answer_metadata(line, call, body),
-        ACCOUNTS_PREFIX => answer_accounts(line, call, body),
-        USAGES_PREFIX => answer_usages(line, call, body),
-        UPKEEP_PREFIX => answer_upkeep(line, call, body),
-        MEMBERS_PREFIX => answer_members(line, call, body),
-        DOWNTIMES_PREFIX => answer_downtimes(line, call, body),
-        APPROVALS => answer_approvals(line, call, body),
-        LABELS_PREFIX => answer_labels(line, call, body),
-        DESTRUCTIONS_PREFIX => answer_destructions(line, call, body),
-        RECOVERY_PREFIX => answer_recovery(line, call, body),
-        TRAILS_PREFIX => answer_trails(line, call, body),
-        ENROLMENT_PREFIX => answer_enrolment(line, call, body),
+        metadata_calls::PREFIX => metadata_calls::answer(line, call, body),
+        account_calls::PREFIX => account_calls::answer(line, call, body),
+        usage_calls::PREFIX => usage_calls::answer(line, call, body),
+        upkeep_calls::PREFIX => upkeep_calls::answer(line, call, body),
+        admin_calls::PREFIX => admin_calls::answer(line, call, body),
+        downtime_calls::PREFIX => downtime_calls::answer(line, call, body),
+        approval_calls::PREFIX => approval_calls::answer(line, call, body),
+        label_calls::PREFIX => label_calls::answer(line, call, body),
+        destruction_calls::PREFIX => destruction_calls::answer(line, call, body),
+        recovery_calls::PREFIX => recovery_calls::answer(line, call, body),
+        trail_calls::PREFIX => trail_calls::answer(line, call, body),
+        enrolment_calls::PREFIX => enrolment_calls::answer(line, call, body),
         _ => None,
     };
     block_on(answered.expect("there is such a call").expect(path));
@@ -373,8 +373,10 @@ fn made() -> Vec<(&'static str, Vec<u8>)> {
 #[test]
 fn no_call_is_forgotten() {
     let made: BTreeSet<&str> = made().into_iter().map(|(path, _)| path).collect();
-    let forgotten = calls().filter(|(path, _)| !made.contains(path));
-    assert_eq!(forgotten.collect::<Vec<_>>(), []);
+    let forgotten = all_calls()
+        .map(|call| call.path)
+        .filter(|path| !made.contains(path));
+    assert_eq!(forgotten.collect::<Vec<_>>(), [""; 0]);
 }
 
 /// The arguments of every call are encoded as before, and decoded as the same arguments. Method: compare the body of

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use std::sync::Mutex;
 use types::wire::accounts::*;
 use types::wire::calls::*;
+use types::wire::find_call;
 use types::wire::metadata::*;
 use types::*;
 
@@ -22,9 +23,9 @@ impl Transport for &'static Line {
             self.asked.lock().unwrap().push(call.clone());
             let name = call
                 .path
-                .strip_prefix(ACCOUNTS_PREFIX)
+                .strip_prefix(account_calls::PREFIX)
                 .expect("of the accounts");
-            let answered = answer_accounts(&*self.service, name, &call.body);
+            let answered = account_calls::answer(&*self.service, name, &call.body);
             Ok(answered.expect("there is such a call").unwrap().await)
         }
         .boxed()
@@ -63,7 +64,7 @@ fn now<'a, T: Send + 'a>(answer: Result<T, MetadataError>) -> MetadataFuture<'a,
     std::future::ready(answer).boxed()
 }
 
-impl AccountService for Echo {
+impl account_calls::Fake for Echo {
     fn add_user(&self, name: String, tenant: TenantId) -> MetadataFuture<'_, User> {
         now(Ok(user(name, tenant)))
     }
@@ -136,7 +137,7 @@ fn calls_arrive() {
             _ => RetrySafety::NotRepeatable,
         };
         assert_eq!(call.repeat, repeat, "{}", call.path);
-        assert_eq!(is_read_only(call.path), repeat == RetrySafety::ReadOnly);
+        assert_eq!(find_call(call.path).unwrap().retry, repeat);
     }
     let told: Result<Vec<User>, MetadataError> = Ok(vec![added]);
     golden("answer-users", &told);
@@ -152,10 +153,10 @@ fn calls_arrive() {
 /// Unknown calls and wrong arguments are refused.
 #[test]
 fn rubbish_is_no_call() {
-    assert!(answer_accounts(&Echo, "open_session", &[]).is_none());
-    assert!(answer_accounts(&Echo, "", &[]).is_none());
+    assert!(account_calls::answer(&Echo, "open_session", &[]).is_none());
+    assert!(account_calls::answer(&Echo, "", &[]).is_none());
     for body in [&b""[..], b"\x01", b"\x02\x80", b"\x01\x80", b"\x01\x81"] {
-        let answered = answer_accounts(&Echo, "add_user", body);
+        let answered = account_calls::answer(&Echo, "add_user", body);
         assert!(answered.expect("there is such a call").is_err(), "{body:?}");
     }
 }

@@ -8,14 +8,14 @@ use types::ObjectKey;
 use types::id::{BlobId, BucketId, ChunkId, LeaseId, NodeId, SessionId, VersionId};
 use types::placement::GroupTable;
 use types::secret::DataKey;
-use types::wire::MetadataService;
 use types::wire::metadata::{
-    AbortUpload, Bucket, CommitObject, CommitPart, CompleteUpload, CopyObject, CopyPart,
-    CreateBucket, CreateUpload, DeleteBucket, DeleteObject, DeletedObject, IssuedBlob, ListObjects,
-    ListPage, ListParts, ListUploads, ListVersions, LocatedObject, LocatedVersion, Lookup,
-    MetadataError, MetadataFuture, ObjectVersion, PartPage, Session, SetBucketTags, SetTags,
-    SetVersioning, Tags, UploadPage, VersionPage, VersionTags, WallTime, WriteLease,
+    AbortUpload, Bucket, CallRepetition, CommitObject, CommitPart, CompleteUpload, CopyObject,
+    CopyPart, CreateBucket, CreateUpload, DeleteBucket, DeleteObject, DeletedObject, IssuedBlob,
+    ListObjects, ListPage, ListParts, ListUploads, ListVersions, LocatedObject, LocatedVersion,
+    Lookup, MetadataError, MetadataFuture, ObjectVersion, PartPage, Session, SetBucketTags,
+    SetTags, SetVersioning, Tags, UploadPage, VersionPage, VersionTags, WallTime, WriteLease,
 };
+use types::wire::metadata_calls;
 use types::wire::usage::QuotaCheck;
 
 /// The number of chunk ids in a lease. It is small, so that tests use them up.
@@ -23,11 +23,13 @@ const LEASE: u64 = 100;
 /// The distance between the first ids of two leases.
 pub(crate) const LEASE_STRIDE: u64 = 1_000;
 
-impl MetadataService for Service {
+impl CallRepetition for Service {
     fn repeats_calls(&self) -> bool {
         self.repeats_calls.load(Ordering::Relaxed)
     }
+}
 
+impl metadata_calls::Fake for Service {
     fn open_session(&self, _: NodeId) -> MetadataFuture<'_, Session> {
         self.answer("open_session", |state| {
             let id = SessionId::new(state.next());

@@ -13,8 +13,7 @@ use metadata_state::tables::{CLOCK, TRAIL_ANCHORS, TRAIL_DAYS, TableKey};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use types::wire::AuditTrails;
-use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::metadata::MetadataError;
 use types::wire::trail::{
     AuditKind, AuditRecord, TrailAnchor, TrailCheckpoint, TrailHead, TrailPage, TrailPosition,
 };
@@ -185,26 +184,25 @@ impl MetadataServer {
     }
 }
 
-/// For operators and auditors.
-impl AuditTrails for CallingOperator {
-    fn trail(&self, from: Option<TrailPosition>) -> MetadataFuture<'_, TrailPage> {
-        Box::pin(async move {
-            let mut page = self.server().own_trail_page(from).await?;
-            if from.is_none() && self.server().audit.get().is_some() {
-                let checkpoint = TrailCheckpoint {
-                    audit_records: page.head.records,
-                    hash: hex::encode(page.head.hash),
-                    signed: self.server().log.wall_now().0 / 1000,
-                };
-                let text = checkpoint.to_text();
-                let signature = self.server().sign(&text)?.to_text();
-                page.checkpoint = Some(text + &signature);
-            }
-            Ok(page)
-        })
+types::trail_calls!(answered by CallingOperator);
+
+impl CallingOperator {
+    async fn trail(&self, from: Option<TrailPosition>) -> Result<TrailPage, MetadataError> {
+        let mut page = self.server().own_trail_page(from).await?;
+        if from.is_none() && self.server().audit.get().is_some() {
+            let checkpoint = TrailCheckpoint {
+                audit_records: page.head.records,
+                hash: hex::encode(page.head.hash),
+                signed: self.server().log.wall_now().0 / 1000,
+            };
+            let text = checkpoint.to_text();
+            let signature = self.server().sign(&text)?.to_text();
+            page.checkpoint = Some(text + &signature);
+        }
+        Ok(page)
     }
 
-    fn trail_anchors(&self) -> MetadataFuture<'_, Vec<TrailAnchor>> {
-        Box::pin(self.server().anchors())
+    async fn trail_anchors(&self) -> Result<Vec<TrailAnchor>, MetadataError> {
+        self.server().anchors().await
     }
 }

@@ -64,7 +64,7 @@ struct ReportScan {
 }
 
 impl MetadataServer {
-    pub(crate) async fn report_on_bucket(
+    pub(crate) async fn bucket_report(
         &self,
         request: BucketReport,
     ) -> Result<BucketReportPage, MetadataError> {

@@ -8,50 +8,21 @@ use metadata_state::tables::DESTRUCTIONS;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use types::wire::destruction::DestructionTarget;
-use types::wire::labels::Relabel;
-use types::wire::metadata::{CopySource, DropDataset, MetadataError, NameDataset};
+use types::wire::destruction_calls::{cancel_destruction, destroy};
+use types::wire::label_calls::relabel;
+use types::wire::metadata::{CopySource, MetadataError};
+use types::wire::metadata_calls::{
+    copy_object, copy_part, drop_dataset, name_dataset, raise_label,
+};
+use types::wire::service::AuditRule;
 use types::wire::usage::QuotaHolder;
+use types::wire::usage_calls::{rotate_key, set_quota};
 use types::{BucketId, Label, codec};
 
-/// The arguments of the calls below, as far as their records need them.
-#[derive(Deserialize)]
-struct Arguments<T> {
-    #[serde(alias = "change", alias = "number")]
-    request: T,
-}
-
-#[derive(Deserialize)]
-struct RaiseLabel {
-    bucket: BucketId,
-    from: Label,
-    to: Label,
-}
-
-#[derive(Deserialize)]
-struct Destroy {
-    reason: String,
-    after_ms: u64,
-    #[serde(default)]
-    targets: Vec<DestructionTarget>,
-}
-
+/// What the arguments of every [`AuditRule::BucketCommand`] have.
 #[derive(Deserialize)]
 struct OfBucket {
     bucket: BucketId,
-}
-
-#[derive(Deserialize)]
-struct CopiedRange {
-    source: CopySource,
-    #[serde(default)]
-    first: u64,
-    /// `None`: the whole object.
-    length: Option<u64>,
-}
-
-#[derive(Deserialize)]
-struct SetQuota {
-    holder: QuotaHolder,
 }
 
 impl MetadataServer {
@@ -59,6 +30,7 @@ impl MetadataServer {
     pub(super) async fn name_data(
         &self,
         path: &str,
+        rule: AuditRule,
         body: &[u8],
         subjects: &mut Vec<CallSubject>,
     ) -> Result<(), MetadataError> {
@@ -66,17 +38,17 @@ impl MetadataServer {
             return Ok(());
         };
         let mut named = match path {
-            "/members/labels/relabel" => {
-                let change: Relabel = argument(body)?;
+            relabel::PATH => {
+                let relabel::Arguments { change } = decode(body)?;
                 let text = self.new_label(&change.from, &change.to).await?;
                 vec![whole(change.bucket, with_reason(text, &change.reason))]
             }
-            "/metadata/raise_label" => {
-                let RaiseLabel { bucket, from, to } = decode(body)?;
+            raise_label::PATH => {
+                let raise_label::Arguments { bucket, from, to } = decode(body)?;
                 vec![whole(bucket, self.new_label(&from, &to).await?)]
             }
-            "/metadata/name_dataset" => {
-                let named: NameDataset = argument(body)?;
+            name_dataset::PATH => {
+                let name_dataset::Arguments { request: named } = decode(body)?;
                 let text = format!("names the data set version v{}", named.number);
                 vec![CallSubject {
                     object: named
@@ -86,45 +58,49 @@ impl MetadataServer {
                     ..whole(named.bucket, text)
                 }]
             }
-            "/metadata/drop_dataset" => {
-                let dropped: DropDataset = argument(body)?;
+            drop_dataset::PATH => {
+                let drop_dataset::Arguments { request: dropped } = decode(body)?;
                 vec![whole(
                     dropped.bucket,
                     "removes the data set version".to_owned(),
                 )]
             }
-            "/members/destructions/destroy" => {
-                let destroy: Destroy = decode(body)?;
+            destroy::PATH => {
+                let destroy: destroy::Arguments = decode(body)?;
                 let text = format!("destruction after {}", duration(destroy.after_ms));
                 of_targets(destroy.targets, &with_reason(text, &destroy.reason))
             }
-            "/members/destructions/cancel_destruction" => {
-                self.destruction_subjects(argument(body)?, "is cancelled")
-                    .await?
+            cancel_destruction::PATH => {
+                let cancel_destruction::Arguments { number } = decode(body)?;
+                self.destruction_subjects(number, "is cancelled").await?
             }
-            "/members/recovery/release_restored_bucket" => {
-                let bucket = decode::<OfBucket>(body)?.bucket;
-                vec![whole(bucket, "opens the bucket after a restore".to_owned())]
-            }
-            "/metadata/copy_object" | "/metadata/copy_part" => {
-                let range = self.copied_range(argument(body)?).await?;
-                if let Some(source) = subjects.last_mut() {
-                    source.range = range;
-                }
+            copy_object::PATH => {
+                let source = decode::<copy_object::Arguments>(body)?.request.source;
+                name_range(subjects, self.whole_range(source).await?);
                 return Ok(());
             }
-            "/usages/rotate_key" => {
-                first.bucket = Some(decode::<OfBucket>(body)?.bucket);
+            copy_part::PATH => {
+                let part = decode::<copy_part::Arguments>(body)?.request;
+                name_range(subjects, Some((part.first.get(), part.length.get())));
+                return Ok(());
+            }
+            rotate_key::PATH => {
+                first.bucket = Some(decode::<rotate_key::Arguments>(body)?.bucket);
                 "replaces the key of the bucket".clone_into(&mut first.text);
                 return Ok(());
             }
-            "/usages/set_quota" => {
-                if let QuotaHolder::Bucket(bucket) = decode::<SetQuota>(body)?.holder {
+            set_quota::PATH => {
+                if let QuotaHolder::Bucket(bucket) = decode::<set_quota::Arguments>(body)?.holder {
                     first.bucket = Some(bucket);
                 }
                 return Ok(());
             }
-            _ => return Ok(()),
+            _ => match rule {
+                AuditRule::BucketCommand(words) => {
+                    vec![whole(decode::<OfBucket>(body)?.bucket, words.to_owned())]
+                }
+                _ => return Ok(()),
+            },
         };
         for subject in &mut named {
             subject.origin.clone_from(&first.origin);
@@ -144,16 +120,13 @@ impl MetadataServer {
         Ok(of_targets(targets, &format!("destruction {number} {what}")))
     }
 
-    /// A copy by reference looks no bytes up, yet its target has them. `None`: its source is gone.
-    async fn copied_range(&self, copy: CopiedRange) -> Result<Option<(u64, u64)>, MetadataError> {
-        if let Some(length) = copy.length {
-            return Ok(Some((copy.first, length)));
-        }
+    /// All bytes of the source of a copy. `None`: it is gone.
+    async fn whole_range(&self, source: CopySource) -> Result<Option<(u64, u64)>, MetadataError> {
         let CopySource {
             bucket,
             key,
             version,
-        } = copy.source;
+        } = source;
         let head = self.read(move |store| find_object(store, &(bucket, key), version));
         Ok(head.await?.map(|head| (0, head.length.get())))
     }
@@ -161,6 +134,13 @@ impl MetadataServer {
     async fn new_label(&self, from: &Label, to: &Label) -> Result<String, MetadataError> {
         let (from, to) = (self.label_text(from).await?, self.label_text(to).await?);
         Ok(format!("changes the label from {from} to {to}"))
+    }
+}
+
+/// A copy by reference looks no bytes up, yet its target has them. Its source is its last subject.
+fn name_range(subjects: &mut [CallSubject], range: Option<(u64, u64)>) {
+    if let Some(source) = subjects.last_mut() {
+        source.range = range;
     }
 }
 
@@ -216,10 +196,6 @@ fn duration(ms: u64) -> String {
     let unit = units.into_iter().find(|(unit, _)| ms.is_multiple_of(*unit));
     let (unit, name) = unit.unwrap_or((1, "ms"));
     format!("{} {name}", ms / unit)
-}
-
-fn argument<T: DeserializeOwned>(body: &[u8]) -> Result<T, MetadataError> {
-    decode(body).map(|arguments: Arguments<T>| arguments.request)
 }
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, MetadataError> {

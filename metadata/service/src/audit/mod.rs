@@ -9,8 +9,8 @@
 //! gateway or an operator is carried out, before its record is durable. If it cannot be, the call fails and may be sent
 //! again.
 //!
-//! Every call over the network passes here, and [`call_class`] says which ones are recorded. The gateway says whose
-//! request it was. Who called is what the certificate says.
+//! Every call over the network passes here, and its declaration says how it is recorded ([`AuditRule`]). The gateway
+//! says whose request it was. Who called is what the certificate says.
 
 mod anchors;
 mod bucket_report;
@@ -27,7 +27,7 @@ mod subject;
 pub use export::AuditSink;
 pub use reading::{TrailCheck, TrailReading};
 pub use selection::RecordSelection;
-pub(crate) use subject::call_class;
+pub(crate) use subject::{audit_kind, audit_rule};
 
 use crate::server::{MetadataServer, lock};
 use buckets::{BucketFinder, NamedBucket};
@@ -42,8 +42,9 @@ use std::time::Duration;
 use subject::CallSubject;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use types::wire::calls::calls;
+use types::wire::find_call;
 use types::wire::metadata::MetadataError;
+use types::wire::service::AuditRule;
 use types::wire::trail::{AuditKind, AuditRecord};
 use types::{BucketId, ByteCount, ByteOffset, NodeId, VersionId, codec};
 
@@ -94,6 +95,7 @@ pub(crate) struct CallAudit {
 
 /// A call whose record is not complete yet.
 pub(crate) struct AuditedCall {
+    rule: AuditRule,
     records: Vec<AuditRecord>,
     /// The gateway and the access key whose secret it gets.
     disclosure: Option<(String, String)>,
@@ -142,15 +144,15 @@ impl CallAudit {
         path: &str,
         body: &[u8],
     ) -> Result<Option<AuditedCall>, MetadataError> {
-        let Some(kind) = call_class(path) else {
+        let rule = audit_rule(path);
+        let Some(kind) = audit_kind(rule) else {
             return Ok(None);
         };
         let name = path.rsplit('/').next().unwrap_or(path);
         let mut subjects = CallSubject::of_call(path, name, body)?;
-        server.name_data(path, body, &mut subjects).await?;
+        server.name_data(path, rule, body, &mut subjects).await?;
         let who = name_of(caller);
-        let is_disclosure = ["credential", "session"].contains(&name);
-        let disclosed = subjects.first().filter(|_| is_disclosure);
+        let disclosed = subjects.first().filter(|_| rule == AuditRule::Secret);
         let disclosure = disclosed.map(|key| (who.clone(), key.text.clone()));
         if let Some(disclosure) = &disclosure
             && self.has_disclosed(disclosure)
@@ -171,6 +173,7 @@ impl CallAudit {
             self.append(&records).await?;
         }
         Ok(Some(AuditedCall {
+            rule,
             records,
             disclosure,
         }))
@@ -225,6 +228,7 @@ impl CallAudit {
         answer: &[u8],
     ) -> Result<(), MetadataError> {
         let AuditedCall {
+            rule,
             mut records,
             disclosure,
         } = call;
@@ -237,7 +241,7 @@ impl CallAudit {
                 kind: AuditKind::Outcome,
                 call: first.call.clone(),
                 caller: first.caller.clone(),
-                refused: outcome::of_command(&first.call, answer),
+                refused: outcome::of_command(rule, answer),
                 command: first.command,
                 ..AuditRecord::default()
             };
@@ -346,7 +350,7 @@ impl MetadataServer {
     /// Records that a person's certificate does not allow a call. What is routine if it is allowed is routine here, too.
     pub(crate) async fn record_forbidden(&self, caller: &Identity, path: &str) {
         let is_person = matches!(caller.role, Role::Operator | Role::Monitor | Role::Auditor);
-        let is_recorded = call_class(path).is_some() && calls().any(|(known, _)| known == path);
+        let is_recorded = find_call(path).is_some_and(|call| call.audit != AuditRule::Routine);
         let audit = self.audit.get().filter(|audit| audit.mode == AuditMode::On);
         let Some(audit) = audit.filter(|_| is_person && is_recorded) else {
             return;

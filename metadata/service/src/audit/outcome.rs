@@ -4,6 +4,7 @@ use serde::Deserialize;
 use types::codec;
 use types::wire::calls::response_error;
 use types::wire::metadata::MetadataError;
+use types::wire::service::AuditRule;
 use types::wire::trail::AuditRecord;
 
 /// How the answers of calls that take two operators say that one is missing.
@@ -18,11 +19,11 @@ pub(super) fn refusal(answer: &[u8]) -> String {
 }
 
 /// Why a command was not done. Empty: it was done.
-pub(super) fn of_command(call: &str, answer: &[u8]) -> String {
+pub(super) fn of_command(rule: AuditRule, answer: &[u8]) -> String {
     let refused = refusal(answer);
-    let waits = || match call {
-        "request_approval" | "propose_downtime" => true,
-        "approve_request" | "confirm_recovery_key" => {
+    let waits = || match rule {
+        AuditRule::Request => true,
+        AuditRule::Approval => {
             matches!(codec::decode(answer), Ok(Ok::<_, MetadataError>(false)))
         }
         _ => codec::decode::<Result<Unapproved, MetadataError>>(answer).is_ok(),
@@ -40,8 +41,12 @@ mod tests {
     use types::wire::destruction::DestructionRequest;
     use types::wire::labels::{LabelLoad, Relabelled};
 
-    fn of(call: &str, answer: impl Serialize) -> String {
-        of_command(call, &codec::encode(&Ok::<_, MetadataError>(answer)))
+    fn of(name: &str, answer: impl Serialize) -> String {
+        let call = types::wire::all_calls().find(|call| call.path.ends_with(&format!("/{name}")));
+        of_command(
+            call.unwrap().audit,
+            &codec::encode(&Ok::<_, MetadataError>(answer)),
+        )
     }
 
     /// What one of two operators has asked for is not done.
@@ -69,6 +74,6 @@ mod tests {
             assert_eq!(outcome, "");
         }
         let refused = codec::encode(&Err::<(), _>(MetadataError::NoSuchUser));
-        assert_eq!(of_command("request_approval", &refused), "no such user");
+        assert_eq!(of_command(AuditRule::Request, &refused), "no such user");
     }
 }

@@ -1,75 +1,34 @@
 //! What a call is about, read from its encoded arguments.
 
 use serde::Deserialize;
-use types::wire::calls::{
-    ACCOUNTS_PREFIX, APPROVALS, CallOrigins, DESTRUCTIONS_PREFIX, DOWNTIMES_PREFIX, DescribeCall,
-    LABELS_PREFIX, MEMBERS_PREFIX, METADATA_PREFIX, RECOVERY_PREFIX, TRAILS_PREFIX, UPKEEP_PREFIX,
-    USAGES_PREFIX, is_read_only,
-};
-use types::wire::metadata::{MetadataError, MetadataService, ObjectVersion};
+use types::wire::account_calls::note_refused;
+use types::wire::calls::CallOrigins;
+use types::wire::metadata::{MetadataError, ObjectVersion};
 use types::wire::origin::RequestOrigin;
+use types::wire::service::AuditRule;
 use types::wire::trail::{AuditKind, AuditRecord, RefusedRequest};
-use types::wire::{
-    AccountService, AdminService, Approvals, AuditTrails, Destructions, DowntimeService,
-    LabelNames, Recovery, UsageService,
-};
+use types::wire::{enrolment_calls, find_call, metadata_calls, upkeep_calls};
 use types::{BucketId, VersionId, codec};
 
-/// Calls that hand out nothing of a user's, and change nothing that a user or an operator decides. Servers make them all
-/// the time.
-const ROUTINE: [&str; 35] = [
-    "/metadata/open_session",
-    "/metadata/renew_session",
-    "/metadata/open_lease",
-    "/metadata/close_lease",
-    "/metadata/group_table",
-    "/metadata/feature_level",
-    "/metadata/bucket",
-    "/metadata/buckets_named",
-    "/metadata/bucket_setting",
-    "/metadata/fits",
-    "/metadata/object_guards",
-    "/accounts/label_names",
-    "/accounts/policies",
-    "/usages/bucket_usages",
-    "/usages/tenant_usages",
-    "/enrolment/note",
-    "/members/members",
-    "/members/servers",
-    "/members/tokens",
-    "/members/audit",
-    "/members/levels",
-    "/members/backed_up",
-    "/members/held",
-    "/members/slots",
-    "/members/operators",
-    "/members/unreadable",
-    "/members/downtimes/cluster_time",
-    "/members/approvals/key_rule",
-    "/members/labels/labels",
-    "/members/labels/review_labels",
-    "/members/destructions/destructions",
-    "/members/recovery/recovery_status",
-    "/members/trails/trail_anchors",
-    "/accounts/named_keys",
-    "/accounts/roles",
-];
+/// How the call with this path is recorded. An attempt at a call that this build does not know is recorded, too, unless
+/// it is upkeep.
+pub(crate) fn audit_rule(path: &str) -> AuditRule {
+    match find_call(path) {
+        Some(call) => call.audit,
+        None if path.starts_with(upkeep_calls::PREFIX) => AuditRule::Routine,
+        None => AuditRule::Command,
+    }
+}
 
-/// Requests that a gateway has refused. Each has a record.
-const NOTE_REFUSED: &str = "/accounts/note_refused";
-
-/// How a call is recorded. `None`: not at all. A call that is new is recorded.
-pub(crate) fn call_class(path: &str) -> Option<AuditKind> {
-    match path {
-        "/metadata/lookup"
-        | "/metadata/lookups"
-        | "/metadata/list"
-        | "/members/trails/trail"
-        | "/members/destructions/find_copies"
-        | "/members/destructions/plan_deletion" => Some(AuditKind::Read),
-        _ if path.starts_with(UPKEEP_PREFIX) || ROUTINE.contains(&path) => None,
-        _ if is_read_only(path) => Some(AuditKind::Read),
-        _ => Some(AuditKind::Command),
+/// The kind of a call's records. `None`: it has none.
+pub(crate) fn audit_kind(rule: AuditRule) -> Option<AuditKind> {
+    match rule {
+        AuditRule::Routine => None,
+        AuditRule::Read | AuditRule::Secret => Some(AuditKind::Read),
+        AuditRule::Command
+        | AuditRule::BucketCommand(_)
+        | AuditRule::Request
+        | AuditRule::Approval => Some(AuditKind::Command),
     }
 }
 
@@ -91,13 +50,6 @@ pub(super) struct CallSubject {
     pub(super) text: String,
     /// Why a gateway has refused it.
     pub(super) refused: String,
-}
-
-/// The arguments of [`NOTE_REFUSED`].
-#[derive(Deserialize)]
-struct RefusedRequests {
-    requests: Vec<RefusedRequest>,
-    more: u64,
 }
 
 /// The arguments that calls about buckets have in common. Each name has one type in all of them.
@@ -146,17 +98,17 @@ impl CallSubject {
     /// `Malformed`: the call itself would be refused as well.
     pub(super) fn of_call(path: &str, name: &str, body: &[u8]) -> Result<Vec<Self>, MetadataError> {
         let malformed = |error: codec::DecodeError| MetadataError::Malformed(error.to_string());
-        if path == NOTE_REFUSED {
+        if path == note_refused::PATH {
             return codec::decode(body).map(refused_subjects).map_err(malformed);
         }
         let origins: CallOrigins = codec::decode(body).map_err(malformed)?;
-        let mut subjects = match path.starts_with(METADATA_PREFIX) {
+        let is_about_objects = path.starts_with(metadata_calls::PREFIX);
+        let mut subjects = match is_about_objects {
             true => object_subjects(codec::decode(body).map_err(malformed)?),
             false => vec![Self::default()],
         };
-        let (service, _) = path.split_at(path.len() - name.len());
-        if service != METADATA_PREFIX || name.starts_with("set_") || name.ends_with("_bucket") {
-            let text = describe(service, name, body).unwrap_or_default();
+        if !is_about_objects || name.starts_with("set_") || name.ends_with("_bucket") {
+            let text = describe(path, body).unwrap_or_default();
             for subject in &mut subjects {
                 subject.text.push_str(&text);
             }
@@ -170,7 +122,8 @@ impl CallSubject {
     }
 }
 
-fn refused_subjects(refused: RefusedRequests) -> Vec<CallSubject> {
+/// Each request that a gateway has refused has a record.
+fn refused_subjects(refused: note_refused::Arguments) -> Vec<CallSubject> {
     let of_request = |request: RefusedRequest| CallSubject {
         origin: Some(request.origin),
         bucket: request.bucket_id,
@@ -224,28 +177,17 @@ fn object_subjects(arguments: ObjectArguments) -> Vec<CallSubject> {
 }
 
 /// The arguments without secrets. Reports put them into plain words.
-fn describe(service: &str, name: &str, body: &[u8]) -> Option<String> {
-    match service {
-        METADATA_PREFIX => <dyn MetadataService>::describe(name, body),
-        ACCOUNTS_PREFIX => <dyn AccountService>::describe(name, body),
-        USAGES_PREFIX => <dyn UsageService>::describe(name, body),
-        DOWNTIMES_PREFIX => <dyn DowntimeService>::describe(name, body),
-        APPROVALS => <dyn Approvals>::describe(name, body),
-        LABELS_PREFIX => <dyn LabelNames>::describe(name, body),
-        DESTRUCTIONS_PREFIX => <dyn Destructions>::describe(name, body),
-        RECOVERY_PREFIX => <dyn Recovery>::describe(name, body),
-        TRAILS_PREFIX => <dyn AuditTrails>::describe(name, body),
-        MEMBERS_PREFIX => <dyn AdminService>::describe(name, body),
-        // Arguments of `/enrolment/` are certificates.
-        _ => None,
-    }
+fn describe(path: &str, body: &[u8]) -> Option<String> {
+    // Arguments of `/enrolment/` are certificates.
+    let call = find_call(path).filter(|_| !path.starts_with(enrolment_calls::PREFIX))?;
+    (call.describe)(body)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use types::LabelCatalogue;
-    use types::wire::calls::calls;
+    use types::wire::all_calls;
     use types::wire::trail::AuditRow;
 
     /// Every call that is recorded can be read, and those about buckets and objects name them. Its arguments
@@ -255,13 +197,14 @@ mod tests {
     fn records_name_what_a_call_is_about() {
         let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../../types/tests/golden/call");
         let mut recorded = 0;
-        for (path, _) in calls().filter(|(path, _)| call_class(path).is_some()) {
+        for call in all_calls().filter(|call| call.audit != AuditRule::Routine) {
+            let path = call.path;
             let body = std::fs::read(format!("{golden}{path}.mp")).unwrap();
             let name = path.rsplit('/').next().unwrap();
             let subjects = CallSubject::of_call(path, name, &body).unwrap();
             let is_named =
                 |subject: &CallSubject| subject.bucket.is_some() || !subject.bucket_name.is_empty();
-            let all = path.starts_with(METADATA_PREFIX) && name != "buckets";
+            let all = path.starts_with(metadata_calls::PREFIX) && name != "buckets";
             assert!(
                 !all || subjects.iter().all(is_named),
                 "{path}: {subjects:?}"
@@ -279,7 +222,5 @@ mod tests {
             recorded += 1;
         }
         assert!(recorded > 50, "{recorded} calls are recorded");
-        assert_eq!(call_class("/metadata/renew_session"), None);
-        assert_eq!(call_class("/metadata/new"), Some(AuditKind::Command));
     }
 }

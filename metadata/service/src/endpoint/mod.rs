@@ -3,6 +3,7 @@
 
 mod label_scoped;
 mod node_scoped;
+mod permissions;
 pub mod replica;
 pub mod replica_supervisor;
 pub mod request_router;

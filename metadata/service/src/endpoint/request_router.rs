@@ -2,14 +2,15 @@
 //!
 //! ```text
 //! /raft/…                                from other metadata servers
-//! /metadata/…, /accounts/…, /usages/…    from gateways, up to their label (`label_scoped.rs`), and metadata servers
-//! /upkeep/…                              from storage servers about their own disks (`node_scoped.rs`);
-//!                                        from metadata servers; from gateways: `GATEWAY_UPKEEP_PATHS`
-//! /members/…                             from operators; from monitors: `MONITOR_PATHS`; from auditors: `AUDITOR_PATHS`
-//! /members/trails/…                      from operators and auditors, answered by every server for its own audit trail
+//! /metadata/…, /accounts/…, /usages/…    limited to a gateway's label (`label_scoped.rs`)
+//! /upkeep/…                              limited to a storage server's disks (`node_scoped.rs`)
+//! /members/…                             from operators, monitors and auditors
+//! /members/trails/…                      answered by every server for its own audit trail
 //! /enrolment/…                           from holders of a token, to join; from all others, about their certificates
 //! /leader, /certificates                 from all of these; every server answers them
 //! ```
+//!
+//! The declaration of each call says who may make it (`permissions.rs`).
 //!
 //! The leader carries out the calls. Every server carries out those that only read (`ReadRounds` in the Raft crate). A
 //! removed server does not get here, since the listener does not answer it.
@@ -22,6 +23,7 @@
 use crate::MetadataServer;
 use crate::endpoint::label_scoped::LabelScoped;
 use crate::endpoint::node_scoped::NodeScoped;
+use crate::endpoint::permissions::is_allowed;
 use crate::peer_calls::{
     ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS, RING_PATH, RingKeyTransfer,
     TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
@@ -36,17 +38,17 @@ use rpc::{CallResponse, ChannelBinding, Request, Service, StatusCode, make_respo
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use types::codec;
-use types::wire::UpkeepService;
 use types::wire::calls::{
-    ACCOUNTS_PREFIX, APPROVALS, CERTIFICATES_PATH, ClusterView, DESTRUCTIONS_PREFIX,
-    DOWNTIMES_PREFIX, ENROLMENT_PREFIX, LABELS_PREFIX, LEADER_PATH, Leadership, MEMBERS_PREFIX,
-    METADATA_PREFIX, RECOVERY_PREFIX, TRAILS_PREFIX, UPKEEP_PREFIX, USAGES_PREFIX, answer_accounts,
-    answer_approvals, answer_destructions, answer_downtimes, answer_enrolment, answer_labels,
-    answer_members, answer_metadata, answer_recovery, answer_trails, answer_upkeep, answer_usages,
-    calls, is_read_only, response_error,
+    CERTIFICATES_PATH, ClusterView, LEADER_PATH, Leadership, RetrySafety, response_error,
 };
 use types::wire::certificates::CertificateRole;
 use types::wire::metadata::MetadataError;
+use types::wire::service::CallSpec;
+use types::wire::{
+    UpkeepService, account_calls, admin_calls, approval_calls, destruction_calls, downtime_calls,
+    enrolment_calls, find_call, label_calls, metadata_calls, recovery_calls, trail_calls,
+    upkeep_calls, usage_calls,
+};
 
 /// Longest call. One call completes an upload of ten thousand parts.
 const MAX_CALL_BYTES: usize = 16 << 20;
@@ -62,31 +64,6 @@ pub const ADMITTED_ROLES: &[Role] = &[
     Role::Monitor,
     Role::Auditor,
 ];
-
-/// What gateways may ask of the upkeep service: where disks are, and how safe the data is.
-const GATEWAY_UPKEEP_PATHS: [&str; 2] = ["/upkeep/table", "/upkeep/health"];
-
-/// What monitors may ask. These calls change nothing.
-const MONITOR_PATHS: [&str; 6] = [
-    "/members/members",
-    "/members/servers",
-    "/members/levels",
-    "/members/held",
-    "/members/slots",
-    "/members/downtimes/cluster_time",
-];
-/// What auditors may ask. These calls change nothing.
-const AUDITOR_PATHS: [&str; 5] = [
-    "/members/members",
-    "/members/servers",
-    "/members/labels/labels",
-    "/members/trails/trail",
-    "/members/trails/trail_anchors",
-];
-/// The only call for servers that join.
-const ENROL_PATH: &str = "/enrolment/enrol";
-/// The call by which a server renews its own certificate.
-const RENEW_PATH: &str = "/enrolment/renew";
 
 /// Routes one server's calls.
 pub struct RequestRouter {
@@ -146,7 +123,8 @@ impl RequestRouter {
         let is_peer = caller.role != Role::Metadata || self.is_peer(&request);
         let (head, body) = request.into_parts();
         let path = head.uri.path();
-        if !is_allowed(caller.role, path) || !is_peer {
+        let call = find_call(path);
+        if !is_allowed(caller.role, path, call) || !is_peer {
             if let Some(registrar) = self.registrar() {
                 registrar.server().record_forbidden(caller, path).await;
             }
@@ -169,33 +147,9 @@ impl RequestRouter {
                 StatusCode::FORBIDDEN,
                 "kept out since the metadata was restored",
             ),
-            Some(registrar) => serve(&registrar, &holder, path, &body, &self.trust).await,
+            Some(registrar) => serve(&registrar, &holder, path, call, &body, &self.trust).await,
             None => misdirected(Leadership::default()),
         }
-    }
-}
-
-/// Whether a role may make a call. Calls that this build does not know are let through, so that the caller gets a 404.
-fn is_allowed(role: Role, path: &str) -> bool {
-    if path == LEADER_PATH || path == CERTIFICATES_PATH {
-        return true;
-    }
-    let is_known = || calls().any(|(known, _)| known == path);
-    let of_server = path.starts_with(ENROLMENT_PREFIX) && path != ENROL_PATH;
-    let services = [METADATA_PREFIX, ACCOUNTS_PREFIX, USAGES_PREFIX];
-    let service = services.iter().any(|prefix| path.starts_with(prefix));
-    match role {
-        Role::Metadata => !path.starts_with(MEMBERS_PREFIX) && path != ENROL_PATH,
-        Role::Gateway if path.starts_with(UPKEEP_PREFIX) => {
-            GATEWAY_UPKEEP_PATHS.contains(&path) || !is_known()
-        }
-        Role::Gateway => of_server || service,
-        Role::Storage => of_server || path.starts_with(UPKEEP_PREFIX),
-        Role::Operator => path == RENEW_PATH || path.starts_with(MEMBERS_PREFIX),
-        Role::Monitor => path == RENEW_PATH || MONITOR_PATHS.contains(&path),
-        Role::Auditor => AUDITOR_PATHS.contains(&path),
-        Role::Joiner => path == ENROL_PATH,
-        _ => false,
     }
 }
 
@@ -213,6 +167,7 @@ async fn serve(
     registrar: &Arc<Registrar>,
     holder: &Arc<PeerCertificate>,
     path: &str,
+    call: Option<&CallSpec>,
     body: &[u8],
     trust: &TrustList,
 ) -> CallResponse {
@@ -267,8 +222,9 @@ async fn serve(
         };
     }
     let leads = node.leadership().leader == Some(node.id());
-    let of_every_server = path.starts_with(TRAILS_PREFIX);
-    if !leads && !is_read_only(path) && !of_every_server {
+    let of_every_server = path.starts_with(trail_calls::PREFIX);
+    let is_read_only = call.is_some_and(|call| call.retry == RetrySafety::ReadOnly);
+    if !leads && !is_read_only && !of_every_server {
         return misdirected(node.leadership());
     }
     let is_member = |caller: &Identity| node.membership().1.contains_key(&caller.number());
@@ -313,36 +269,29 @@ async fn serve(
         registrar: Arc::clone(registrar),
         caller: Arc::clone(holder),
     };
-    let answered = if let Some(name) = path.strip_prefix(METADATA_PREFIX) {
-        answer_metadata(&cleared, name, body)
-    } else if let Some(name) = path.strip_prefix(ACCOUNTS_PREFIX) {
-        answer_accounts(&cleared, name, body)
-    } else if let Some(name) = path.strip_prefix(USAGES_PREFIX) {
-        answer_usages(&cleared, name, body)
-    } else if let Some(name) = path.strip_prefix(UPKEEP_PREFIX) {
-        let of_all = &**server as &dyn UpkeepService;
-        answer_upkeep(own.as_ref().map_or(of_all, |own| own), name, body)
-    } else if let Some(name) = path.strip_prefix(DOWNTIMES_PREFIX) {
-        answer_downtimes(&operator, name, body)
-    } else if let Some(name) = path.strip_prefix(APPROVALS) {
-        answer_approvals(&operator, name, body)
-    } else if let Some(name) = path.strip_prefix(LABELS_PREFIX) {
-        answer_labels(&operator, name, body)
-    } else if let Some(name) = path.strip_prefix(DESTRUCTIONS_PREFIX) {
-        answer_destructions(&operator, name, body)
-    } else if let Some(name) = path.strip_prefix(RECOVERY_PREFIX) {
-        answer_recovery(&operator, name, body)
-    } else if let Some(name) = path.strip_prefix(TRAILS_PREFIX) {
-        answer_trails(&operator, name, body)
-    } else if let Some(name) = path.strip_prefix(MEMBERS_PREFIX) {
-        if leads && caller.role == Role::Operator {
-            registrar.note_operator(holder).await;
+    let (service, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+    let answered = match service {
+        metadata_calls::PREFIX => metadata_calls::answer(&cleared, name, body),
+        account_calls::PREFIX => account_calls::answer(&cleared, name, body),
+        usage_calls::PREFIX => usage_calls::answer(&cleared, name, body),
+        upkeep_calls::PREFIX => {
+            let of_all = &**server as &dyn UpkeepService;
+            upkeep_calls::answer(own.as_ref().map_or(of_all, |own| own), name, body)
         }
-        answer_members(&**registrar, name, body)
-    } else if let Some(name) = path.strip_prefix(ENROLMENT_PREFIX) {
-        answer_enrolment(&enrolling, name, body)
-    } else {
-        None
+        downtime_calls::PREFIX => downtime_calls::answer(&operator, name, body),
+        approval_calls::PREFIX => approval_calls::answer(&operator, name, body),
+        label_calls::PREFIX => label_calls::answer(&operator, name, body),
+        destruction_calls::PREFIX => destruction_calls::answer(&operator, name, body),
+        recovery_calls::PREFIX => recovery_calls::answer(&operator, name, body),
+        trail_calls::PREFIX => trail_calls::answer(&operator, name, body),
+        admin_calls::PREFIX => {
+            if leads && caller.role == Role::Operator {
+                registrar.note_operator(holder).await;
+            }
+            admin_calls::answer(&**registrar, name, body)
+        }
+        enrolment_calls::PREFIX => enrolment_calls::answer(&enrolling, name, body),
+        _ => None,
     };
     match answered {
         Some(Ok(encoded)) => {
@@ -397,53 +346,4 @@ fn forbidden(caller: &Identity, path: &str) -> CallResponse {
         StatusCode::FORBIDDEN,
         "your certificate's role does not allow this call",
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::audit::call_class;
-    use std::collections::BTreeSet;
-
-    /// Who may make a call, whether it may be repeated and how the audit records it change only on purpose.
-    /// Method: a line for each call, and for paths that this build does not know, compared with `tests/permissions.txt`.
-    #[test]
-    fn permissions_stay_the_same() {
-        let known = calls().map(|(path, retry)| (path, format!("{retry:?}")));
-        let others = [
-            LEADER_PATH,
-            CERTIFICATES_PATH,
-            "/raft/vote",
-            "/new",
-            "/metadata/new",
-            "/accounts/new",
-            "/usages/new",
-            "/upkeep/new",
-            "/members/new",
-            "/members/new/new",
-            "/members/trails/new",
-            "/enrolment/new",
-        ];
-        let line = |(path, retry): (&str, String)| {
-            let roles = ADMITTED_ROLES
-                .iter()
-                .filter(|role| is_allowed(**role, path));
-            let roles: Vec<_> = roles.map(|role| role.name()).collect();
-            let audit = call_class(path).map_or("-".to_owned(), |kind| format!("{kind:?}"));
-            format!("{path:<45} {retry:<14} {audit:<8} {}", roles.join(" "))
-        };
-        let others = others.map(|path| (path, "-".to_owned()));
-        let found: BTreeSet<String> = known.chain(others).map(line).collect();
-        let kept = include_str!("../../tests/permissions.txt").lines();
-        let kept: BTreeSet<String> = kept.map(str::to_owned).collect();
-        let differing: Vec<&str> = found
-            .symmetric_difference(&kept)
-            .map(|line| &**line)
-            .collect();
-        assert!(
-            differing.is_empty(),
-            "these lines are only in the code, or only in tests/permissions.txt:\n{}",
-            differing.join("\n")
-        );
-    }
 }

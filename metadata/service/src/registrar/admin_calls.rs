@@ -8,163 +8,109 @@ use metadata_state::feature_level;
 use metadata_state::tables::{DELETION_HOLD, DeletionHoldRow};
 use types::wire::accounts::AccessKeyInfo;
 use types::wire::admin::{
-    AddMemberProgress, AdminService, AuditReport, BackupInfo, BackupProgress, DeletionHold,
-    FeatureLevels, MetadataMember, NewToken, ServerInfo, ServerRole, SlotDistribution, TokenInfo,
-    UnreadablePage,
+    AddMemberProgress, AuditReport, DeletionHold, FeatureLevels, MetadataMember, NewToken,
+    ServerInfo, ServerRole, SlotDistribution, UnreadablePage,
 };
-use types::wire::certificates::{CertificateInfo, CertificateRole};
-use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::certificates::CertificateInfo;
+use types::wire::metadata::MetadataError;
 use types::{BucketId, DiskId, Label, NodeId, ObjectKey, Profile};
 
-impl AdminService for Registrar {
-    fn members(&self) -> MetadataFuture<'_, Vec<MetadataMember>> {
-        Box::pin(async { Ok(self.node().members()) })
+types::admin_calls!(answered by Registrar);
+
+impl Registrar {
+    async fn members(&self) -> Result<Vec<MetadataMember>, MetadataError> {
+        Ok(self.node().members())
     }
 
-    fn add_member(&self, node: NodeId) -> MetadataFuture<'_, AddMemberProgress> {
-        Box::pin(self.add(node))
+    async fn transfer(&self, from: NodeId, to: Option<NodeId>) -> Result<NodeId, MetadataError> {
+        // A repeated call reaches the successor, which leads already.
+        if self.node().id() != from {
+            return Ok(self.node().id());
+        }
+        self.node()
+            .transfer_leadership(to)
+            .await
+            .map_err(membership_error)
     }
 
-    fn remove_member(&self, node: NodeId) -> MetadataFuture<'_, ()> {
-        Box::pin(self.remove(node))
+    async fn learnt_keys(&self, gateway: NodeId) -> Result<Vec<AccessKeyInfo>, MetadataError> {
+        self.server.keys_disclosed_to(gateway).await
     }
 
-    fn transfer(&self, from: NodeId, to: Option<NodeId>) -> MetadataFuture<'_, NodeId> {
-        Box::pin(async move {
-            // A repeated call reaches the successor, which leads already.
-            if self.node().id() != from {
-                return Ok(self.node().id());
-            }
-            self.node()
-                .transfer_leadership(to)
-                .await
-                .map_err(membership_error)
-        })
+    async fn let_in(&self, nodes: Vec<NodeId>) -> Result<(), MetadataError> {
+        self.server.let_in(nodes).await?;
+        let learnt = self.gate.learn(&self.node().applied_rows());
+        learnt.map_err(|error| MetadataError::Unavailable(error.to_string()))
     }
 
-    fn servers(&self) -> MetadataFuture<'_, Vec<ServerInfo>> {
-        Box::pin(self.all_servers())
+    async fn set_rack(&self, node: NodeId, rack: Option<String>) -> Result<(), MetadataError> {
+        self.server.set_rack(node, rack).await
     }
 
-    fn remove_server(&self, node: NodeId) -> MetadataFuture<'_, ()> {
-        Box::pin(self.remove_from_cluster(node))
-    }
-
-    fn learnt_keys(&self, gateway: NodeId) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
-        Box::pin(self.server.keys_disclosed_to(gateway))
-    }
-
-    fn revoke_server(&self, node: NodeId) -> MetadataFuture<'_, ()> {
-        Box::pin(self.revoke(node))
-    }
-
-    fn let_in(&self, nodes: Vec<NodeId>) -> MetadataFuture<'_, ()> {
-        Box::pin(async move {
-            self.server.let_in(nodes).await?;
-            let learnt = self.gate.learn(&self.node().applied_rows());
-            learnt.map_err(|error| MetadataError::Unavailable(error.to_string()))
-        })
-    }
-
-    fn set_rack(&self, node: NodeId, rack: Option<String>) -> MetadataFuture<'_, ()> {
-        Box::pin(self.server.set_rack(node, rack))
-    }
-
-    fn unreadable(
+    async fn unreadable(
         &self,
         without: Option<NodeId>,
         after: Option<(BucketId, ObjectKey)>,
-    ) -> MetadataFuture<'_, UnreadablePage> {
-        Box::pin(self.server.unreadable(without, after))
+    ) -> Result<UnreadablePage, MetadataError> {
+        self.server.unreadable(without, after).await
     }
 
-    fn adopt_disk(&self, disk: DiskId, node: NodeId) -> MetadataFuture<'_, ()> {
-        Box::pin(self.server.adopt_disk(disk, node))
+    async fn adopt_disk(&self, disk: DiskId, node: NodeId) -> Result<(), MetadataError> {
+        self.server.adopt_disk(disk, node).await
     }
 
-    fn create_token(&self, role: ServerRole, seconds: u64) -> MetadataFuture<'_, NewToken> {
-        Box::pin(self.make_token(role, None, seconds))
+    async fn create_token(
+        &self,
+        role: ServerRole,
+        seconds: u64,
+    ) -> Result<NewToken, MetadataError> {
+        self.make_token(role, None, seconds).await
     }
 
-    fn create_gateway_token(&self, label: Label, seconds: u64) -> MetadataFuture<'_, NewToken> {
-        Box::pin(self.make_token(ServerRole::Gateway, Some(label), seconds))
+    async fn create_gateway_token(
+        &self,
+        label: Label,
+        seconds: u64,
+    ) -> Result<NewToken, MetadataError> {
+        self.make_token(ServerRole::Gateway, Some(label), seconds)
+            .await
     }
 
-    fn tokens(&self) -> MetadataFuture<'_, Vec<TokenInfo>> {
-        Box::pin(self.all_tokens())
-    }
-
-    fn remove_token(&self, number: u64) -> MetadataFuture<'_, ()> {
+    async fn remove_token(&self, number: u64) -> Result<(), MetadataError> {
         let command = ClusterCommand::RemoveToken { token: number };
-        Box::pin(async move { self.propose(command).await.map(drop) })
+        self.propose(command).await.map(drop)
     }
 
-    fn create_groups(&self, profile: Option<Profile>) -> MetadataFuture<'_, u64> {
-        Box::pin(self.lay_out(profile))
+    async fn audit(&self) -> Result<AuditReport, MetadataError> {
+        let audited = self.node().audit().await;
+        audited.map_err(|error| MetadataError::Unavailable(error.to_string()))
     }
 
-    fn audit(&self) -> MetadataFuture<'_, AuditReport> {
-        Box::pin(async {
-            let audited = self.node().audit().await;
-            audited.map_err(|error| MetadataError::Unavailable(error.to_string()))
-        })
+    async fn begin_backup(&self, name: String) -> Result<NodeId, MetadataError> {
+        self.start_backup(name).map(|_| self.node().id())
     }
 
-    fn levels(&self) -> MetadataFuture<'_, FeatureLevels> {
-        Box::pin(self.known_levels())
+    async fn drain_disk(&self, disk: DiskId, drain: bool) -> Result<(), MetadataError> {
+        self.server.drain_disk(disk, drain).await
     }
 
-    fn raise_level(&self, to: Option<u32>) -> MetadataFuture<'_, FeatureLevels> {
-        Box::pin(self.raise(to))
+    async fn remove_disk(&self, disk: DiskId) -> Result<(), MetadataError> {
+        self.server.remove_disk(disk).await
     }
 
-    fn begin_backup(&self, name: String) -> MetadataFuture<'_, NodeId> {
-        Box::pin(async { self.start_backup(name).map(|_| self.node().id()) })
+    async fn balance(&self, on: bool) -> Result<(), MetadataError> {
+        self.server.balance(on).await
     }
 
-    fn backed_up(&self, by: NodeId, name: String) -> MetadataFuture<'_, BackupProgress> {
-        Box::pin(self.follow_backup(by, name))
+    async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
+        self.server.slots().await
     }
 
-    fn backup(&self, name: String) -> MetadataFuture<'_, BackupInfo> {
-        Box::pin(self.write_backup(name))
+    async fn operators(&self) -> Result<Vec<CertificateInfo>, MetadataError> {
+        self.server.read(certificates::read_operators).await
     }
 
-    fn held(&self) -> MetadataFuture<'_, Option<DeletionHold>> {
-        Box::pin(self.deletion_hold())
-    }
-
-    fn release(&self) -> MetadataFuture<'_, ()> {
-        Box::pin(self.release_deletions())
-    }
-
-    fn drain_disk(&self, disk: DiskId, drain: bool) -> MetadataFuture<'_, ()> {
-        Box::pin(self.server.drain_disk(disk, drain))
-    }
-
-    fn remove_disk(&self, disk: DiskId) -> MetadataFuture<'_, ()> {
-        Box::pin(self.server.remove_disk(disk))
-    }
-
-    fn balance(&self, on: bool) -> MetadataFuture<'_, ()> {
-        Box::pin(self.server.balance(on))
-    }
-
-    fn slots(&self) -> MetadataFuture<'_, SlotDistribution> {
-        Box::pin(self.server.slots())
-    }
-
-    fn operators(&self) -> MetadataFuture<'_, Vec<CertificateInfo>> {
-        Box::pin(self.server.read(certificates::read_operators))
-    }
-
-    fn withdraw_operator(&self, role: CertificateRole, number: u64) -> MetadataFuture<'_, ()> {
-        Box::pin(self.withdraw(role, number))
-    }
-}
-
-impl Registrar {
-    async fn add(&self, node: NodeId) -> Result<AddMemberProgress, MetadataError> {
+    async fn add_member(&self, node: NodeId) -> Result<AddMemberProgress, MetadataError> {
         let row = self.row(node).await?;
         let (Some(ServerRole::Metadata), Some(address)) = (row.role, row.address) else {
             let text = format!("{node} did not join as a metadata server");
@@ -176,7 +122,7 @@ impl Registrar {
             .map_err(membership_error)
     }
 
-    async fn remove(&self, node: NodeId) -> Result<(), MetadataError> {
+    async fn remove_member(&self, node: NodeId) -> Result<(), MetadataError> {
         let (_, members) = self.node().membership();
         if members.contains_key(&node.get()) {
             self.remove_with_trail(node).await?;
@@ -187,7 +133,7 @@ impl Registrar {
         Ok(())
     }
 
-    async fn remove_from_cluster(&self, node: NodeId) -> Result<(), MetadataError> {
+    async fn remove_server(&self, node: NodeId) -> Result<(), MetadataError> {
         if self.node().membership().1.contains_key(&node.get()) {
             let text =
                 format!("{node} is a metadata server; remove it there first: metadata remove");
@@ -199,7 +145,7 @@ impl Registrar {
         Ok(())
     }
 
-    async fn revoke(&self, node: NodeId) -> Result<(), MetadataError> {
+    async fn revoke_server(&self, node: NodeId) -> Result<(), MetadataError> {
         // Its membership ends first, since as a member it could still act.
         if self.node().membership().1.contains_key(&node.get()) {
             self.remove_at_once(node).await?;
@@ -210,19 +156,19 @@ impl Registrar {
         Ok(())
     }
 
-    async fn all_servers(&self) -> Result<Vec<ServerInfo>, MetadataError> {
+    async fn servers(&self) -> Result<Vec<ServerInfo>, MetadataError> {
         self.server.read(read_servers).await
     }
 
-    async fn known_levels(&self) -> Result<FeatureLevels, MetadataError> {
+    async fn levels(&self) -> Result<FeatureLevels, MetadataError> {
         let level = self.server.read(feature_level::of_cluster).await?;
         let known = self.node().levels().await;
         Ok(FeatureLevels { level, known })
     }
 
     /// Raises the feature level to the requested one, or to the highest that every server knows.
-    async fn raise(&self, to: Option<u32>) -> Result<FeatureLevels, MetadataError> {
-        let mut levels = self.known_levels().await?;
+    async fn raise_level(&self, to: Option<u32>) -> Result<FeatureLevels, MetadataError> {
+        let mut levels = self.levels().await?;
         if let Some((silent, _)) = levels.known.iter().find(|(_, known)| known.is_none()) {
             let text = format!("{silent} does not say which level it knows, or does not answer");
             return Err(MetadataError::MembersUnchanged(text));
@@ -250,7 +196,7 @@ impl Registrar {
         Ok(levels)
     }
 
-    async fn deletion_hold(&self) -> Result<Option<DeletionHold>, MetadataError> {
+    async fn held(&self) -> Result<Option<DeletionHold>, MetadataError> {
         let row = self
             .server
             .read(|store| DELETION_HOLD.get(store, &()))
@@ -259,14 +205,14 @@ impl Registrar {
         Ok(held)
     }
 
-    async fn release_deletions(&self) -> Result<(), MetadataError> {
+    async fn release(&self) -> Result<(), MetadataError> {
         let release = Command::Namespace(NamespaceCommand::ReleaseDeletions);
         self.server.propose(release).await?;
         tracing::warn!("deletions that were held since a restore are released");
         Ok(())
     }
 
-    async fn lay_out(&self, profile: Option<Profile>) -> Result<u64, MetadataError> {
+    async fn create_groups(&self, profile: Option<Profile>) -> Result<u64, MetadataError> {
         let profile = match profile {
             Some(profile) => profile,
             None => self.server.fitting_profile().await?,

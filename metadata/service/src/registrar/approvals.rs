@@ -8,11 +8,16 @@ use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{APPROVALS, CLOCK, TWO_OPERATORS};
-use types::wire::Approvals;
 use types::wire::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
-use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::metadata::MetadataError;
+
+types::approval_calls!(answered by CallingOperator);
 
 impl CallingOperator {
+    async fn key_rule(&self) -> Result<KeyRule, MetadataError> {
+        self.registrar.server.read(read_rule).await
+    }
+
     async fn decide(&self, command: ApprovalCommand) -> Result<Reply, MetadataError> {
         let server = &self.registrar.server;
         // A server of an earlier build could no longer read the log.
@@ -23,7 +28,7 @@ impl CallingOperator {
         server.propose(Command::Cluster(command)).await
     }
 
-    async fn require_two(&self) -> Result<(), MetadataError> {
+    async fn require_two_operators(&self) -> Result<(), MetadataError> {
         self.decide(ApprovalCommand::RequireTwo).await?;
         tracing::warn!(
             operator = self.number,
@@ -32,7 +37,7 @@ impl CallingOperator {
         Ok(())
     }
 
-    async fn request(&self, subject: ApprovalSubject) -> Result<u64, MetadataError> {
+    async fn request_approval(&self, subject: ApprovalSubject) -> Result<u64, MetadataError> {
         if let ApprovalSubject::AddKey { label, .. } = &subject {
             bounded_label(label)?;
         }
@@ -45,7 +50,7 @@ impl CallingOperator {
         Ok(number)
     }
 
-    async fn approve_other(&self, number: u64) -> Result<bool, MetadataError> {
+    async fn approve_request(&self, number: u64) -> Result<bool, MetadataError> {
         let by = self.number;
         match self.decide(ApprovalCommand::Approve { by, number }).await? {
             Reply::Done => {
@@ -59,24 +64,6 @@ impl CallingOperator {
             Reply::Ids { .. } => Ok(false),
             _ => Err(unexpected_reply()),
         }
-    }
-}
-
-impl Approvals for CallingOperator {
-    fn key_rule(&self) -> MetadataFuture<'_, KeyRule> {
-        Box::pin(self.registrar.server.read(read_rule))
-    }
-
-    fn require_two_operators(&self) -> MetadataFuture<'_, ()> {
-        Box::pin(self.require_two())
-    }
-
-    fn request_approval(&self, subject: ApprovalSubject) -> MetadataFuture<'_, u64> {
-        Box::pin(self.request(subject))
-    }
-
-    fn approve_request(&self, number: u64) -> MetadataFuture<'_, bool> {
-        Box::pin(self.approve_other(number))
     }
 }
 

@@ -82,7 +82,7 @@ impl Registrar {
     }
 
     /// The progress of a backup with this name that a server has begun.
-    pub(super) async fn follow_backup(
+    pub(super) async fn backed_up(
         &self,
         by: NodeId,
         name: String,
@@ -109,7 +109,7 @@ impl Registrar {
     }
 
     /// Begins a backup, and waits for its end.
-    pub(super) async fn write_backup(&self, name: String) -> Result<BackupInfo, MetadataError> {
+    pub(super) async fn backup(&self, name: String) -> Result<BackupInfo, MetadataError> {
         let outcome = self.start_backup(name)?;
         match timeout(LEGACY_WAIT, outcome).await {
             Ok(written) => written.map_err(MetadataError::MembersUnchanged),

@@ -108,7 +108,7 @@ impl Registrar {
         }
     }
 
-    pub(super) async fn withdraw(
+    pub(super) async fn withdraw_operator(
         &self,
         role: CertificateRole,
         number: u64,
@@ -126,11 +126,7 @@ impl Registrar {
 
 impl CallerEnrolment {
     /// Registers a certificate that the caller has seen or made.
-    pub(super) async fn note_certificate(
-        &self,
-        certificate: Vec<u8>,
-        made: bool,
-    ) -> Result<(), MetadataError> {
+    pub(super) async fn note(&self, certificate: Vec<u8>, made: bool) -> Result<(), MetadataError> {
         let certificate = CertificateDer::from(certificate);
         let holder = PeerCertificate::parse(&certificate);
         let holder = holder.map_err(|error| MetadataError::Malformed(error.to_string()))?;

@@ -24,15 +24,17 @@ use types::codec;
 use types::wire::copies::{CopyHolder, CopyPage, CopyPosition, UNKNOWN_COPIES};
 use types::wire::destruction::{
     DeletionPlan, Destruction, DestructionReceipt, DestructionRequest, DestructionStage,
-    DestructionTarget, Destructions, PlanPosition,
+    DestructionTarget, PlanPosition,
 };
-use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::metadata::MetadataError;
 
 /// How long one call counts what would be deleted.
 const COUNTING: Duration = Duration::from_millis(500);
 
+types::destruction_calls!(answered by CallingOperator);
+
 impl CallingOperator {
-    async fn ask(
+    async fn destroy(
         &self,
         reason: String,
         after_ms: u64,
@@ -80,7 +82,7 @@ impl CallingOperator {
         }
     }
 
-    async fn plan(
+    async fn plan_deletion(
         &self,
         target: DestructionTarget,
         after_ms: u64,
@@ -104,7 +106,7 @@ impl CallingOperator {
         }
     }
 
-    async fn copies(
+    async fn find_copies(
         &self,
         target: DestructionTarget,
         from: Option<CopyPosition>,
@@ -125,7 +127,7 @@ impl CallingOperator {
         })
     }
 
-    async fn all(&self) -> Result<Vec<Destruction>, MetadataError> {
+    async fn destructions(&self) -> Result<Vec<Destruction>, MetadataError> {
         let mut all = self.server().read(read_destructions).await?;
         for one in all.iter_mut().filter(|one| one.targets.is_empty()) {
             let sealed = self.sealed_targets(one.number).await?;
@@ -154,7 +156,7 @@ impl CallingOperator {
             })
     }
 
-    async fn cancel(&self, number: u64) -> Result<(), MetadataError> {
+    async fn cancel_destruction(&self, number: u64) -> Result<(), MetadataError> {
         let cancel = DestructionCommand::Cancel { number };
         self.server().propose_destruction(cancel).await?;
         tracing::warn!(
@@ -165,7 +167,7 @@ impl CallingOperator {
         Ok(())
     }
 
-    async fn receipt(&self, number: u64) -> Result<String, MetadataError> {
+    async fn destruction_receipt(&self, number: u64) -> Result<String, MetadataError> {
         let read = move |store: &Store| {
             let row = DESTRUCTIONS.get(store, &number)?;
             Ok((row, metadata_nodes(store, true)?))
@@ -208,46 +210,6 @@ impl CallingOperator {
         let text = receipt.to_text();
         let signature = self.server().sign(&text)?.to_text();
         Ok(text + &signature)
-    }
-}
-
-impl Destructions for CallingOperator {
-    fn destroy(
-        &self,
-        reason: String,
-        after_ms: u64,
-        targets: Vec<DestructionTarget>,
-    ) -> MetadataFuture<'_, DestructionRequest> {
-        Box::pin(self.ask(reason, after_ms, targets))
-    }
-
-    fn plan_deletion(
-        &self,
-        target: DestructionTarget,
-        after_ms: u64,
-        from: Option<PlanPosition>,
-    ) -> MetadataFuture<'_, DeletionPlan> {
-        Box::pin(self.plan(target, after_ms, from))
-    }
-
-    fn destructions(&self) -> MetadataFuture<'_, Vec<Destruction>> {
-        Box::pin(self.all())
-    }
-
-    fn find_copies(
-        &self,
-        target: DestructionTarget,
-        from: Option<CopyPosition>,
-    ) -> MetadataFuture<'_, CopyPage> {
-        Box::pin(self.copies(target, from))
-    }
-
-    fn cancel_destruction(&self, number: u64) -> MetadataFuture<'_, ()> {
-        Box::pin(self.cancel(number))
-    }
-
-    fn destruction_receipt(&self, number: u64) -> MetadataFuture<'_, String> {
-        Box::pin(self.receipt(number))
     }
 }
 

@@ -7,11 +7,16 @@ use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CLOCK, DOWNTIME, DowntimeRow};
-use types::wire::DowntimeService;
 use types::wire::downtime::{ClusterTime, Downtime};
-use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::metadata::MetadataError;
+
+types::downtime_calls!(answered by CallingOperator);
 
 impl CallingOperator {
+    async fn cluster_time(&self) -> Result<ClusterTime, MetadataError> {
+        self.registrar.server.read(read_time).await
+    }
+
     async fn command(&self, command: DowntimeCommand) -> Result<Reply, MetadataError> {
         let server = &self.registrar.server;
         // A server of an earlier build could no longer read the log.
@@ -21,7 +26,7 @@ impl CallingOperator {
         server.propose(Command::Downtime(command)).await
     }
 
-    async fn propose(&self, length_ms: u64, reason: String) -> Result<u64, MetadataError> {
+    async fn propose_downtime(&self, length_ms: u64, reason: String) -> Result<u64, MetadataError> {
         let by = self.number;
         let proposed = self.command(DowntimeCommand::Propose {
             by,
@@ -41,7 +46,7 @@ impl CallingOperator {
         Ok(number)
     }
 
-    async fn approve(&self, number: u64) -> Result<(), MetadataError> {
+    async fn approve_downtime(&self, number: u64) -> Result<(), MetadataError> {
         let by = self.number;
         self.command(DowntimeCommand::Approve { by, number })
             .await?;
@@ -51,20 +56,6 @@ impl CallingOperator {
             "time during which the whole cluster was down is added"
         );
         Ok(())
-    }
-}
-
-impl DowntimeService for CallingOperator {
-    fn cluster_time(&self) -> MetadataFuture<'_, ClusterTime> {
-        Box::pin(self.registrar.server.read(read_time))
-    }
-
-    fn propose_downtime(&self, length_ms: u64, reason: String) -> MetadataFuture<'_, u64> {
-        Box::pin(self.propose(length_ms, reason))
-    }
-
-    fn approve_downtime(&self, number: u64) -> MetadataFuture<'_, ()> {
-        Box::pin(self.approve(number))
     }
 }
 

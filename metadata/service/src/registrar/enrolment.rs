@@ -13,9 +13,9 @@ use rustls::pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use types::wire::admin::{
-    EnrolRequest, EnrolResponse, EnrolmentService, ServerKeys, ServerRole, TOKEN_LIFETIME_SECONDS,
+    EnrolRequest, EnrolResponse, ServerKeys, ServerRole, TOKEN_LIFETIME_SECONDS,
 };
-use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::metadata::MetadataError;
 use types::{HostAddress, NodeId};
 
 /// What one caller may ask about its own certificate.
@@ -24,54 +24,47 @@ pub(crate) struct CallerEnrolment {
     pub(crate) caller: Arc<PeerCertificate>,
 }
 
-impl EnrolmentService for CallerEnrolment {
-    fn enrol(&self, request: EnrolRequest) -> MetadataFuture<'_, EnrolResponse> {
-        Box::pin(async move {
-            let caller = &self.caller.identity;
-            match (caller.role, caller.node) {
-                (Role::Joiner, Some(token)) => self.registrar.enrol(token.get(), request).await,
-                _ => Err(MetadataError::TokenInvalid),
-            }
-        })
+types::enrolment_calls!(answered by CallerEnrolment);
+
+impl CallerEnrolment {
+    async fn enrol(&self, request: EnrolRequest) -> Result<EnrolResponse, MetadataError> {
+        let caller = &self.caller.identity;
+        match (caller.role, caller.node) {
+            (Role::Joiner, Some(token)) => self.registrar.enrol(token.get(), request).await,
+            _ => Err(MetadataError::TokenInvalid),
+        }
     }
 
     /// A renewed certificate has the names of the old one, whatever the request says. Otherwise a server could get the
     /// gateway's name, and clients would take it for the gateway.
-    fn renew(&self, request: Vec<u8>, asked: Vec<String>) -> MetadataFuture<'_, String> {
-        Box::pin(async move {
-            let config = self.registrar.require_config()?;
-            let PeerCertificate {
-                identity: caller,
-                names,
-                key: shown,
-                ..
-            } = &*self.caller;
-            let label = match (caller.role, caller.node) {
-                (Role::Operator | Role::Monitor, _) => None,
-                (Role::Joiner, _) | (_, None) => return Err(MetadataError::NoSuchServer),
-                (_, Some(node)) => self.registrar.row(node).await?.label,
-            };
-            self.registrar.confirm_wall().await?;
-            if let Some(other) = asked.iter().find(|name| !names.contains(name)) {
-                tracing::warn!(%caller, name = other, "a server asks for a name that it does not have: it does not get it");
-            }
-            let identity = caller.clone().with_label(label);
-            let signed = config.authority.sign_request(&request, &identity, names);
-            let certificate =
-                signed.map_err(|error| MetadataError::Malformed(error.to_string()))?;
-            let renewed = CertificateDer::from_pem_slice(certificate.as_bytes());
-            let renewed = renewed
-                .ok()
-                .and_then(|own| PeerCertificate::parse(&own).ok());
-            let renewed = renewed.ok_or_else(unexpected_reply)?;
-            self.registrar.note_renewed(&renewed, *shown).await?;
-            tracing::info!(%caller, ?names, "a certificate was renewed");
-            Ok(certificate)
-        })
-    }
-
-    fn note(&self, certificate: Vec<u8>, made: bool) -> MetadataFuture<'_, ()> {
-        Box::pin(self.note_certificate(certificate, made))
+    async fn renew(&self, request: Vec<u8>, asked: Vec<String>) -> Result<String, MetadataError> {
+        let config = self.registrar.require_config()?;
+        let PeerCertificate {
+            identity: caller,
+            names,
+            key: shown,
+            ..
+        } = &*self.caller;
+        let label = match (caller.role, caller.node) {
+            (Role::Operator | Role::Monitor, _) => None,
+            (Role::Joiner, _) | (_, None) => return Err(MetadataError::NoSuchServer),
+            (_, Some(node)) => self.registrar.row(node).await?.label,
+        };
+        self.registrar.confirm_wall().await?;
+        if let Some(other) = asked.iter().find(|name| !names.contains(name)) {
+            tracing::warn!(%caller, name = other, "a server asks for a name that it does not have: it does not get it");
+        }
+        let identity = caller.clone().with_label(label);
+        let signed = config.authority.sign_request(&request, &identity, names);
+        let certificate = signed.map_err(|error| MetadataError::Malformed(error.to_string()))?;
+        let renewed = CertificateDer::from_pem_slice(certificate.as_bytes());
+        let renewed = renewed
+            .ok()
+            .and_then(|own| PeerCertificate::parse(&own).ok());
+        let renewed = renewed.ok_or_else(unexpected_reply)?;
+        self.registrar.note_renewed(&renewed, *shown).await?;
+        tracing::info!(%caller, ?names, "a certificate was renewed");
+        Ok(certificate)
     }
 }
 

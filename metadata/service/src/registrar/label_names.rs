@@ -8,9 +8,8 @@ use metadata_state::queries::label_names::label_change;
 use metadata_state::reply::Reply;
 use metadata_state::tables::LABEL_NAMES;
 use types::label_catalogue::LabelEntry;
-use types::wire::LabelNames;
 use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
-use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::metadata::MetadataError;
 use types::{Label, LabelCatalogue};
 
 impl MetadataServer {
@@ -82,20 +81,28 @@ fn checked_words(entries: &[LabelEntry]) -> Result<Vec<LabelWord>, MetadataError
     Ok(entries.iter().flat_map(LabelWord::of_entry).collect())
 }
 
-impl LabelNames for CallingOperator {
-    fn labels(&self) -> MetadataFuture<'_, Vec<LabelEntry>> {
-        Box::pin(self.registrar.server.label_names())
+types::label_calls!(answered by CallingOperator);
+
+impl CallingOperator {
+    async fn labels(&self) -> Result<Vec<LabelEntry>, MetadataError> {
+        self.registrar.server.label_names().await
     }
 
-    fn review_labels(&self, entries: Vec<LabelEntry>) -> MetadataFuture<'_, Vec<GuardedChange>> {
-        Box::pin(self.registrar.server.review_labels(entries))
+    async fn review_labels(
+        &self,
+        entries: Vec<LabelEntry>,
+    ) -> Result<Vec<GuardedChange>, MetadataError> {
+        self.registrar.server.review_labels(entries).await
     }
 
-    fn load_labels(&self, entries: Vec<LabelEntry>) -> MetadataFuture<'_, LabelLoad> {
-        Box::pin(self.registrar.server.load_labels(self.number, entries))
+    async fn load_labels(&self, entries: Vec<LabelEntry>) -> Result<LabelLoad, MetadataError> {
+        self.registrar
+            .server
+            .load_labels(self.number, entries)
+            .await
     }
 
-    fn relabel(&self, change: Relabel) -> MetadataFuture<'_, Relabelled> {
-        Box::pin(self.registrar.server.relabel(self.number, change))
+    async fn relabel(&self, change: Relabel) -> Result<Relabelled, MetadataError> {
+        self.registrar.server.relabel(self.number, change).await
     }
 }

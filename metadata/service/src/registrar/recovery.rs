@@ -10,9 +10,9 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
 use std::sync::{MutexGuard, PoisonError};
 use types::id::BucketId;
-use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::metadata::MetadataError;
 use types::wire::recovery::{
-    KeyFilesProof, KeyFilesState, Recovery, RecoveryPublicKey, RecoveryStatus, ServerBackups,
+    KeyFilesProof, KeyFilesState, RecoveryPublicKey, RecoveryStatus, ServerBackups,
 };
 
 impl MetadataServer {
@@ -67,42 +67,38 @@ impl Registrar {
     }
 }
 
-impl Recovery for CallingOperator {
-    fn recovery_status(&self) -> MetadataFuture<'_, RecoveryStatus> {
-        Box::pin(async {
-            self.registrar.require_config()?;
-            self.server().recovery().await?.ok_or_else(unexpected_reply)
-        })
+types::recovery_calls!(answered by CallingOperator);
+
+impl CallingOperator {
+    async fn recovery_status(&self) -> Result<RecoveryStatus, MetadataError> {
+        self.registrar.require_config()?;
+        self.server().recovery().await?.ok_or_else(unexpected_reply)
     }
 
-    fn confirm_recovery_key(&self, key: RecoveryPublicKey) -> MetadataFuture<'_, bool> {
-        Box::pin(async move {
-            let cluster = self.registrar.require_config()?.cluster;
-            // Otherwise every later backup would fail.
-            seal::recovery::seal_for(&key, cluster, &[])
-                .map_err(|error| MetadataError::Malformed(error.to_string()))?;
-            let (by, id) = (self.number, key.id());
-            let confirm = RecoveryCommand::ConfirmKey { by, key };
-            let is_in_use = self.registrar.propose_recovery(confirm).await? == Reply::Done;
-            tracing::warn!(operator = by, key = %id, is_in_use, "a recovery key was confirmed");
-            Ok(is_in_use)
-        })
+    async fn confirm_recovery_key(&self, key: RecoveryPublicKey) -> Result<bool, MetadataError> {
+        let cluster = self.registrar.require_config()?.cluster;
+        // Otherwise every later backup would fail.
+        seal::recovery::seal_for(&key, cluster, &[])
+            .map_err(|error| MetadataError::Malformed(error.to_string()))?;
+        let (by, id) = (self.number, key.id());
+        let confirm = RecoveryCommand::ConfirmKey { by, key };
+        let is_in_use = self.registrar.propose_recovery(confirm).await? == Reply::Done;
+        tracing::warn!(operator = by, key = %id, is_in_use, "a recovery key was confirmed");
+        Ok(is_in_use)
     }
 
-    fn confirm_key_files(&self, proof: KeyFilesProof) -> MetadataFuture<'_, ()> {
-        Box::pin(async move {
-            let config = self.registrar.require_config()?;
-            let ring = self.registrar.backup_ring(config).await;
-            if ring.map_err(MetadataError::Unavailable)?.prove_kept() != proof {
-                let text = "these files do not hold the ring key in use: copy them from a metadata server again";
-                return Err(MetadataError::MembersUnchanged(text.to_owned()));
-            }
-            let confirm = RecoveryCommand::ConfirmKeyFiles { ring: proof.ring };
-            self.registrar.propose_recovery(confirm).await.map(drop)
-        })
+    async fn confirm_key_files(&self, proof: KeyFilesProof) -> Result<(), MetadataError> {
+        let config = self.registrar.require_config()?;
+        let ring = self.registrar.backup_ring(config).await;
+        if ring.map_err(MetadataError::Unavailable)?.prove_kept() != proof {
+            let text = "these files do not hold the ring key in use: copy them from a metadata server again";
+            return Err(MetadataError::MembersUnchanged(text.to_owned()));
+        }
+        let confirm = RecoveryCommand::ConfirmKeyFiles { ring: proof.ring };
+        self.registrar.propose_recovery(confirm).await.map(drop)
     }
 
-    fn release_restored_bucket(&self, bucket: BucketId) -> MetadataFuture<'_, ()> {
-        Box::pin(self.server().release_bucket(bucket))
+    async fn release_restored_bucket(&self, bucket: BucketId) -> Result<(), MetadataError> {
+        self.server().release_bucket(bucket).await
     }
 }

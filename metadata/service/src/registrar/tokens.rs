@@ -67,7 +67,7 @@ impl Registrar {
         Ok(())
     }
 
-    pub(super) async fn all_tokens(&self) -> Result<Vec<TokenInfo>, MetadataError> {
+    pub(super) async fn tokens(&self) -> Result<Vec<TokenInfo>, MetadataError> {
         self.server.read(read_tokens).await
     }
 }

@@ -24,15 +24,11 @@ const GROUPS_AT_ONCE: usize = 16;
 const ROUNDS: usize = 10_000;
 
 impl MetadataServer {
-    pub(crate) async fn replace_disk(
-        self: &Arc<Self>,
-        lost: DiskId,
-        new: Disk,
-    ) -> Result<(), MetadataError> {
+    pub(crate) async fn replace_disk(&self, lost: DiskId, new: Disk) -> Result<(), MetadataError> {
         self.cluster(ClusterCommand::BeginReplacement { lost, new })
             .await?;
         let turn = Arc::clone(&self.replacing).lock_owned().await;
-        let server = Arc::clone(self);
+        let server = self.shared();
         run_to_completion(async move {
             let _turn = turn;
             server.move_slots_to_successor(lost).await

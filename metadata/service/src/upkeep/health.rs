@@ -103,10 +103,7 @@ pub(crate) fn slot_bit(slot: Slot) -> SlotSet {
 }
 
 impl MetadataServer {
-    pub(crate) async fn health(
-        self: &Arc<Self>,
-        away: Vec<DiskId>,
-    ) -> Result<ClusterHealth, MetadataError> {
+    pub(crate) async fn health(&self, away: Vec<DiskId>) -> Result<ClusterHealth, MetadataError> {
         let tally = self.tally().await?;
         let recovery = self.recovery().await?;
         self.read_placed(move |store, placement| {
@@ -127,12 +124,12 @@ impl MetadataServer {
     }
 
     /// The tally, which may be a little old.
-    pub(crate) async fn tally(self: &Arc<Self>) -> Result<Arc<RepairTally>, MetadataError> {
+    pub(crate) async fn tally(&self) -> Result<Arc<RepairTally>, MetadataError> {
         let mut held = Arc::clone(&self.tally).lock_owned().await;
         if let Some(tally) = held.as_ref().filter(|tally| tally.is_fresh()) {
             return Ok(tally.clone());
         }
-        let server = Arc::clone(self);
+        let server = self.shared();
         run_to_completion(async move {
             let tally = Arc::new(server.build_tally().await?);
             *held = Some(tally.clone());

@@ -35,7 +35,7 @@ struct RepairSearch {
 
 impl MetadataServer {
     pub(crate) async fn repairs(
-        self: &Arc<Self>,
+        &self,
         disk: DiskId,
         after: Option<RunSlot>,
     ) -> Result<Vec<RepairTask>, MetadataError> {

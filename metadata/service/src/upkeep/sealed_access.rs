@@ -30,7 +30,7 @@ pub(crate) struct CachedAccessList {
 impl MetadataServer {
     /// The sealed list, if it differs from the one that the caller knows.
     pub(crate) async fn access(
-        self: &Arc<Self>,
+        &self,
         known: Option<u64>,
     ) -> Result<Option<SealedAccess>, MetadataError> {
         let mut held = self.access.lock().await;

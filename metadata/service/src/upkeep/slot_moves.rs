@@ -289,7 +289,11 @@ impl MetadataServer {
     }
 
     /// Records what a storage server reports about its disks.
-    pub(crate) fn note_disks(&self, notes: &[DiskCapacityReport]) {
+    pub(crate) async fn note_disks(
+        &self,
+        notes: Vec<DiskCapacityReport>,
+    ) -> Result<(), MetadataError> {
+        super::bounded(notes.len())?;
         let mut movers = lock(&self.disk_reports);
         for note in notes {
             let disk = note.disk;
@@ -307,6 +311,7 @@ impl MetadataServer {
                 }
             }
         }
+        Ok(())
     }
 
     /// The weights of disks, by their known capacities.
@@ -347,9 +352,10 @@ impl MetadataServer {
     }
 
     /// Records that a disk has copied a slot completely. It gets the slot in the next round.
-    pub(crate) fn moved(&self, disk: DiskId, done: MoveTask) {
+    pub(crate) async fn moved(&self, disk: DiskId, done: MoveTask) -> Result<(), MetadataError> {
         let mut movers = lock(&self.disk_reports);
         movers.arrived.insert(done.group, (disk, done));
+        Ok(())
     }
 }
 

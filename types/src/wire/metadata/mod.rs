@@ -22,6 +22,7 @@ use crate::id::{BucketId, LeaseId, NodeId, SessionId, VersionId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
 use crate::placement::GroupTable;
+use crate::wire::service::service;
 use crate::wire::trail::{BucketReport, BucketReportPage};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -63,256 +64,215 @@ pub struct WallTime(pub u64);
 /// The answer of a metadata server.
 pub type MetadataFuture<'a, T> = BoxFuture<'a, Result<T, MetadataError>>;
 
-/// The metadata service for gateways.
-pub trait MetadataService: Send + Sync + 'static {
-    /// Whether the service itself repeats calls while no server answers them. Its `Unavailable` is then final; calls to
-    /// any other service are repeated by the caller.
-    fn repeats_calls(&self) -> bool {
-        false
-    }
-
-    /// Opens a session for a gateway.
-    fn open_session(&self, gateway: NodeId) -> MetadataFuture<'_, Session>;
-    /// Keeps a session and all its leases alive.
-    fn renew_session(&self, session: SessionId) -> MetadataFuture<'_, Session>;
-    /// Leases a new range of chunk ids.
-    fn open_lease(&self, session: SessionId) -> MetadataFuture<'_, WriteLease>;
-    /// Returns a lease that no upload uses.
-    fn close_lease(&self, session: SessionId, lease: LeaseId) -> MetadataFuture<'_, ()>;
-    /// Issues blob ids with data keys for one bucket. `count` is at most 64.
-    fn issue_blobs(
-        &self,
-        session: SessionId,
-        bucket: BucketId,
-        count: u32,
-    ) -> MetadataFuture<'_, Vec<IssuedBlob>>;
-    /// The group table, unless its version is still `known`.
-    fn group_table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>>;
-
-    /// Creates a bucket.
-    fn create_bucket(&self, request: CreateBucket) -> MetadataFuture<'_, Bucket>;
-    /// Deletes an empty bucket.
-    fn delete_bucket(&self, request: DeleteBucket) -> MetadataFuture<'_, ()>;
-    /// One of the buckets that [`Self::buckets_named`] returns. For gateways of older builds.
-    fn bucket(&self, name: BucketName) -> MetadataFuture<'_, Bucket>;
-    /// The buckets with a name. There is at most one for each label. Servers of older builds answer
-    /// [`MetadataError::NoSuchCall`].
-    fn buckets_named(&self, name: BucketName) -> MetadataFuture<'_, Vec<Bucket>>;
-    /// All buckets, in the order of their names.
-    fn buckets(&self) -> MetadataFuture<'_, Vec<Bucket>>;
-
-    /// Checks whether a body fits into the quotas now, before any of it is received. `QuotaExceeded` if it does not.
-    /// The commit checks again.
-    fn fits(&self, request: QuotaCheck) -> MetadataFuture<'_, ()>;
-    /// Makes an object version visible. Returns when it was committed.
-    fn commit_object(&self, request: CommitObject) -> MetadataFuture<'_, WallTime>;
-    /// Deletes an object. The answer does not say whether it existed.
-    fn delete_object(&self, request: DeleteObject) -> MetadataFuture<'_, ()>;
-    /// Looks an object up. Linearizable.
-    fn lookup(&self, request: Lookup) -> MetadataFuture<'_, LocatedObject>;
-    /// Looks up to [`MAX_LOOKUPS`] objects up at one moment, each as [`Self::lookup`] does. The answers are in the
-    /// order of the requests. Servers of older builds answer [`MetadataError::NoSuchCall`].
-    fn lookups(
-        &self,
-        requests: Vec<Lookup>,
-    ) -> MetadataFuture<'_, Vec<Result<LocatedObject, MetadataError>>>;
-    /// Lists a bucket. Linearizable.
-    fn list(&self, request: ListObjects) -> MetadataFuture<'_, ListPage>;
-
-    /// Sets the tags of an object's current version.
-    fn set_tags(&self, request: SetTags) -> MetadataFuture<'_, ()>;
-    /// The tags of an object's current version. Linearizable.
-    fn tags(&self, bucket: BucketId, key: ObjectKey) -> MetadataFuture<'_, Tags>;
-    /// Sets the tags of a bucket.
-    fn set_bucket_tags(&self, request: SetBucketTags) -> MetadataFuture<'_, ()>;
-    /// The tags of a bucket. `None` if it has no tag set. Linearizable.
-    fn bucket_tags(&self, bucket: BucketId) -> MetadataFuture<'_, Option<Tags>>;
-
-    /// Begins a multipart upload. Returns when it began.
-    fn create_upload(&self, request: CreateUpload) -> MetadataFuture<'_, WallTime>;
-    /// Makes a blob a part of an upload. Returns when it was committed.
-    fn commit_part(&self, request: CommitPart) -> MetadataFuture<'_, WallTime>;
-    /// Parts of an upload or object. Linearizable.
-    fn list_parts(&self, request: ListParts) -> MetadataFuture<'_, PartPage>;
-    /// Makes an object of the parts of an upload. Returns when it was committed.
-    fn complete_upload(&self, request: CompleteUpload) -> MetadataFuture<'_, WallTime>;
-    /// Aborts an upload.
-    fn abort_upload(&self, request: AbortUpload) -> MetadataFuture<'_, ()>;
-    /// Unfinished uploads. Linearizable.
-    fn list_uploads(&self, request: ListUploads) -> MetadataFuture<'_, UploadPage>;
-
-    /// Copies an object by reference. Returns when the copy was committed.
-    fn copy_object(&self, request: CopyObject) -> MetadataFuture<'_, WallTime>;
-    /// Copies a range of an object into an upload, by reference. Returns when the part was committed.
-    fn copy_part(&self, request: CopyPart) -> MetadataFuture<'_, WallTime>;
-
-    /// Sets whether a bucket keeps versions.
-    fn set_versioning(&self, request: SetVersioning) -> MetadataFuture<'_, ()> {
-        let _ = request;
-        unknown_call()
-    }
-    /// Looks up a version of an object, or the current one. `DeleteMarker` if that is a delete marker. Linearizable.
-    fn lookup_version(
-        &self,
-        request: Lookup,
-        version: Option<ObjectVersion>,
-    ) -> MetadataFuture<'_, LocatedVersion> {
-        let _ = (request, version);
-        unknown_call()
-    }
-    /// Deletes a version for good. Without `version` it deletes the object as S3 does in a bucket that keeps versions:
-    /// a delete marker with the id `marker` becomes the current version.
-    fn delete_version(
-        &self,
-        request: DeleteObject,
-        version: Option<ObjectVersion>,
-        marker: VersionId,
-    ) -> MetadataFuture<'_, DeletedObject> {
-        let _ = (request, version, marker);
-        unknown_call()
-    }
-    /// Lists the versions and delete markers of a bucket. Linearizable.
-    fn list_versions(&self, request: ListVersions) -> MetadataFuture<'_, VersionPage> {
-        let _ = request;
-        unknown_call()
-    }
-    /// Sets the tags of a version, or of the current one.
-    fn set_version_tags(
-        &self,
-        request: SetTags,
-        version: Option<ObjectVersion>,
-    ) -> MetadataFuture<'_, Option<ObjectVersion>> {
-        let _ = (request, version);
-        unknown_call()
-    }
-    /// The tags of a version, or of the current one. Linearizable.
-    fn version_tags(
-        &self,
-        bucket: BucketId,
-        key: ObjectKey,
-        version: Option<ObjectVersion>,
-    ) -> MetadataFuture<'_, VersionTags> {
-        let _ = (bucket, key, version);
-        unknown_call()
-    }
-    /// What guards a version, or the current one. `None`: there is no such object or version, or it is a delete marker.
-    /// A data set version has one version of each object, whatever `version` says. Linearizable.
-    fn object_guards(
-        &self,
-        bucket: BucketId,
-        key: ObjectKey,
-        version: Option<ObjectVersion>,
-    ) -> MetadataFuture<'_, Option<ObjectGuards>> {
-        let _ = (bucket, key, version);
-        unknown_call()
-    }
-
-    /// Stores or removes a setting of a bucket.
-    fn set_bucket_setting(&self, request: SetBucketSetting) -> MetadataFuture<'_, ()> {
-        let _ = request;
-        unknown_call()
-    }
-    /// The document of a setting of a bucket. `None`: it is not set. Linearizable.
-    fn bucket_setting(
-        &self,
-        bucket: BucketId,
-        kind: BucketSetting,
-    ) -> MetadataFuture<'_, Option<String>> {
-        let _ = (bucket, kind);
-        unknown_call()
-    }
-
-    /// A named key, for the objects of a bucket. Linearizable.
-    fn named_key(&self, bucket: BucketId, name: String) -> MetadataFuture<'_, NamedKey> {
-        let _ = (bucket, name);
-        unknown_call()
-    }
-
-    /// Creates a bucket with an object lock. It keeps versions from the start.
-    fn create_locked_bucket(&self, request: CreateBucket) -> MetadataFuture<'_, Bucket> {
-        let _ = request;
-        unknown_call()
-    }
-    /// Gives a bucket an object lock, or changes its default retention.
-    fn set_bucket_lock(&self, request: SetBucketLock) -> MetadataFuture<'_, ()> {
-        let _ = request;
-        unknown_call()
-    }
-    /// Changes the lock of a version, or of the current one.
-    fn set_object_lock(
-        &self,
-        request: SetObjectLock,
-        version: Option<ObjectVersion>,
-    ) -> MetadataFuture<'_, ()> {
-        let _ = (request, version);
-        unknown_call()
-    }
-    /// Deletes a version for good, also if it is retained in governance mode.
-    fn delete_governed_version(
-        &self,
-        request: DeleteObject,
-        version: ObjectVersion,
-    ) -> MetadataFuture<'_, DeletedObject> {
-        let _ = (request, version);
-        unknown_call()
-    }
-
-    /// Sets the access control list of a version, or of the current one.
-    fn set_object_acl(
-        &self,
-        request: SetObjectAcl,
-        version: Option<ObjectVersion>,
-    ) -> MetadataFuture<'_, Option<ObjectVersion>> {
-        let _ = (request, version);
-        unknown_call()
-    }
-
-    /// Gives a bucket a label that covers its present one, `from`.
-    fn raise_label(&self, bucket: BucketId, from: Label, to: Label) -> MetadataFuture<'_, ()> {
-        let _ = (bucket, from, to);
-        unknown_call()
-    }
-
-    /// Ends [`Bucket::owner_only`], for the bucket's owner.
-    fn release_bucket(&self, bucket: BucketId) -> MetadataFuture<'_, ()> {
-        let _ = bucket;
-        unknown_call()
-    }
-
-    /// Makes a version of a data set.
-    fn name_dataset(&self, request: NameDataset) -> MetadataFuture<'_, Dataset> {
-        let _ = request;
-        unknown_call()
-    }
-    /// Removes a version of a data set.
-    fn drop_dataset(&self, request: DropDataset) -> MetadataFuture<'_, ()> {
-        let _ = request;
-        unknown_call()
-    }
-    /// The data set versions of a bucket, the oldest first. Linearizable.
-    fn datasets(&self, bucket: BucketId) -> MetadataFuture<'_, Vec<Dataset>> {
-        let _ = bucket;
-        unknown_call()
-    }
-    /// The next page of the signed list of a data set version, as [`ListLine`]s. Linearizable.
-    fn signed_list(&self, dataset: BucketId, after: Option<String>) -> MetadataFuture<'_, String> {
-        let _ = (dataset, after);
-        unknown_call()
-    }
-
-    /// The next page of the audit's report on a bucket, for its owner.
-    fn bucket_report(&self, request: BucketReport) -> MetadataFuture<'_, BucketReportPage> {
-        drop(request);
-        unknown_call()
-    }
-
-    /// The cluster's feature level. Every server runs a build that knows it. Linearizable.
-    fn feature_level(&self) -> MetadataFuture<'_, u32> {
-        unknown_call()
-    }
+/// Says who repeats calls while no server answers them.
+pub trait CallRepetition {
+    /// Whether the service does that itself. Its `Unavailable` is then final. Otherwise the caller repeats calls.
+    fn repeats_calls(&self) -> bool;
 }
 
-/// The answer of a service that does not know a call.
-pub(super) fn unknown_call<'a, T: Send + 'a>() -> MetadataFuture<'a, T> {
-    Box::pin(std::future::ready(Err(MetadataError::NoSuchCall)))
+service! {
+    /// The metadata service for gateways.
+    pub trait MetadataService: CallRepetition at "/metadata/" in metadata_calls {
+        /// Opens a session for a gateway.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_id(gateway))]
+        fn open_session(gateway: NodeId) -> Session;
+        /// Keeps a session and all its leases alive.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_session(session))]
+        fn renew_session(session: SessionId) -> Session;
+        /// Leases a new range of chunk ids.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_session(session))]
+        fn open_lease(session: SessionId) -> WriteLease;
+        /// Returns a lease that no upload uses.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_session(session))]
+        fn close_lease(session: SessionId, lease: LeaseId) -> ();
+        /// Issues blob ids with data keys for one bucket. `count` is at most 64.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: own_session(session), read(bucket))]
+        fn issue_blobs(session: SessionId, bucket: BucketId, count: u32) -> Vec<IssuedBlob>;
+        /// The group table, unless its version is still `known`.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]
+        fn group_table(known: u64) -> Option<GroupTable>;
+
+        /// Creates a bucket.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), covered_label(request.label))]
+        fn create_bucket(request: CreateBucket) -> Bucket;
+        /// Deletes an empty bucket.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn delete_bucket(request: DeleteBucket) -> ();
+        /// One of the buckets that [`Self::buckets_named`] returns. For gateways of older builds.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: instead first_covered_bucket)]
+        fn bucket(name: BucketName) -> Bucket;
+        /// The buckets with a name. There is at most one for each label. Servers of older builds answer
+        /// [`MetadataError::NoSuchCall`].
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: then covered)]
+        fn buckets_named(name: BucketName) -> Vec<Bucket>;
+        /// All buckets, in the order of their names.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: then covered)]
+        fn buckets() -> Vec<Bucket>;
+
+        /// Checks whether a body fits into the quotas now, before any of it is received. `QuotaExceeded` if it does
+        /// not. The commit checks again.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: read(request.bucket))]
+        fn fits(request: QuotaCheck) -> ();
+        /// Makes an object version visible. Returns when it was committed.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn commit_object(request: CommitObject) -> WallTime;
+        /// Deletes an object. The answer does not say whether it existed.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn delete_object(request: DeleteObject) -> ();
+        /// Looks an object up. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        fn lookup(request: Lookup) -> LocatedObject;
+        /// Looks up to [`MAX_LOOKUPS`] objects up at one moment, each as [`Self::lookup`] does. The answers are in the
+        /// order of the requests. Servers of older builds answer [`MetadataError::NoSuchCall`].
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_each(requests))]
+        fn lookups(requests: Vec<Lookup>) -> Vec<Result<LocatedObject, MetadataError>>;
+        /// Lists a bucket. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        fn list(request: ListObjects) -> ListPage;
+
+        /// Sets the tags of an object's current version.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn set_tags(request: SetTags) -> ();
+        /// The tags of an object's current version. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn tags(bucket: BucketId, key: ObjectKey) -> Tags;
+        /// Sets the tags of a bucket.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn set_bucket_tags(request: SetBucketTags) -> ();
+        /// The tags of a bucket. `None` if it has no tag set. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn bucket_tags(bucket: BucketId) -> Option<Tags>;
+
+        /// Begins a multipart upload. Returns when it began.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn create_upload(request: CreateUpload) -> WallTime;
+        /// Makes a blob a part of an upload. Returns when it was committed.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn commit_part(request: CommitPart) -> WallTime;
+        /// Parts of an upload or object. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        fn list_parts(request: ListParts) -> PartPage;
+        /// Makes an object of the parts of an upload. Returns when it was committed.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn complete_upload(request: CompleteUpload) -> WallTime;
+        /// Aborts an upload.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn abort_upload(request: AbortUpload) -> ();
+        /// Unfinished uploads. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        fn list_uploads(request: ListUploads) -> UploadPage;
+
+        /// Copies an object by reference. Returns when the copy was committed.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.source.bucket), write(request.bucket))]
+        fn copy_object(request: CopyObject) -> WallTime;
+        /// Copies a range of an object into an upload, by reference. Returns when the part was committed.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.source.bucket), write(request.bucket))]
+        fn copy_part(request: CopyPart) -> WallTime;
+
+        /// Sets whether a bucket keeps versions.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn set_versioning(request: SetVersioning) -> ();
+        /// Looks up a version of an object, or the current one. `DeleteMarker` if that is a delete marker.
+        /// Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        fn lookup_version(request: Lookup, version: Option<ObjectVersion>) -> LocatedVersion;
+        /// Deletes a version for good. Without `version` it deletes the object as S3 does in a bucket that keeps
+        /// versions: a delete marker with the id `marker` becomes the current version.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn delete_version(request: DeleteObject, version: Option<ObjectVersion>, marker: VersionId) -> DeletedObject;
+        /// Lists the versions and delete markers of a bucket. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        fn list_versions(request: ListVersions) -> VersionPage;
+        /// Sets the tags of a version, or of the current one.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn set_version_tags(request: SetTags, version: Option<ObjectVersion>) -> Option<ObjectVersion>;
+        /// The tags of a version, or of the current one. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn version_tags(bucket: BucketId, key: ObjectKey, version: Option<ObjectVersion>) -> VersionTags;
+        /// What guards a version, or the current one. `None`: there is no such object or version, or it is a delete
+        /// marker. A data set version has one version of each object, whatever `version` says. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: read(bucket))]
+        fn object_guards(bucket: BucketId, key: ObjectKey, version: Option<ObjectVersion>) -> Option<ObjectGuards>;
+
+        /// Stores or removes a setting of a bucket.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn set_bucket_setting(request: SetBucketSetting) -> ();
+        /// The document of a setting of a bucket. `None`: it is not set. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: read(bucket))]
+        fn bucket_setting(bucket: BucketId, kind: BucketSetting) -> Option<String>;
+
+        /// A named key, for the objects of a bucket. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn named_key(bucket: BucketId, name: String) -> NamedKey;
+
+        /// Creates a bucket with an object lock. It keeps versions from the start.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), covered_label(request.label))]
+        fn create_locked_bucket(request: CreateBucket) -> Bucket;
+        /// Gives a bucket an object lock, or changes its default retention.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn set_bucket_lock(request: SetBucketLock) -> ();
+        /// Changes the lock of a version, or of the current one.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn set_object_lock(request: SetObjectLock, version: Option<ObjectVersion>) -> ();
+        /// Deletes a version for good, also if it is retained in governance mode.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn delete_governed_version(request: DeleteObject, version: ObjectVersion) -> DeletedObject;
+
+        /// Sets the access control list of a version, or of the current one.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn set_object_acl(request: SetObjectAcl, version: Option<ObjectVersion>) -> Option<ObjectVersion>;
+
+        /// Gives a bucket a label that covers its present one, `from`.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: write(bucket))]
+        fn raise_label(bucket: BucketId, from: Label, to: Label) -> ();
+
+        /// Ends [`Bucket::owner_only`], for the bucket's owner.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: write(bucket))]
+        fn release_bucket(bucket: BucketId) -> ();
+
+        /// Makes a version of a data set.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn name_dataset(request: NameDataset) -> Dataset;
+        /// Removes a version of a data set.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn drop_dataset(request: DropDataset) -> ();
+        /// The data set versions of a bucket, the oldest first. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn datasets(bucket: BucketId) -> Vec<Dataset>;
+        /// The next page of the signed list of a data set version, as [`ListLine`]s. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(dataset))]
+        fn signed_list(dataset: BucketId, after: Option<String>) -> String;
+
+        /// The next page of the audit's report on a bucket, for its owner.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read,
+               scope: covered_label(request.label), read(request.bucket))]
+        fn bucket_report(request: BucketReport) -> BucketReportPage;
+
+        /// The cluster's feature level. Every server runs a build that knows it. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]
+        fn feature_level() -> u32;
+    }
 }

@@ -12,8 +12,9 @@ pub use merge::merge_requests;
 pub use report::{AuditFilter, AuditGap, BucketReport, BucketReportPage, GapCause, GapRow};
 pub use row::{AuditRow, parse_time, shown_time};
 
-use super::metadata::{MetadataFuture, WallTime};
+use super::metadata::WallTime;
 use super::origin::RequestOrigin;
+use super::service::service;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId, VersionId};
 use crate::label::Label;
@@ -229,11 +230,14 @@ pub struct TrailAnchor {
     pub begins: TrailHead,
 }
 
-/// Reads the trail of the server that is called.
-pub trait AuditTrails: Send + Sync + 'static {
-    /// The pieces from a position on, or from the beginning.
-    fn trail(&self, from: Option<TrailPosition>) -> MetadataFuture<'_, TrailPage>;
-
-    /// The last anchor of each server's trail.
-    fn trail_anchors(&self) -> MetadataFuture<'_, Vec<TrailAnchor>>;
+service! {
+    /// Reads the trail of the server that is called.
+    pub trait AuditTrails at "/members/trails/" in trail_calls {
+        /// The pieces from a position on, or from the beginning.
+        #[call(Idempotent, by: Operator | Auditor, audit: Read, scope: none)]
+        fn trail(from: Option<TrailPosition>) -> TrailPage;
+        /// The last anchor of each server's trail.
+        #[call(Idempotent, by: Operator | Auditor, audit: Routine, scope: none)]
+        fn trail_anchors() -> Vec<TrailAnchor>;
+    }
 }

@@ -9,7 +9,8 @@ use rpc::{AddressResolver, Channel};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use strongroom_metadata::{RecordSelection, ServerConfig, TrailReading};
-use types::wire::calls::{CERTIFICATES_PATH, VersionedAllowlist, calls};
+use types::wire::all_calls;
+use types::wire::calls::{CERTIFICATES_PATH, VersionedAllowlist};
 use types::wire::certificates::CertificateRole;
 use types::wire::destruction::DestructionTarget;
 use types::wire::labels::Relabel;
@@ -312,7 +313,7 @@ fn reports_on_data_have_labels_versions_and_destructions() {
 fn auditors_only_read() {
     let world = audited();
     let leader = IDS[world.leader()];
-    let paths = calls().map(|(path, _)| path);
+    let paths = all_calls().map(|call| call.path);
     let open = paths.filter(|path| call(&world, Role::Auditor, leader, path).0 != 403);
     let expected = [
         "/members/members",

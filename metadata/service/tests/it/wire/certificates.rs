@@ -6,7 +6,8 @@ use rpc::{AddressBook, AddressResolver, CallError, Channel, StatusCode};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::sync::Arc;
-use types::wire::calls::{LABELS_PREFIX, Leadership, UPKEEP_PREFIX, calls};
+use types::wire::calls::Leadership;
+use types::wire::{all_calls, label_calls, upkeep_calls};
 use types::{ClusterId, NodeId, codec};
 
 fn operator(authority: &Authority) -> Credentials {
@@ -138,9 +139,11 @@ fn a_gateway_touches_no_disk_and_no_label() {
     let world = World::start(&real_disks(), |_| {});
     let gateway = credentials(&world.authority, Role::Gateway, NodeId::new(7));
     let may = |path: &&str| call(&world, &world.book, &gateway, path).unwrap() != 403;
-    let paths = calls().map(|(path, _)| path);
+    let paths = all_calls().map(|call| call.path);
     let open: Vec<_> = paths
-        .filter(|path| path.starts_with(UPKEEP_PREFIX) || path.starts_with(LABELS_PREFIX))
+        .filter(|path| {
+            path.starts_with(upkeep_calls::PREFIX) || path.starts_with(label_calls::PREFIX)
+        })
         .filter(may)
         .collect();
     assert_eq!(open, ["/upkeep/table", "/upkeep/health"]);
