@@ -47,7 +47,8 @@ mod tests {
     use types::wire::{all_calls, find_call};
 
     /// Who may make a call, whether it may be repeated and how the audit records it change only on purpose.
-    /// Method: a line for each call, and for paths that this build does not know, compared with `tests/permissions.txt`.
+    /// Method: a line for each call, and for paths that this build does not know, compared with
+    /// `tests/permissions.txt`. `/leader`, `/certificates` and `/raft/…` are answered before the audit sees them.
     #[test]
     fn permissions_stay_the_same() {
         let known = all_calls().map(|call| (call.path, format!("{:?}", call.retry)));

@@ -271,6 +271,8 @@ async fn serve(
     };
     let (service, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
     let answered = match service {
+        // A service that `all_calls` lacks must not answer: nobody has checked who may call it.
+        _ if call.is_none() => None,
         metadata_calls::PREFIX => metadata_calls::answer(&cleared, name, body),
         account_calls::PREFIX => account_calls::answer(&cleared, name, body),
         usage_calls::PREFIX => usage_calls::answer(&cleared, name, body),
