@@ -31,6 +31,9 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Between two attempts, for those that fail at once.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
+/// What a server answers to a call that is not for the caller's role. Callers get it as `NotApproved`.
+pub const ROLE_REFUSED: &str = "your certificate's role does not allow this call";
+
 /// The metadata service of servers that are reached over the wire.
 pub type RemoteMetadata = RemoteServices<MetadataRouter>;
 
@@ -105,6 +108,9 @@ impl MetadataRouter {
                 }
                 _ => Ok(answer.to_vec()),
             }),
+            403 if answer == ROLE_REFUSED => {
+                Ok(Err(MetadataError::NotApproved(ROLE_REFUSED.to_owned())))
+            }
             404 => Ok(Err(MetadataError::NoSuchCall)),
             421 => {
                 let text = format!("{} does not lead", channel.peer());

@@ -5,9 +5,8 @@ use super::destroy::begin_command;
 use super::downtime::readable_duration;
 use super::key::user_name;
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, names_at};
-use crate::command::client::metadata_client::ask_metadata;
 use crate::command::output::display::table;
 use crate::command::output::json_text::write_json_with_names;
 use anyhow::{Context, Result, ensure};
@@ -37,13 +36,13 @@ pub(super) enum Action {
     },
 }
 
-pub(super) fn run(target: &Target, action: Action) -> Result<()> {
+pub(super) fn run(cluster: &Cluster, action: Action) -> Result<()> {
     match action {
         Action::Approve { user, label } => {
             // As the operator has written it.
             let next = format!("strongroom key add {user} --label \"{label}\"");
             let same = format!("strongroom key approve {user} --label \"{label}\"");
-            let approved = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let approved = cluster.ask(async |servers: &RemoteMetadata| {
                 let subject = ApprovalSubject::AddKey {
                     user: user.clone(),
                     label: label.resolve_at(servers).await?,
@@ -55,7 +54,7 @@ pub(super) fn run(target: &Target, action: Action) -> Result<()> {
                 );
                 approve(servers, &subject).await
             })?;
-            if target.json {
+            if cluster.json {
                 return write_json(&json!({ "approved": approved }));
             }
             write_line(&match approved {
@@ -66,7 +65,7 @@ pub(super) fn run(target: &Target, action: Action) -> Result<()> {
             })
         }
         Action::Rule { operators } => {
-            let (rule, names) = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let (rule, names) = cluster.ask(async |servers: &RemoteMetadata| {
                 let rule = servers.key_rule().await.context("asking for the rule")?;
                 let rule = match operators {
                     Some(wanted) if wanted != rule.operators => set(servers, wanted).await?,
@@ -74,7 +73,7 @@ pub(super) fn run(target: &Target, action: Action) -> Result<()> {
                 };
                 Ok((rule, names_at(servers).await?))
             })?;
-            if target.json {
+            if cluster.json {
                 return write_json_with_names(&rule, &names);
             }
             write_line(&shown_rule(&rule, &names))

@@ -2,7 +2,8 @@
 
 use super::quota::{self, QuotaArgs, row};
 use super::{bucket_release, relabel, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target, percent_encode};
+use crate::command::client::admin_client::{AdminClient, percent_encode};
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, shown_names};
 use crate::command::output::display;
 use crate::command::output::json_text::write_json_with_names;
@@ -16,7 +17,7 @@ use types::{BucketId, BucketName};
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
     #[command(subcommand)]
     action: Action,
 }
@@ -83,16 +84,16 @@ enum Action {
 
 /// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
-    let Options { target, action } = options;
-    let api = target.api()?;
+    let Options { cluster, action } = options;
+    let api = cluster.api()?;
     match action {
-        Action::Ls => list(&api, &target).context("listing the buckets"),
+        Action::Ls => list(&api, &cluster).context("listing the buckets"),
         Action::Stat { name } => {
-            stat(&api, &target, &name).with_context(|| format!("reading bucket {name}"))
+            stat(&api, &cluster, &name).with_context(|| format!("reading bucket {name}"))
         }
-        Action::Quota { name, id, change } => set(&api, &target, &name, id, &change)
+        Action::Quota { name, id, change } => set(&api, &cluster, &name, id, &change)
             .with_context(|| format!("setting the quota of bucket {name}")),
-        Action::RotateKey { name, id } => rotate(&api, &target, &name, id)
+        Action::RotateKey { name, id } => rotate(&api, &cluster, &name, id)
             .with_context(|| format!("replacing the key of bucket {name}")),
         Action::Relabel {
             name,
@@ -100,23 +101,23 @@ pub(crate) fn run(options: Options) -> Result<()> {
             id,
             reason,
         } => find_bucket(&api, &name, id)
-            .and_then(|of| relabel::run(&target, &of.bucket, &label, reason))
+            .and_then(|of| relabel::run(&cluster, &of.bucket, &label, reason))
             .with_context(|| format!("changing the label of bucket {name}")),
-        Action::Release { name: None, .. } => bucket_release::run(&target, all_buckets(&api)?),
+        Action::Release { name: None, .. } => bucket_release::run(&cluster, all_buckets(&api)?),
         Action::Release {
             name: Some(name),
             id,
             ..
         } => find_bucket(&api, &name, id)
             .with_context(|| format!("finding bucket {name}"))
-            .and_then(|of| bucket_release::run(&target, vec![of.bucket])),
+            .and_then(|of| bucket_release::run(&cluster, vec![of.bucket])),
     }
 }
 
-fn list(api: &AdminClient, target: &Target) -> Result<()> {
+fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
     let buckets: Vec<BucketUsage> = api.get("/buckets")?;
     let (owners, names) = (OwnerNames::ask(api), shown_names(api));
-    if target.json {
+    if cluster.json {
         return write_json_with_names(&owners.to_json(&buckets), &names);
     }
     let heading = [
@@ -150,11 +151,11 @@ fn list(api: &AdminClient, target: &Target) -> Result<()> {
         .try_for_each(|line| write_line(&line))
 }
 
-fn stat(api: &AdminClient, target: &Target, name: &BucketName) -> Result<()> {
+fn stat(api: &AdminClient, cluster: &Cluster, name: &BucketName) -> Result<()> {
     let buckets = buckets_named(api, name)?;
     let (owners, names) = (OwnerNames::ask(api), shown_names(api));
     let versions = |of: &BucketUsage| data_set_versions(api, &of.bucket);
-    if target.json {
+    if cluster.json {
         let mut values = owners.to_json(&buckets);
         for (value, of) in values.iter_mut().zip(&buckets) {
             value["datasets"] = json!(versions(of));
@@ -260,7 +261,7 @@ fn lifecycle_text(lifecycle: &LifecycleUsage) -> String {
 
 fn set(
     api: &AdminClient,
-    target: &Target,
+    cluster: &Cluster,
     name: &BucketName,
     id: Option<BucketId>,
     change: &QuotaArgs,
@@ -268,7 +269,7 @@ fn set(
     let bucket = find_bucket(api, name, id)?.bucket.id.get();
     let path = format!("/buckets/{bucket}/quota");
     let quota: Quota = api.put_for_answer(&path, &change.to_change())?;
-    if target.json {
+    if cluster.json {
         return write_json(&quota);
     }
     write_line(&format!(
@@ -279,7 +280,7 @@ fn set(
 
 fn rotate(
     api: &AdminClient,
-    target: &Target,
+    cluster: &Cluster,
     name: &BucketName,
     id: Option<BucketId>,
 ) -> Result<()> {
@@ -287,7 +288,7 @@ fn rotate(
     let path = format!("/buckets/{}/key", of.bucket.id.get());
     let asked = serde_json::json!({ "from": of.key.present });
     let key: BucketKeyVersions = api.put_for_answer(&path, &asked)?;
-    if target.json {
+    if cluster.json {
         return write_json(&key);
     }
     write_line(&format!("bucket {name}: key {}", key_versions_text(&key)))

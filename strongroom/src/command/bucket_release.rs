@@ -1,8 +1,7 @@
 //! `strongroom bucket release`: opens buckets again that a restore has left open to their owners alone.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use serde_json::json;
@@ -10,10 +9,10 @@ use types::wire::Recovery;
 use types::wire::metadata::Bucket;
 
 /// Releases those of the buckets that are closed. It asks the metadata servers, so that the audit names the operator.
-pub(super) fn run(target: &Target, mut buckets: Vec<Bucket>) -> Result<()> {
+pub(super) fn run(cluster: &Cluster, mut buckets: Vec<Bucket>) -> Result<()> {
     buckets.retain(|bucket| bucket.owner_only);
     if !buckets.is_empty() {
-        ask_metadata(target, async |servers: &RemoteMetadata| {
+        cluster.ask(async |servers: &RemoteMetadata| {
             for Bucket { id, name, .. } in &buckets {
                 let released = servers.release_restored_bucket(*id).await;
                 released.with_context(|| format!("releasing bucket {name}"))?;
@@ -21,7 +20,7 @@ pub(super) fn run(target: &Target, mut buckets: Vec<Bucket>) -> Result<()> {
             Ok(())
         })?;
     }
-    if target.json {
+    if cluster.json {
         let named = |bucket: &Bucket| json!({ "name": bucket.name, "id": bucket.id });
         let released: Vec<_> = buckets.iter().map(named).collect();
         return write_json(&json!({ "released": released }));

@@ -3,7 +3,7 @@
 
 use super::{write_json, write_line};
 use crate::admin::disk_check::{CheckOutcome, CheckStatus, DiskCheckOutcome};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::storage_process::{self, DiskServer};
 use crate::command::output::display;
 use crate::command::output::progress::{self, ProgressStep, Unit};
@@ -20,7 +20,7 @@ pub(crate) struct Options {
     #[arg(long)]
     repair: bool,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 /// Runs a check, shows its progress, and fails if it finds anything wrong.
@@ -29,7 +29,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         deep: options.deep,
         repair: options.repair,
     };
-    let (servers, away) = begin(&options.target, request).context("starting the check")?;
+    let (servers, away) = begin(&options.cluster, request).context("starting the check")?;
     let mut checked = await_end(&servers)?;
     if let Some(outcome) = &mut checked.outcome {
         outcome.disks.extend(away);
@@ -39,7 +39,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         .outcome
         .clone()
         .context("the check ended without a result")?;
-    if options.target.json {
+    if options.cluster.json {
         write_json(&checked)?;
     } else {
         show(&outcome)?;
@@ -55,13 +55,13 @@ pub(crate) fn run(options: Options) -> Result<()> {
 
 /// Starts the check on every storage server. Returns those that have begun, and the disks of the others.
 fn begin(
-    target: &Target,
+    cluster: &Cluster,
     request: CheckRequest,
 ) -> Result<(Vec<DiskServer>, Vec<DiskCheckOutcome>)> {
     let (mut servers, mut away) = (Vec::new(), Vec::new());
-    for process in storage_process::storage_processes(target)?.unwrap_or_default() {
+    for process in storage_process::storage_processes(cluster)?.unwrap_or_default() {
         let disks = process.disks.clone();
-        match DiskServer::at(target, process) {
+        match DiskServer::at(cluster, process) {
             Ok(server) => servers.push(server),
             Err(error) => {
                 let why = format!("{error:#}");
@@ -71,7 +71,7 @@ fn begin(
         }
     }
     if servers.is_empty() {
-        servers.push(DiskServer::Admin(target.api()?));
+        servers.push(DiskServer::Admin(cluster.api()?));
         away.clear();
     }
     for server in &servers {

@@ -6,8 +6,7 @@ mod targets;
 use super::downtime::{exact_duration, parse_duration, readable_duration};
 use super::signed_text::read_signed_line;
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display::{date, table};
 use anyhow::{Context, Result};
 use ca::Identity;
@@ -31,7 +30,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -77,7 +76,7 @@ enum Action {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let target = &options.target;
+    let cluster = &options.cluster;
     match options.action {
         Action::Begin {
             reason,
@@ -85,11 +84,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
             selection,
             dry_run,
         } => {
-            let targets = selection.find(target)?;
-            let plans = targets::count(target, &targets, after)?;
+            let targets = selection.find(cluster)?;
+            let plans = targets::count(cluster, &targets, after)?;
             if dry_run {
-                let copies = copies::find(target, &targets)?;
-                match target.json {
+                let copies = copies::find(cluster, &targets)?;
+                match cluster.json {
                     true => {
                         let mut shown = plans.to_json();
                         copies.add_to(&mut shown);
@@ -101,56 +100,56 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 return plans.check();
             }
             plans.check()?;
-            begin(target, &reason, after, &targets)
+            begin(cluster, &reason, after, &targets)
         }
         Action::Status => {
-            let all = all(target)?;
-            match target.json {
+            let all = all(cluster)?;
+            match cluster.json {
                 true => write_json(&all),
                 false if all.is_empty() => write_line("nothing was or will be destroyed"),
                 false => write_line(&table(&rows(&all))),
             }
         }
         Action::Cancel { number } => {
-            ask_metadata(target, async |servers: &RemoteMetadata| {
+            cluster.ask(async |servers: &RemoteMetadata| {
                 let cancelled = servers.cancel_destruction(number).await;
                 cancelled.with_context(|| format!("cancelling destruction {number}"))
             })?;
-            match target.json {
+            match cluster.json {
                 true => write_json(&json!({ "number": number })),
                 false => write_line(&format!("destruction {number} is cancelled")),
             }
         }
         Action::Receipt { number } => {
-            let receipt = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let receipt = cluster.ask(async |servers: &RemoteMetadata| {
                 let receipt = servers.destruction_receipt(number).await;
                 receipt.with_context(|| format!("asking for the receipt of destruction {number}"))
             })?;
             write_line(receipt.trim_end())
         }
-        Action::Verify { receipt, ca } => verify(&receipt, &ca, target.json),
+        Action::Verify { receipt, ca } => verify(&receipt, &ca, cluster.json),
     }
 }
 
-fn all(target: &Target) -> Result<Vec<Destruction>> {
-    ask_metadata(target, async |servers: &RemoteMetadata| {
+fn all(cluster: &Cluster) -> Result<Vec<Destruction>> {
+    cluster.ask(async |servers: &RemoteMetadata| {
         let all = servers.destructions().await;
         all.context("asking for the destructions")
     })
 }
 
 fn begin(
-    target: &Target,
+    cluster: &Cluster,
     reason: &str,
     after_ms: u64,
     targets: &[DestructionTarget],
 ) -> Result<()> {
-    let asked = ask_metadata(target, async |servers: &RemoteMetadata| {
+    let asked = cluster.ask(async |servers: &RemoteMetadata| {
         let asked = servers.destroy(reason.to_owned(), after_ms, targets.to_vec());
         asked.await.context("asking for a destruction")
     })?;
     if let DestructionRequest::Waiting { .. } = asked {
-        return match target.json {
+        return match cluster.json {
             true => write_json(&json!({ "waiting": true })),
             false => write_line(&format!(
                 "nothing is destroyed yet. Another operator runs the same within a day: {}",
@@ -158,9 +157,9 @@ fn begin(
             )),
         };
     }
-    let number = all(target)?.last().map(|last| last.number);
+    let number = all(cluster)?.last().map(|last| last.number);
     let number = number.context("the destruction is gone")?;
-    match target.json {
+    match cluster.json {
         true => write_json(&json!({ "waiting": false, "number": number })),
         false => write_line(&format!(
             "destruction {number} begins in {}. Until then: strongroom destroy cancel {number}",

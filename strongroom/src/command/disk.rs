@@ -2,8 +2,7 @@
 
 use super::{write_json, write_line};
 use crate::admin::status::{ClusterStatus, disk_json, disk_state_text};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::storage_process::DiskServer;
 use crate::command::output::display;
 use anyhow::{Context, Result};
@@ -18,7 +17,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -71,23 +70,23 @@ enum Action {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let target = options.target;
+    let cluster = options.cluster;
     match options.action {
-        Action::Ls => list(&target),
-        Action::Replace { disk, lost } => replace(&target, disk, ReplaceRequest { lost }),
-        Action::Adopt { disk, server } => adopt(&target, disk, server),
-        Action::Drain { disk, cancel } => drain(&target, disk, !cancel),
-        Action::Remove { disk } => remove(&target, disk),
-        Action::Collect { disk, orphans } => collect(&target, disk, orphans),
+        Action::Ls => list(&cluster),
+        Action::Replace { disk, lost } => replace(&cluster, disk, ReplaceRequest { lost }),
+        Action::Adopt { disk, server } => adopt(&cluster, disk, server),
+        Action::Drain { disk, cancel } => drain(&cluster, disk, !cancel),
+        Action::Remove { disk } => remove(&cluster, disk),
+        Action::Collect { disk, orphans } => collect(&cluster, disk, orphans),
     }
 }
 
-fn list(target: &Target) -> Result<()> {
-    let status: ClusterStatus = target
+fn list(cluster: &Cluster) -> Result<()> {
+    let status: ClusterStatus = cluster
         .api()?
         .get("/status")
         .context("asking for the disks")?;
-    if target.json {
+    if cluster.json {
         return write_json(&status.disks.iter().map(disk_json).collect::<Vec<_>>());
     }
     let heading = [
@@ -115,12 +114,12 @@ fn list(target: &Target) -> Result<()> {
     write_line(&display::table(&rows))
 }
 
-fn replace(target: &Target, disk: DiskId, request: ReplaceRequest) -> Result<()> {
+fn replace(cluster: &Cluster, disk: DiskId, request: ReplaceRequest) -> Result<()> {
     let path = format!("/disks/{}/replace", disk.get());
     let replaced =
-        DiskServer::of(target, disk).and_then(|server| server.post_long(&path, &request));
+        DiskServer::of(cluster, disk).and_then(|server| server.post_long(&path, &request));
     let replaced: ReplacementDisk = replaced.with_context(|| format!("replacing {disk}"))?;
-    if target.json {
+    if cluster.json {
         return write_json(&replaced);
     }
     write_line(&format!(
@@ -129,18 +128,18 @@ fn replace(target: &Target, disk: DiskId, request: ReplaceRequest) -> Result<()>
     ))
 }
 
-fn adopt(target: &Target, disk: DiskId, server: NodeId) -> Result<()> {
-    ask_metadata(target, async |servers: &RemoteMetadata| {
+fn adopt(cluster: &Cluster, disk: DiskId, server: NodeId) -> Result<()> {
+    cluster.ask(async |servers: &RemoteMetadata| {
         let adopted = servers.adopt_disk(disk, server).await;
         adopted.with_context(|| format!("moving {disk} to {server}"))
     })?;
     let next = "the disk is adopted; it serves once its folder is among the `disks` in that server's configuration, and the server \
                 was restarted";
-    done(target, disk, next)
+    done(cluster, disk, next)
 }
 
-fn drain(target: &Target, disk: DiskId, drain: bool) -> Result<()> {
-    ask_metadata(target, async |servers: &RemoteMetadata| {
+fn drain(cluster: &Cluster, disk: DiskId, drain: bool) -> Result<()> {
+    cluster.ask(async |servers: &RemoteMetadata| {
         let drained = servers.drain_disk(disk, drain).await;
         drained.with_context(|| format!("draining {disk}"))
     })?;
@@ -150,31 +149,31 @@ fn drain(target: &Target, disk: DiskId, drain: bool) -> Result<()> {
         }
         false => "the drain is stopped; no more slots move to other disks",
     };
-    done(target, disk, next)
+    done(cluster, disk, next)
 }
 
-fn remove(target: &Target, disk: DiskId) -> Result<()> {
-    ask_metadata(target, async |servers: &RemoteMetadata| {
+fn remove(cluster: &Cluster, disk: DiskId) -> Result<()> {
+    cluster.ask(async |servers: &RemoteMetadata| {
         let removed = servers.remove_disk(disk).await;
         removed.with_context(|| format!("removing {disk}"))
     })?;
     let next = "the disk is removed from the cluster. Once `strongroom disk ls` shows no shards on it, remove its folder from \
                 its server's configuration, and restart that server. Then the disk can be taken out";
-    done(target, disk, next)
+    done(cluster, disk, next)
 }
 
 /// Prints the next step for people, and the disk for programs.
-fn done(target: &Target, disk: DiskId, next: &str) -> Result<()> {
-    match target.json {
+fn done(cluster: &Cluster, disk: DiskId, next: &str) -> Result<()> {
+    match cluster.json {
         true => write_json(&serde_json::json!({ "disk": disk })),
         false => write_line(next),
     }
 }
 
-fn collect(target: &Target, disk: DiskId, orphans: u64) -> Result<()> {
+fn collect(cluster: &Cluster, disk: DiskId, orphans: u64) -> Result<()> {
     let path = format!("/disks/{}/collect", disk.get());
     let request = RemoveOrphansRequest { orphans };
-    DiskServer::of(target, disk)
+    DiskServer::of(cluster, disk)
         .and_then(|server| server.begin(&path, &request))
         .with_context(|| format!("removing orphaned shards from {disk}"))?;
     write_line("the shards are being removed; `strongroom disk ls` shows how many are left")

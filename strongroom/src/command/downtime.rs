@@ -3,8 +3,7 @@
 
 use super::quota::row;
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display::table;
 use anyhow::{Context, Result, ensure};
 use client::RemoteMetadata;
@@ -16,7 +15,7 @@ pub(super) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -43,23 +42,23 @@ enum Action {
 }
 
 pub(super) fn run(options: Options) -> Result<()> {
-    let target = &options.target;
+    let cluster = &options.cluster;
     match options.action {
         Action::Status => {
-            let time = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let time = cluster.ask(async |servers: &RemoteMetadata| {
                 servers.cluster_time().await.context("asking for the time")
             })?;
-            if target.json {
+            if cluster.json {
                 return write_json(&time);
             }
             write_line(&table(&rows(&time)))
         }
         Action::Add { length_ms, reason } => {
-            let number = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let number = cluster.ask(async |servers: &RemoteMetadata| {
                 let proposed = servers.propose_downtime(length_ms, reason).await;
                 proposed.context("proposing to add time")
             })?;
-            if target.json {
+            if cluster.json {
                 return write_json(&serde_json::json!({ "number": number }));
             }
             write_line(&format!(
@@ -68,7 +67,7 @@ pub(super) fn run(options: Options) -> Result<()> {
             ))
         }
         Action::Approve { number, length_ms } => {
-            ask_metadata(target, async |servers: &RemoteMetadata| {
+            cluster.ask(async |servers: &RemoteMetadata| {
                 let time = servers.cluster_time().await;
                 let last = time.context("asking for the proposal")?.last;
                 if let Some(last) = last.filter(|last| last.number == number) {
@@ -78,7 +77,7 @@ pub(super) fn run(options: Options) -> Result<()> {
                 let approved = servers.approve_downtime(number).await;
                 approved.with_context(|| format!("approving proposal {number}"))
             })?;
-            if target.json {
+            if cluster.json {
                 return write_json(&serde_json::json!({ "number": number }));
             }
             write_line(&format!("the time of proposal {number} is added"))

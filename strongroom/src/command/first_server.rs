@@ -1,7 +1,7 @@
 //! The files of a cluster's first metadata server, which `init` and `metadata restore` both make.
 
 use super::write_line;
-use crate::cluster_profile::ClusterProfile;
+use crate::connection_file::ConnectionFile;
 use crate::files::{self, FileAccess};
 use crate::role::metadata_settings::MetadataArgs;
 use crate::server_folder::ServerFolder;
@@ -122,7 +122,7 @@ impl FirstServer<'_> {
             &operator.certificate_pem,
         )?;
         let own = (self.node.get().to_string(), options.address().clone());
-        let profile = ClusterProfile {
+        let profile = ConnectionFile {
             admin: vec![options.admin.clone()],
             ca: home.ca(),
             operator: home.operator(),

@@ -1,8 +1,7 @@
 //! `strongroom group` and `strongroom node`: the first steps of a cluster of processes.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use anyhow::{Context, Result, ensure};
 use client::RemoteMetadata;
 use gateway::{AddedNode, GroupCount};
@@ -14,7 +13,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -32,7 +31,7 @@ pub(crate) struct NodeOptions {
     #[command(subcommand)]
     action: NodeAction,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -45,8 +44,8 @@ pub(crate) fn run(options: Options) -> Result<()> {
     match options.action {
         Action::Create { profile } => {
             let created =
-                create_groups(&options.target, profile).context("laying out the groups")?;
-            if options.target.json {
+                create_groups(&options.cluster, profile).context("laying out the groups")?;
+            if options.cluster.json {
                 return write_json(&created);
             }
             write_line(&format!("{} groups", created.groups))
@@ -55,17 +54,16 @@ pub(crate) fn run(options: Options) -> Result<()> {
 }
 
 /// Asks the metadata servers, or the `strongroom dev` that runs them.
-fn create_groups(target: &Target, profile: Option<Profile>) -> Result<GroupCount> {
-    if target.profile()?.metadata.is_empty() {
+fn create_groups(cluster: &Cluster, profile: Option<Profile>) -> Result<GroupCount> {
+    if cluster.connection_file()?.metadata.is_empty() {
         ensure!(
             profile.is_none(),
             "the profile of a `strongroom dev` cluster is fixed at its first start"
         );
-        return target.api()?.post("/groups", &serde_json::Value::Null);
+        return cluster.api()?.post("/groups", &serde_json::Value::Null);
     }
-    let groups = ask_metadata(target, async |servers: &RemoteMetadata| {
-        Ok(servers.create_groups(profile).await?)
-    })?;
+    let groups =
+        cluster.ask(async |servers: &RemoteMetadata| Ok(servers.create_groups(profile).await?))?;
     Ok(GroupCount {
         groups: usize::try_from(groups)?,
     })
@@ -74,11 +72,11 @@ fn create_groups(target: &Target, profile: Option<Profile>) -> Result<GroupCount
 pub(crate) fn run_node(options: NodeOptions) -> Result<()> {
     match options.action {
         NodeAction::Add => {
-            let api = options.target.api()?;
+            let api = options.cluster.api()?;
             let added: AddedNode = api
                 .post("/nodes", &serde_json::Value::Null)
                 .context("asking for an id")?;
-            if options.target.json {
+            if options.cluster.json {
                 return write_json(&added);
             }
             write_line(&added.node.number())

@@ -1,7 +1,6 @@
 //! Whether a cluster is whole: all its servers answer, every disk serves, and nothing waits to be repaired.
 
-use super::client::admin_client::Target;
-use super::client::metadata_client::ask_metadata;
+use super::client::cluster::Cluster;
 use crate::admin::status::{ClusterStatus, disk_state_text};
 use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
@@ -19,10 +18,10 @@ const SILENT_MS: u64 = 5_000;
 const MAX_BEHIND: u64 = 1_000;
 
 /// Waits until the cluster is whole. Fails with the reason if that takes too long.
-pub(super) fn wait(target: &Target, timeout: Duration) -> Result<()> {
+pub(super) fn wait(cluster: &Cluster, timeout: Duration) -> Result<()> {
     let began = Instant::now();
     loop {
-        match doubt(target) {
+        match doubt(cluster) {
             None => return Ok(()),
             Some(doubt) if began.elapsed() > timeout => {
                 bail!(
@@ -36,29 +35,29 @@ pub(super) fn wait(target: &Target, timeout: Duration) -> Result<()> {
 }
 
 /// Why the cluster is not whole, if it is not.
-pub(super) fn doubt(target: &Target) -> Option<String> {
-    let found = look(target);
+pub(super) fn doubt(cluster: &Cluster) -> Option<String> {
+    let found = look(cluster);
     found.unwrap_or_else(|error| Some(format!("{error:#}")))
 }
 
-fn look(target: &Target) -> Result<Option<String>> {
-    let members: Vec<MetadataMember> = ask_metadata(target, async |servers: &RemoteMetadata| {
+fn look(cluster: &Cluster) -> Result<Option<String>> {
+    let members: Vec<MetadataMember> = cluster.ask(async |servers: &RemoteMetadata| {
         let members = servers.members().await;
         members.context("asking the metadata servers")
     })?;
     if let Some(doubt) = doubt_of_members(&members) {
         return Ok(Some(doubt));
     }
-    for gateway in target.profile()?.admin {
-        if let Some(doubt) = doubt_of_gateway(target, gateway)? {
+    for gateway in cluster.connection_file()?.admin {
+        if let Some(doubt) = doubt_of_gateway(cluster, gateway)? {
             return Ok(Some(doubt));
         }
     }
     Ok(None)
 }
 
-fn doubt_of_gateway(target: &Target, gateway: HostAddress) -> Result<Option<String>> {
-    let api = target.api_at(gateway.clone())?;
+fn doubt_of_gateway(cluster: &Cluster, gateway: HostAddress) -> Result<Option<String>> {
+    let api = cluster.api_at(gateway.clone())?;
     let ready = api.text("/readyz");
     ready.with_context(|| format!("asking whether {gateway} is ready"))?;
     Ok(doubt_of_status(&api.get("/status")?))

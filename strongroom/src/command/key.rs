@@ -2,9 +2,9 @@
 
 use super::approval;
 use super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target, percent_encode};
+use crate::command::client::admin_client::{AdminClient, percent_encode};
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, names_of, shown_names};
-use crate::command::client::metadata_client;
 use crate::command::output::display;
 use crate::command::output::json_text::write_json_with_names;
 use crate::dev::root_user;
@@ -20,7 +20,7 @@ use types::{Label, NodeId};
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
     #[command(subcommand)]
     action: AnyAction,
 }
@@ -90,42 +90,41 @@ enum Action {
 
 /// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
-    let Options { target, action } = options;
+    let Options { cluster, action } = options;
     let action = match action {
         AnyAction::Keys(action) => action,
-        AnyAction::Approvals(action) => return approval::run(&target, action),
+        AnyAction::Approvals(action) => return approval::run(&cluster, action),
     };
-    let api = target.api()?;
+    let api = cluster.api()?;
     match action {
         Action::Add { user, label } => {
             let label = label.resolve(|| names_of(&api))?;
             let made = make(&api, &user, &label);
             let made = made.with_context(|| format!("making an access key for user {user}"))?;
-            print_key(&api, &target, &made)
+            print_key(&api, &cluster, &made)
         }
         Action::Ls { user, learnt_by } => {
-            list(&api, &target, user, learnt_by).context("listing the access keys")
+            list(&api, &cluster, user, learnt_by).context("listing the access keys")
         }
         Action::Rotate {
             id: Some(id),
             keep_old,
             ..
-        } => rotate(&api, &target, &id, keep_old),
+        } => rotate(&api, &cluster, &id, keep_old),
         Action::Rotate {
             learnt_by,
             keep_old,
             ..
         } => {
             let gateway = learnt_by.context("an id or a gateway is required")?;
-            rotate_learnt(&api, &target, gateway, keep_old)
+            rotate_learnt(&api, &cluster, gateway, keep_old)
         }
-        Action::Disable { id } => set(&api, &target, &id, AccessKeyState::Disabled)
+        Action::Disable { id } => set(&api, &cluster, &id, AccessKeyState::Disabled)
             .with_context(|| format!("disabling access key {id}")),
-        Action::Enable { id } => set(&api, &target, &id, AccessKeyState::Active)
+        Action::Enable { id } => set(&api, &cluster, &id, AccessKeyState::Active)
             .with_context(|| format!("enabling access key {id}")),
-        Action::Rm { id, dry_run } => {
-            remove(&api, &target, &id, dry_run).with_context(|| format!("removing access key {id}"))
-        }
+        Action::Rm { id, dry_run } => remove(&api, &cluster, &id, dry_run)
+            .with_context(|| format!("removing access key {id}")),
     }
 }
 
@@ -134,8 +133,8 @@ fn make(api: &AdminClient, user: &str, label: &Label) -> Result<IssuedKey> {
 }
 
 /// Prints a new key in the format of the AWS credentials file.
-fn print_key(api: &AdminClient, target: &Target, made: &IssuedKey) -> Result<()> {
-    if target.json {
+fn print_key(api: &AdminClient, cluster: &Cluster, made: &IssuedKey) -> Result<()> {
+    if cluster.json {
         return write_json_with_names(made, &shown_names(api));
     }
     let IssuedKey { key, secret } = made;
@@ -147,17 +146,17 @@ fn print_key(api: &AdminClient, target: &Target, made: &IssuedKey) -> Result<()>
 
 fn list(
     api: &AdminClient,
-    target: &Target,
+    cluster: &Cluster,
     user: Option<String>,
     learnt_by: Option<NodeId>,
 ) -> Result<()> {
     let keys: Vec<AccessKeyInfo> = match (user, learnt_by) {
-        (_, Some(gateway)) => keys_learnt_by(target, gateway)?,
+        (_, Some(gateway)) => keys_learnt_by(cluster, gateway)?,
         (Some(user), None) => api.get(&format!("/keys?user={}", percent_encode(&user)))?,
         (None, None) => api.get("/keys")?,
     };
     let names = shown_names(api);
-    if target.json {
+    if cluster.json {
         return write_json_with_names(&keys, &names);
     }
     let heading = ["ID", "USER", "STATE", "LABEL", "SINCE"];
@@ -175,11 +174,11 @@ fn list(
 }
 
 /// Prints the new key before it removes the old one: the secret cannot be shown later.
-fn rotate(api: &AdminClient, target: &Target, id: &str, keep_old: bool) -> Result<()> {
+fn rotate(api: &AdminClient, cluster: &Cluster, id: &str, keep_old: bool) -> Result<()> {
     let rotating = || format!("rotating access key {id}");
     let old = find(api, id).with_context(rotating)?;
     let made = make(api, &old.user, &old.label).with_context(rotating)?;
-    print_key(api, target, &made)?;
+    print_key(api, cluster, &made)?;
     if keep_old {
         return Ok(());
     }
@@ -190,8 +189,8 @@ fn rotate(api: &AdminClient, target: &Target, id: &str, keep_old: bool) -> Resul
 }
 
 /// The keys whose secrets a gateway knows.
-fn keys_learnt_by(target: &Target, gateway: NodeId) -> Result<Vec<AccessKeyInfo>> {
-    metadata_client::ask_metadata(target, async |servers: &RemoteMetadata| {
+fn keys_learnt_by(cluster: &Cluster, gateway: NodeId) -> Result<Vec<AccessKeyInfo>> {
+    cluster.ask(async |servers: &RemoteMetadata| {
         let learnt = AdminService::learnt_keys(servers, gateway).await;
         learnt.with_context(|| format!("asking for the access keys that {gateway} knows"))
     })
@@ -200,11 +199,11 @@ fn keys_learnt_by(target: &Target, gateway: NodeId) -> Result<Vec<AccessKeyInfo>
 /// Replaces every active key that a gateway knows. Prints all new keys before it removes the first old one.
 fn rotate_learnt(
     api: &AdminClient,
-    target: &Target,
+    cluster: &Cluster,
     gateway: NodeId,
     keep_old: bool,
 ) -> Result<()> {
-    let mut old = keys_learnt_by(target, gateway)?;
+    let mut old = keys_learnt_by(cluster, gateway)?;
     old.retain(|key| key.state == AccessKeyState::Active);
     let mut made = Vec::new();
     let mut failed = None;
@@ -220,7 +219,7 @@ fn rotate_learnt(
             false
         }
     });
-    if target.json {
+    if cluster.json {
         write_json_with_names(&made, &shown_names(api))?;
     } else {
         for (old, IssuedKey { key, secret }) in old.iter().zip(&made) {
@@ -246,18 +245,18 @@ fn rotate_learnt(
     failed.map_or(Ok(()), Err)
 }
 
-fn set(api: &AdminClient, target: &Target, id: &str, to: AccessKeyState) -> Result<()> {
+fn set(api: &AdminClient, cluster: &Cluster, id: &str, to: AccessKeyState) -> Result<()> {
     api.put(&format!("/keys/{id}/state"), &to)?;
-    if target.json {
+    if cluster.json {
         return write_json(&json!({ "id": id, "state": to }));
     }
     write_line(&format!("access key {id} is now {}", state_text(to)))
 }
 
-fn remove(api: &AdminClient, target: &Target, id: &str, dry_run: bool) -> Result<()> {
+fn remove(api: &AdminClient, cluster: &Cluster, id: &str, dry_run: bool) -> Result<()> {
     if dry_run {
         let AccessKeyInfo { user, .. } = find(api, id)?;
-        if target.json {
+        if cluster.json {
             return write_json(&json!({ "would_remove": id, "user": user }));
         }
         return write_line(&format!(
@@ -266,7 +265,7 @@ fn remove(api: &AdminClient, target: &Target, id: &str, dry_run: bool) -> Result
     }
     api.delete(&format!("/keys/{id}"))?;
     let text = format!("removed access key {id}");
-    write_done(target.json, "removed", id, &text)
+    write_done(cluster.json, "removed", id, &text)
 }
 
 fn find(api: &AdminClient, id: &str) -> Result<AccessKeyInfo> {

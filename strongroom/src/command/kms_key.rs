@@ -1,7 +1,8 @@
 //! `strongroom kms-key`: the keys that clients name when they encrypt objects (SSE-KMS). Nobody sees a key itself.
 
 use super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target, percent_encode};
+use crate::command::client::admin_client::{AdminClient, percent_encode};
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, names_of, shown_names};
 use crate::command::output::display;
 use crate::command::output::json_text::write_json_with_names;
@@ -20,7 +21,7 @@ const MAX_NAMED: usize = 20;
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
     #[command(subcommand)]
     action: Action,
 }
@@ -66,8 +67,8 @@ enum Action {
 
 /// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
-    let Options { target, action } = options;
-    let api = target.api()?;
+    let Options { cluster, action } = options;
+    let api = cluster.api()?;
     match action {
         Action::Add { name, label } => {
             let label = label.resolve(|| names_of(&api))?;
@@ -75,26 +76,26 @@ pub(crate) fn run(options: Options) -> Result<()> {
             api.begin("/kms-keys", &new)
                 .with_context(|| format!("making the key {name}"))?;
             let text = format!("added the key {name}");
-            write_done(target.json, "added", &name, &text)
+            write_done(cluster.json, "added", &name, &text)
         }
-        Action::Ls => list(&api, &target).context("listing the keys"),
+        Action::Ls => list(&api, &cluster).context("listing the keys"),
         Action::Disable { name } => {
             change(&api, &name, NamedKeyChange::Disable)
                 .with_context(|| format!("disabling the key {name}"))?;
             let text = format!("the key {name} is now disabled; gateways notice it within seconds");
-            write_done(target.json, "disabled", &name, &text)
+            write_done(cluster.json, "disabled", &name, &text)
         }
         Action::Enable { name } => {
             change(&api, &name, NamedKeyChange::Enable)
                 .with_context(|| format!("enabling the key {name}"))?;
             let text = format!("the key {name} is now active");
-            write_done(target.json, "enabled", &name, &text)
+            write_done(cluster.json, "enabled", &name, &text)
         }
         Action::Rm {
             name,
             dry_run: true,
             ..
-        } => show_uses(&api, &target, &name)
+        } => show_uses(&api, &cluster, &name)
             .with_context(|| format!("looking for objects that need the key {name}")),
         Action::Rm { name, days, .. } => {
             if !WAITING_DAYS.contains(&days) {
@@ -107,7 +108,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 "the key {name} is disabled, and will be removed in {days} days; cancel that with \
                  `strongroom kms-key enable {name}`"
             );
-            write_done(target.json, "removing", &name, &text)
+            write_done(cluster.json, "removing", &name, &text)
         }
     }
 }
@@ -116,10 +117,10 @@ fn change(api: &AdminClient, name: &str, change: NamedKeyChange) -> Result<()> {
     api.put(&format!("/kms-keys/{}", percent_encode(name)), &change)
 }
 
-fn list(api: &AdminClient, target: &Target) -> Result<()> {
+fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
     let keys: Vec<NamedKeyInfo> = api.get("/kms-keys")?;
     let names = shown_names(api);
-    if target.json {
+    if cluster.json {
         return write_json_with_names(&keys, &names);
     }
     let heading = ["NAME", "STATE", "LABEL", "SINCE"];
@@ -144,7 +145,7 @@ fn state_text(state: NamedKeyState) -> String {
     }
 }
 
-fn show_uses(api: &AdminClient, target: &Target, name: &str) -> Result<()> {
+fn show_uses(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
     let path = format!("/kms-keys/{}/uses", percent_encode(name));
     let (mut objects, mut after) = (Vec::new(), None);
     loop {
@@ -155,7 +156,7 @@ fn show_uses(api: &AdminClient, target: &Target, name: &str) -> Result<()> {
             break;
         }
     }
-    if target.json {
+    if cluster.json {
         return write_json(&json!({ "would_remove": name, "unreadable": objects }));
     }
     write_line(&uses_text(name, &objects))

@@ -1,8 +1,7 @@
 //! `strongroom metadata`: runs a metadata server, or asks those of the cluster.
 
 use super::{downtime, rehearse, restore, restore_steps, write_json, write_line};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display::table;
 use crate::command::output::progress;
 use crate::command::output::progress::{ProgressStep, Unit};
@@ -38,35 +37,35 @@ enum Action {
     /// Show who leads, who votes, and who is behind
     Status {
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
     /// Make a server that has joined a member; it votes once it has caught up
     Add {
         /// The server, as `strongroom join` printed it
         node: NodeId,
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
     /// Remove a member; it hands over its audit trail first, and its leadership if it leads
     Remove {
         /// The server, as `strongroom metadata status` shows it
         node: NodeId,
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
     /// Hand leadership to another server
     Transfer {
         /// The server, as `strongroom metadata status` shows it [default: the one that is least behind]
         node: Option<NodeId>,
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
     /// Write a backup of all metadata on the machine of the leader, in its folder of backups
     Backup {
         /// The name of the backup: letters, digits, dots, dashes, underscores
         name: String,
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
     /// Restore the newest backup into a scratch folder, open everything in it, and say how long that took; changes nothing
     Rehearse(rehearse::Options),
@@ -79,47 +78,47 @@ enum Action {
     /// Allow deletions again, which are held since a restore
     Release {
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
     /// Compare the rows of all servers now; a server whose rows differ from those of most stops and rebuilds them
     Audit {
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
     /// Show cluster time; with another operator, add the time of an outage of the whole cluster
     Time(downtime::Options),
     /// Show the feature level of the cluster, and the highest that each server knows
     Level {
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
     /// Raise the feature level; this cannot be undone, and needs a version that knows it on every server
     Raise {
         /// The new level [default: the highest that every server knows]
         level: Option<u32>,
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
     match options.action {
         None => role::metadata::run(options.serve),
-        Some(Action::Status { target }) => status(&target),
-        Some(Action::Add { node, target }) => add(node, &target),
-        Some(Action::Remove { node, target }) => {
-            ask_metadata(&target, async |servers: &RemoteMetadata| {
+        Some(Action::Status { cluster }) => status(&cluster),
+        Some(Action::Add { node, cluster }) => add(node, &cluster),
+        Some(Action::Remove { node, cluster }) => {
+            cluster.ask(async |servers: &RemoteMetadata| {
                 let removed = super::audit::remove_member(servers, node).await;
                 removed.with_context(|| format!("removing {node}"))
             })?;
             report_change(
-                &target,
+                &cluster,
                 node,
                 "is no longer a metadata server; it keeps its certificate and keys until `strongroom server rm`",
             )
         }
-        Some(Action::Transfer { node: to, target }) => {
-            let leader = ask_metadata(&target, async |servers: &RemoteMetadata| {
+        Some(Action::Transfer { node: to, cluster }) => {
+            let leader = cluster.ask(async |servers: &RemoteMetadata| {
                 let members = servers.members().await;
                 let members = members.context("asking who leads")?;
                 let leader = members.iter().find(|member| member.leader);
@@ -127,44 +126,44 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 let led = AdminService::transfer(servers, from, to).await;
                 led.context("handing over leadership")
             })?;
-            report_change(&target, leader, "is the leader")
+            report_change(&cluster, leader, "is the leader")
         }
-        Some(Action::Backup { name, target }) => backup(&name, &target),
+        Some(Action::Backup { name, cluster }) => backup(&name, &cluster),
         Some(Action::Rehearse(options)) => rehearse::run(&options),
         Some(Action::Restore(options)) => restore::run(&options),
         Some(Action::SetAside(options)) => restore_steps::set_aside(&options),
         Some(Action::Point(options)) => restore_steps::point(&options),
-        Some(Action::Release { target }) => {
-            ask_metadata(&target, async |servers: &RemoteMetadata| {
+        Some(Action::Release { cluster }) => {
+            cluster.ask(async |servers: &RemoteMetadata| {
                 let released = AdminService::release(servers).await;
                 released.context("releasing deletions")
             })?;
-            match target.json {
+            match cluster.json {
                 true => write_json(&serde_json::json!({ "held": false })),
                 false => write_line("deletions are allowed again"),
             }
         }
-        Some(Action::Audit { target }) => audit(&target),
+        Some(Action::Audit { cluster }) => audit(&cluster),
         Some(Action::Time(options)) => downtime::run(options),
-        Some(Action::Level { target }) => {
-            let levels = ask_metadata(&target, async |servers: &RemoteMetadata| {
+        Some(Action::Level { cluster }) => {
+            let levels = cluster.ask(async |servers: &RemoteMetadata| {
                 let levels = servers.levels().await;
                 levels.context("asking for the feature level")
             })?;
-            show_levels(&target, &levels)
+            show_levels(&cluster, &levels)
         }
-        Some(Action::Raise { level, target }) => {
-            let levels = ask_metadata(&target, async |servers: &RemoteMetadata| {
+        Some(Action::Raise { level, cluster }) => {
+            let levels = cluster.ask(async |servers: &RemoteMetadata| {
                 let raised = AdminService::raise_level(servers, level).await;
                 raised.context("raising the feature level")
             })?;
-            show_levels(&target, &levels)
+            show_levels(&cluster, &levels)
         }
     }
 }
 
-fn backup(name: &str, target: &Target) -> Result<()> {
-    let (by, written) = ask_metadata(target, async |servers: &RemoteMetadata| {
+fn backup(name: &str, cluster: &Cluster) -> Result<()> {
+    let (by, written) = cluster.ask(async |servers: &RemoteMetadata| {
         let begun = match servers.begin_backup(name.to_owned()).await {
             // An earlier build answers when the backup is written.
             Err(MetadataError::NoSuchCall) => {
@@ -177,9 +176,9 @@ fn backup(name: &str, target: &Target) -> Result<()> {
     })?;
     let written = match written {
         Some(written) => written,
-        None => await_backup(by, name, target)?,
+        None => await_backup(by, name, cluster)?,
     };
-    if target.json {
+    if cluster.json {
         return write_json(&written);
     }
     let (node, entry) = (written.node.number(), written.entry);
@@ -187,7 +186,7 @@ fn backup(name: &str, target: &Target) -> Result<()> {
     write_line(&format!("folder   {}", written.folder))?;
     write_line(&format!("entry    {entry}"))?;
     // The backup is written, whatever becomes of this question.
-    let status = ask_metadata(target, super::recovery::ask_status).unwrap_or_default();
+    let status = cluster.ask(super::recovery::ask_status).unwrap_or_default();
     let warning = status
         .as_ref()
         .and_then(crate::admin::recovery::outdated_key_files);
@@ -203,9 +202,9 @@ fn backup(name: &str, target: &Target) -> Result<()> {
 }
 
 /// Waits until a server has written a backup.
-fn await_backup(by: NodeId, name: &str, target: &Target) -> Result<BackupInfo> {
+fn await_backup(by: NodeId, name: &str, cluster: &Cluster) -> Result<BackupInfo> {
     progress::follow_progress(Unit::Bytes, || {
-        let asked = ask_metadata(target, async |servers: &RemoteMetadata| {
+        let asked = cluster.ask(async |servers: &RemoteMetadata| {
             let asked = servers.backed_up(by, name.to_owned()).await;
             asked.with_context(|| format!("asking for the progress of the backup {name}"))
         });
@@ -224,12 +223,12 @@ fn await_backup(by: NodeId, name: &str, target: &Target) -> Result<BackupInfo> {
 }
 
 /// Fails if the rows of a server are wrong, so that scripts stop.
-fn audit(target: &Target) -> Result<()> {
-    let report = ask_metadata(target, async |servers: &RemoteMetadata| {
+fn audit(cluster: &Cluster) -> Result<()> {
+    let report = cluster.ask(async |servers: &RemoteMetadata| {
         let report = AdminService::audit(servers).await;
         report.context("comparing the rows of the servers")
     })?;
-    if target.json {
+    if cluster.json {
         write_json(&report)?;
     } else {
         let heading = ["server", "rows", "last read"].map(str::to_owned);
@@ -262,8 +261,8 @@ fn audit_row(server: &ServerAudit) -> Vec<String> {
     vec![server.node.number(), rows.to_owned(), examined]
 }
 
-fn show_levels(target: &Target, levels: &FeatureLevels) -> Result<()> {
-    if target.json {
+fn show_levels(cluster: &Cluster, levels: &FeatureLevels) -> Result<()> {
+    if cluster.json {
         return write_json(levels);
     }
     write_line(&format!("feature level of the cluster: {}", levels.level))?;
@@ -275,15 +274,15 @@ fn show_levels(target: &Target, levels: &FeatureLevels) -> Result<()> {
     write_line(&table(&rows))
 }
 
-fn report_change(target: &Target, node: NodeId, what: &str) -> Result<()> {
-    if target.json {
+fn report_change(cluster: &Cluster, node: NodeId, what: &str) -> Result<()> {
+    if cluster.json {
         return write_json(&serde_json::json!({ "node": node }));
     }
     write_line(&format!("{node} {what}"))
 }
 
-fn status(target: &Target) -> Result<()> {
-    let (members, held) = ask_metadata(target, async |servers: &RemoteMetadata| {
+fn status(cluster: &Cluster) -> Result<()> {
+    let (members, held) = cluster.ask(async |servers: &RemoteMetadata| {
         let members = servers.members().await;
         let members = members.context("asking for the metadata servers")?;
         let held = match servers.held().await {
@@ -298,7 +297,7 @@ fn status(target: &Target) -> Result<()> {
             "deletions are held since the metadata was restored; allow them with: strongroom metadata release"
         );
     }
-    if target.json {
+    if cluster.json {
         return write_json(&members);
     }
     let heading = ["server", "address", "role", "behind", "answered", "trouble"].map(str::to_owned);
@@ -346,8 +345,8 @@ fn trouble_text(member: &MetadataMember) -> String {
 }
 
 /// Waits until the server votes. Gives up if it makes no progress.
-fn add(node: NodeId, target: &Target) -> Result<()> {
-    ask_metadata(target, async |servers: &RemoteMetadata| {
+fn add(node: NodeId, cluster: &Cluster) -> Result<()> {
+    cluster.ask(async |servers: &RemoteMetadata| {
         let mut least = u64::MAX;
         let mut last_progress = Instant::now();
         loop {
@@ -371,7 +370,7 @@ fn add(node: NodeId, target: &Target) -> Result<()> {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     })?;
-    report_change(target, node, "is a voter")
+    report_change(cluster, node, "is a voter")
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `strongroom metrics`: what servers measure, as Prometheus reads it.
 
 use super::write_line;
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::storage_process::{DiskServer, storage_processes};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
@@ -16,19 +16,19 @@ pub(crate) struct Options {
     #[arg(long)]
     all: bool,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 /// Prints the metrics.
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(
-        !options.target.json,
+        !options.cluster.json,
         "metrics are in the text format of Prometheus; there is no JSON"
     );
     if options.all {
-        return write_line(&of_all(&options.target, &options.names)?);
+        return write_line(&of_all(&options.cluster, &options.names)?);
     }
-    let api = options.target.api()?;
+    let api = options.cluster.api()?;
     let text = api
         .text("/metrics")
         .context("asking the cluster for its metrics")?;
@@ -39,18 +39,19 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 type Question<'a> = (String, Box<dyn FnOnce() -> Result<String> + Send + 'a>);
 
 /// The metrics of each server below a line with its name, `# server4`, or why it does not answer.
-fn of_all(target: &Target, names: &[String]) -> Result<String> {
+fn of_all(cluster: &Cluster, names: &[String]) -> Result<String> {
     let mut questions: Vec<Question<'_>> = Vec::new();
-    for (address, api) in target.apis()? {
+    for (address, api) in cluster.apis()? {
         let ask = Box::new(move || api.text("/metrics"));
         questions.push((address.to_string(), ask));
     }
     // While no metadata server answers, the others still do.
-    let storage = storage_processes(target).inspect_err(|error| eprintln!("strongroom: {error:#}"));
+    let storage =
+        storage_processes(cluster).inspect_err(|error| eprintln!("strongroom: {error:#}"));
     for process in storage.ok().flatten().unwrap_or_default() {
         if !process.removed {
             let name = process.node.to_string();
-            let ask = Box::new(|| DiskServer::at(target, process)?.text("/metrics"));
+            let ask = Box::new(|| DiskServer::at(cluster, process)?.text("/metrics"));
             questions.push((name, ask));
         }
     }

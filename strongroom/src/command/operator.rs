@@ -2,8 +2,7 @@
 //! makes them.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display::{date, table};
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
@@ -15,7 +14,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -36,16 +35,16 @@ enum Action {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let target = &options.target;
+    let cluster = &options.cluster;
     match options.action {
         Action::Ls => {
-            let known = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let known = cluster.ask(async |servers: &RemoteMetadata| {
                 servers
                     .operators()
                     .await
                     .context("asking for the operators")
             })?;
-            if target.json {
+            if cluster.json {
                 return write_json(&known);
             }
             let heading = ["role", "number", "since", "valid until", "key", ""].map(str::to_owned);
@@ -63,7 +62,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 (_, true) => (CertificateRole::Auditor, "auditor"),
                 _ => (CertificateRole::Operator, "operator"),
             };
-            ask_metadata(target, async |servers: &RemoteMetadata| {
+            cluster.ask(async |servers: &RemoteMetadata| {
                 let withdrawn = servers.withdraw_operator(role, number).await;
                 withdrawn.with_context(|| format!("revoking the certificates of {name} {number}"))
             })?;

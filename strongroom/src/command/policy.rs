@@ -4,8 +4,9 @@
 //! and groups, so the command then needs a gateway's certificate for the rest, or an access key for buckets.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target, is_unknown_route, percent_encode};
-use crate::command::client::metadata_client::connect_as;
+use crate::command::client::admin_client::{AdminClient, is_unknown_route, percent_encode};
+use crate::command::client::cluster::Cluster;
+use crate::command::client::cluster::connect_as;
 use crate::command::client::s3_client::S3Client;
 use crate::command::output::display;
 use crate::role::{block_on, credentials};
@@ -28,7 +29,7 @@ const NEEDS_ATTENTION: u8 = 3;
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
     #[command(subcommand)]
     action: Action,
 }
@@ -58,14 +59,14 @@ struct CheckOptions {
 /// Runs the command.
 pub(crate) fn run(options: Options) -> Result<ExitCode> {
     let Options {
-        target,
+        cluster,
         action: Action::Check(options),
     } = options;
-    let mut check = check(&target, &options).context("checking the policies")?;
+    let mut check = check(&cluster, &options).context("checking the policies")?;
     if check.upgraded && !options.changes {
         check.omit_changes();
     }
-    match target.json {
+    match cluster.json {
         true => write_json(&check)?,
         false => write_line(&describe(&check))?,
     }
@@ -77,12 +78,12 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
     )
 }
 
-fn check(target: &Target, options: &CheckOptions) -> Result<PolicyCheck> {
+fn check(cluster: &Cluster, options: &CheckOptions) -> Result<PolicyCheck> {
     if let Some(certificate) = &options.gateway_certificate {
         let key = options.gateway_key.as_ref().unwrap_or(certificate);
-        return block_on(check_as_gateway(target, certificate, key));
+        return block_on(check_as_gateway(cluster, certificate, key));
     }
-    let api = target.api()?;
+    let api = cluster.api()?;
     match api.post_long("/policies/check", &()) {
         Err(error) if is_unknown_route(&error) => check_earlier_build(&api, options.s3),
         answer => answer,
@@ -90,10 +91,14 @@ fn check(target: &Target, options: &CheckOptions) -> Result<PolicyCheck> {
 }
 
 /// Reads all policies from the metadata servers, as a gateway does.
-async fn check_as_gateway(target: &Target, certificate: &Path, key: &Path) -> Result<PolicyCheck> {
-    let profile = target.profile()?;
+async fn check_as_gateway(
+    cluster: &Cluster,
+    certificate: &Path,
+    key: &Path,
+) -> Result<PolicyCheck> {
+    let profile = cluster.connection_file()?;
     let servers = connect_as(
-        target,
+        cluster,
         &profile,
         &credentials(certificate, key, &profile.ca)?,
     )?;

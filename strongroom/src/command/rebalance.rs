@@ -1,8 +1,7 @@
 //! `strongroom rebalance`: moves slots from disks that have many for their size to disks with few, such as new ones.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
@@ -14,7 +13,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -33,7 +32,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Action::Stop => Some(false),
         Action::Status => None,
     };
-    let slots = ask_metadata(&options.target, async |servers: &RemoteMetadata| {
+    let slots = options.cluster.ask(async |servers: &RemoteMetadata| {
         if let Some(on) = on {
             let asked = servers.balance(on).await;
             asked.context("changing the balancing")?;
@@ -41,7 +40,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         let slots = AdminService::slots(servers).await;
         slots.context("asking for the slots of the disks")
     })?;
-    if options.target.json {
+    if options.cluster.json {
         return write_json(&slots);
     }
     write_line(&slots_text(&slots))

@@ -7,8 +7,7 @@ use super::{write_json, write_line};
 use crate::admin::recovery::{lines, warnings};
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::recovery_key::{key_text, share_texts};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::files;
 use anyhow::{Context, Result, ensure};
 use client::RemoteMetadata;
@@ -24,7 +23,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -60,11 +59,11 @@ struct NewKey {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let target = &options.target;
+    let cluster = &options.cluster;
     match options.action {
-        Action::Status => status(target),
-        Action::NewKey(options) => new_key(&options, target.json),
-        Action::Confirm { kept } => confirm(&crate::role::block_on(kept.read_required())?, target),
+        Action::Status => status(cluster),
+        Action::NewKey(options) => new_key(&options, cluster.json),
+        Action::Confirm { kept } => confirm(&crate::role::block_on(kept.read_required())?, cluster),
     }
 }
 
@@ -81,9 +80,9 @@ async fn known_status(servers: &RemoteMetadata) -> Result<RecoveryStatus> {
     status.context("the leader of the metadata servers runs an earlier build, which does not know what is kept")
 }
 
-fn status(target: &Target) -> Result<()> {
-    let status = ask_metadata(target, known_status)?;
-    if !target.json {
+fn status(cluster: &Cluster) -> Result<()> {
+    let status = cluster.ask(known_status)?;
+    if !cluster.json {
         return write_line(&lines(&status).join("\n"));
     }
     let mut value = json!(status);
@@ -122,8 +121,8 @@ fn new_key(options: &NewKey, as_json: bool) -> Result<()> {
     write_line(&format!("then     {next}"))
 }
 
-fn confirm(kept: &KeptKeys, target: &Target) -> Result<()> {
-    let (is_confirmed, text) = ask_metadata(target, async |servers: &RemoteMetadata| {
+fn confirm(kept: &KeptKeys, cluster: &Cluster) -> Result<()> {
+    let (is_confirmed, text) = cluster.ask(async |servers: &RemoteMetadata| {
         let ring = known_status(servers).await?.keys.ring;
         match kept {
             KeptKeys::RecoveryKey(key) => {
@@ -159,7 +158,7 @@ fn confirm(kept: &KeptKeys, target: &Target) -> Result<()> {
             }
         }
     })?;
-    match target.json {
+    match cluster.json {
         true => write_json(&json!({ "confirmed": is_confirmed })),
         false => write_line(&text),
     }

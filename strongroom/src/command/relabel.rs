@@ -1,9 +1,8 @@
 //! `strongroom bucket relabel`: gives a bucket another label.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, all_names};
-use crate::command::client::metadata_client::ask_metadata;
 use anyhow::Result;
 use client::RemoteMetadata;
 use serde_json::json;
@@ -13,38 +12,36 @@ use types::wire::labels::{Relabel, Relabelled};
 use types::wire::metadata::Bucket;
 
 pub(super) fn run(
-    target: &Target,
+    cluster: &Cluster,
     bucket: &Bucket,
     label: &LabelArg,
     reason: String,
 ) -> Result<()> {
-    let names = all_names(target)?;
+    let names = all_names(cluster)?;
     let change = Relabel {
         bucket: bucket.id,
         from: bucket.label.clone(),
         to: label.resolve(|| Ok(names.clone()))?,
         reason,
     };
-    let relabelled = send(target, &change)?;
-    if target.json {
+    let relabelled = send(cluster, &change)?;
+    if cluster.json {
         let is_waiting = matches!(relabelled, Relabelled::Waiting { .. });
         return write_json(&json!({ "label": change.to, "waiting": is_waiting }));
     }
-    write_line(&told(target, &bucket.name, &names, &change, relabelled)?)
+    write_line(&told(cluster, &bucket.name, &names, &change, relabelled)?)
 }
 
 /// Asks the metadata servers, or the `strongroom dev` that runs them.
-fn send(target: &Target, change: &Relabel) -> Result<Relabelled> {
-    if target.profile()?.metadata.is_empty() {
-        return target.api()?.post("/labels/relabel", change);
+fn send(cluster: &Cluster, change: &Relabel) -> Result<Relabelled> {
+    if cluster.connection_file()?.metadata.is_empty() {
+        return cluster.api()?.post("/labels/relabel", change);
     }
-    ask_metadata(target, async |servers: &RemoteMetadata| {
-        Ok(servers.relabel(change.clone()).await?)
-    })
+    cluster.ask(async |servers: &RemoteMetadata| Ok(servers.relabel(change.clone()).await?))
 }
 
 fn told(
-    target: &Target,
+    cluster: &Cluster,
     name: impl std::fmt::Display,
     names: &LabelCatalogue,
     change: &Relabel,
@@ -56,7 +53,7 @@ fn told(
             "bucket {name}: {label}. Its keys are sealed anew in the background; `strongroom bucket stat {name}` shows \
              which are still in use"
         ),
-        Relabelled::Waiting { .. } if target.profile()?.metadata.is_empty() => {
+        Relabelled::Waiting { .. } if cluster.connection_file()?.metadata.is_empty() => {
             "nothing was changed: this needs two operators, and `strongroom dev` has one".to_owned()
         }
         Relabelled::Waiting { .. } => format!(

@@ -1,7 +1,8 @@
 //! `strongroom scrub`: reads and verifies every shard, and shows the progress.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target};
+use crate::command::client::admin_client::AdminClient;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use crate::command::output::progress::{self, ProgressStep, Unit, pace, speed};
 use anyhow::{Context, Result, bail};
@@ -18,7 +19,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -37,8 +38,8 @@ enum Action {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let api = options.target.api()?;
-    let json = options.target.json;
+    let api = options.cluster.api()?;
+    let json = options.cluster.json;
     match options.action {
         Action::Status => show(&scrub_report(&api)?, json),
         Action::Start { disk, wait } => {

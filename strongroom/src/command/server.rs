@@ -1,9 +1,8 @@
 //! `strongroom server`: lists servers, says where they stand, removes them, admits them after a restore, and revokes them.
 
 use super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::names_at;
-use crate::command::client::metadata_client::ask_metadata;
 use crate::command::output::display::{date, key_scope, table};
 use crate::command::output::json_text::write_json_with_names;
 use anyhow::{Context, Result};
@@ -22,7 +21,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -59,15 +58,15 @@ enum Action {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let target = &options.target;
+    let cluster = &options.cluster;
     match options.action {
         Action::Ls => {
-            let (servers, names) = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let (servers, names) = cluster.ask(async |servers: &RemoteMetadata| {
                 let all = AdminService::servers(servers).await;
                 let all = all.context("asking for the servers")?;
                 Ok((all, names_at(servers).await?))
             })?;
-            if target.json {
+            if cluster.json {
                 return write_json_with_names(&servers, &names);
             }
             let heading =
@@ -77,7 +76,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
             write_line(&table(&rows))
         }
         Action::Rack { node, rack } => {
-            ask_metadata(target, async |servers: &RemoteMetadata| {
+            cluster.ask(async |servers: &RemoteMetadata| {
                 let set = AdminService::set_rack(servers, node, rack.clone()).await;
                 set.with_context(|| format!("setting the rack of {node}"))
             })?;
@@ -87,37 +86,36 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 ),
                 None => format!("the rack of {node} is not known"),
             };
-            write_done(target.json, "rack", &rack.unwrap_or_default(), &text)
+            write_done(cluster.json, "rack", &rack.unwrap_or_default(), &text)
         }
         Action::Rm { node } => {
-            ask_metadata(target, async |servers: &RemoteMetadata| {
+            cluster.ask(async |servers: &RemoteMetadata| {
                 let removed = AdminService::remove_server(servers, node).await;
                 removed.with_context(|| format!("removing {node}"))
             })?;
             write_line(&format!("{node} is removed from the cluster"))?;
-            print_learnt_keys(target, node)
+            print_learnt_keys(cluster, node)
         }
         Action::Admit { nodes } => {
-            ask_metadata(target, async |servers: &RemoteMetadata| {
+            cluster.ask(async |servers: &RemoteMetadata| {
                 let admitted = servers.let_in(nodes.clone()).await;
                 admitted.context("admitting the servers")
             })?;
             write_line("the servers are admitted")
         }
-        Action::Revoke { node, dry_run } => revoke(target, node, dry_run),
+        Action::Revoke { node, dry_run } => revoke(cluster, node, dry_run),
     }
 }
 
 /// Prints how many access keys a removed gateway knows, and how to replace them.
-fn print_learnt_keys(target: &Target, node: NodeId) -> Result<()> {
+fn print_learnt_keys(cluster: &Cluster, node: NodeId) -> Result<()> {
     let learnt =
-        ask_metadata(
-            target,
-            async |servers: &RemoteMetadata| match AdminService::learnt_keys(servers, node).await {
+        cluster.ask(async |servers: &RemoteMetadata| {
+            match AdminService::learnt_keys(servers, node).await {
                 Err(MetadataError::NoSuchCall) => Ok(Vec::new()),
                 learnt => learnt.context("asking for the access keys that it knows"),
-            },
-        )?;
+            }
+        })?;
     let keys = match learnt.len() {
         0 => return Ok(()),
         1 => "1 access key that is".to_owned(),
@@ -148,20 +146,20 @@ fn row(server: &ServerInfo, names: &LabelCatalogue) -> Vec<String> {
 }
 
 /// Revokes the server first, and lists the objects afterwards: an attacker does not wait for a list.
-fn revoke(target: &Target, node: NodeId, dry_run: bool) -> Result<()> {
+fn revoke(cluster: &Cluster, node: NodeId, dry_run: bool) -> Result<()> {
     if !dry_run {
-        ask_metadata(target, async |servers: &RemoteMetadata| {
+        cluster.ask(async |servers: &RemoteMetadata| {
             let revoked = servers.revoke_server(node).await;
             revoked.with_context(|| format!("revoking {node}"))
         })?;
-        if !target.json {
+        if !cluster.json {
             write_line(&format!(
                 "{node} is revoked; its certificate no longer works"
             ))?;
-            print_learnt_keys(target, node)?;
+            print_learnt_keys(cluster, node)?;
         }
     }
-    let (disks, objects) = ask_metadata(target, async |servers: &RemoteMetadata| {
+    let (disks, objects) = cluster.ask(async |servers: &RemoteMetadata| {
         let slots = servers.slots().await.context("asking for its disks")?;
         let disks = slots.disks.into_iter();
         let disks: Vec<DiskSlots> = disks.filter(|disk| disk.node == node).collect();
@@ -171,7 +169,7 @@ fn revoke(target: &Target, node: NodeId, dry_run: bool) -> Result<()> {
         };
         Ok((disks, objects))
     })?;
-    if target.json {
+    if cluster.json {
         let disks: Vec<DiskId> = disks.iter().map(|disk| disk.disk).collect();
         return write_json(&json!({
             "node": node,

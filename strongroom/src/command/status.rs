@@ -3,7 +3,7 @@
 use super::{write_json, write_line};
 use crate::admin::status::ClusterStatus;
 use crate::admin::withheld_events::WithheldAt;
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use anyhow::{Context, Result};
 use std::process::ExitCode;
 use std::sync::mpsc;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 /// The exit code if the cluster answers, but something is missing.
@@ -22,12 +22,12 @@ const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Prints the status. Scripts see from the exit code whether everything serves.
 pub(crate) fn run(options: Options) -> Result<ExitCode> {
-    let api = options.target.api()?;
+    let api = options.cluster.api()?;
     let mut status: ClusterStatus = api
         .get("/status")
         .context("asking the cluster for its status")?;
-    add_withheld_events(&options.target, &mut status.withheld_events)?;
-    if options.target.json {
+    add_withheld_events(&options.cluster, &mut status.withheld_events)?;
+    if options.cluster.json {
         write_json(&status.json())?;
     } else {
         write_line(status.to_string().trim_end())?;
@@ -39,9 +39,9 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
 }
 
 /// Adds the withheld events of every gateway in the profile that answers in time. Each knows only its own.
-fn add_withheld_events(target: &Target, known: &mut Vec<WithheldAt>) -> Result<()> {
+fn add_withheld_events(cluster: &Cluster, known: &mut Vec<WithheldAt>) -> Result<()> {
     let (sender, answers) = mpsc::channel();
-    for (_, api) in target.apis()? {
+    for (_, api) in cluster.apis()? {
         let sender = sender.clone();
         // The thread of a silent server ends with the command.
         std::thread::spawn(move || drop(sender.send(api.get::<Vec<WithheldAt>>("/events"))));

@@ -4,7 +4,7 @@
 //! fails leaves its message: a cluster that does not answer is a reason for a bundle.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::own_program::own_command;
 use crate::files::{self, FileAccess};
 use anyhow::{Context, Result, ensure};
@@ -58,7 +58,7 @@ enum Action {
         #[arg(long, value_name = "DIR")]
         data: Vec<PathBuf>,
         #[command(flatten)]
-        target: Target,
+        cluster: Cluster,
     },
 }
 
@@ -67,14 +67,14 @@ pub(crate) fn run(options: Options) -> Result<()> {
     let Action::Bundle {
         output,
         data,
-        target,
+        cluster,
     } = options.action;
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let output =
         output.unwrap_or_else(|| format!("strongroom-support-{}.tar", now.as_secs()).into());
     ensure!(!output.exists(), "{} exists", output.display());
     let mut bundle = vec![("about.txt".to_owned(), about(now.as_millis().try_into()?))];
-    bundle.extend(answers(&target));
+    bundle.extend(answers(&cluster));
     bundle.push(("journal.txt".to_owned(), journal()));
     for folder in &data {
         bundle.extend(configuration(folder)?);
@@ -82,7 +82,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
     let archive = archive(&bundle, now.as_secs())?;
     files::write(&output, &archive, FileAccess::Private)?;
     let names: Vec<&str> = bundle.iter().map(|(name, _)| name.as_str()).collect();
-    if target.json {
+    if cluster.json {
         return write_json(&json!({ "written": output, "holds": names }));
     }
     write_line(&format!("written  {}", output.display()))?;
@@ -102,10 +102,10 @@ fn about(now_ms: u64) -> String {
 }
 
 /// Asks everything at once: servers that are away are waited for.
-fn answers(target: &Target) -> Vec<(String, String)> {
+fn answers(cluster: &Cluster) -> Vec<(String, String)> {
     thread::scope(|scope| {
         let asked = ANSWERS.map(|(name, words)| {
-            let command = own_command(words, target.file());
+            let command = own_command(words, cluster.file());
             (name, scope.spawn(move || answer(command)))
         });
         let answered = asked.into_iter();

@@ -3,7 +3,8 @@
 
 use super::quota::{self, QuotaArgs, row};
 use super::{write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target};
+use crate::command::client::admin_client::AdminClient;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use types::wire::usage::{Quota, TenantUsage};
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
     #[command(subcommand)]
     action: Action,
 }
@@ -38,21 +39,21 @@ enum Action {
 
 /// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
-    let Options { target, action } = options;
-    let api = target.api()?;
+    let Options { cluster, action } = options;
+    let api = cluster.api()?;
     match action {
-        Action::Ls => list(&api, &target).context("listing the tenants"),
+        Action::Ls => list(&api, &cluster).context("listing the tenants"),
         Action::Stat { tenant } => {
-            stat(&api, &target, tenant).with_context(|| format!("reading {tenant}"))
+            stat(&api, &cluster, tenant).with_context(|| format!("reading {tenant}"))
         }
-        Action::Quota { tenant, change } => set(&api, &target, tenant, &change)
+        Action::Quota { tenant, change } => set(&api, &cluster, tenant, &change)
             .with_context(|| format!("setting the quota of {tenant}")),
     }
 }
 
-fn list(api: &AdminClient, target: &Target) -> Result<()> {
+fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
     let tenants: Vec<TenantUsage> = api.get("/tenants")?;
-    if target.json {
+    if cluster.json {
         return write_json(&tenants.iter().map(to_json).collect::<Vec<_>>());
     }
     let heading = ["TENANT", "BUCKETS", "OBJECTS", "BYTES", "QUOTA"];
@@ -75,11 +76,11 @@ fn to_json(of: &TenantUsage) -> Value {
     quota::with_usage(json!(of), &of.usage, &of.quota)
 }
 
-fn stat(api: &AdminClient, target: &Target, tenant: TenantId) -> Result<()> {
+fn stat(api: &AdminClient, cluster: &Cluster, tenant: TenantId) -> Result<()> {
     let tenants: Vec<TenantUsage> = api.get("/tenants")?;
     let of = tenants.iter().find(|of| of.tenant == tenant);
     let of = of.context("there is no such tenant; list them with `strongroom tenant ls`")?;
-    if target.json {
+    if cluster.json {
         return write_json(&to_json(of));
     }
     let mut rows = vec![
@@ -91,10 +92,10 @@ fn stat(api: &AdminClient, target: &Target, tenant: TenantId) -> Result<()> {
     write_line(&display::table(&rows))
 }
 
-fn set(api: &AdminClient, target: &Target, tenant: TenantId, change: &QuotaArgs) -> Result<()> {
+fn set(api: &AdminClient, cluster: &Cluster, tenant: TenantId, change: &QuotaArgs) -> Result<()> {
     let path = format!("/tenants/{}/quota", tenant.get());
     let quota: Quota = api.put_for_answer(&path, &change.to_change())?;
-    if target.json {
+    if cluster.json {
         return write_json(&quota);
     }
     write_line(&format!("{tenant}: quota {}", quota::quota_text(&quota)))

@@ -1,9 +1,8 @@
 //! `strongroom token`: the tokens that servers join with.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, names_at};
-use crate::command::client::metadata_client::ask_metadata;
 use crate::command::output::display::{key_scope, table};
 use crate::command::output::json_text::write_json_with_names;
 use crate::files::{self, FileAccess};
@@ -20,7 +19,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -69,7 +68,7 @@ impl From<JoiningRole> for ServerRole {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let target = &options.target;
+    let cluster = &options.cluster;
     match options.action {
         Action::Create {
             role,
@@ -82,7 +81,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 label.is_none() || role == ServerRole::Gateway,
                 "--label is for gateways only"
             );
-            let made = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let made = cluster.ask(async |servers: &RemoteMetadata| {
                 let seconds = 60 * minutes;
                 let made = match &label {
                     Some(label) => {
@@ -96,17 +95,17 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 files::write(&out, made.text.expose().as_bytes(), FileAccess::Private)?;
                 return write_line(&format!("token {} is in {}", made.number, out.display()));
             }
-            if target.json {
+            if cluster.json {
                 return write_json(&made);
             }
             write_line(made.text.expose())
         }
         Action::Ls => {
-            let (tokens, names) = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let (tokens, names) = cluster.ask(async |servers: &RemoteMetadata| {
                 let tokens = servers.tokens().await.context("asking for the tokens")?;
                 Ok((tokens, names_at(servers).await?))
             })?;
-            if target.json {
+            if cluster.json {
                 return write_json_with_names(&tokens, &names);
             }
             let heading = ["token", "role", "keys", "expires in", "used by"].map(str::to_owned);
@@ -124,14 +123,14 @@ pub(crate) fn run(options: Options) -> Result<()> {
             write_line(&table(&rows))
         }
         Action::Rm { number } => {
-            let token = ask_metadata(target, async |servers: &RemoteMetadata| {
+            let token = cluster.ask(async |servers: &RemoteMetadata| {
                 let tokens = servers.tokens().await.context("asking for the tokens")?;
                 let removed = servers.remove_token(number).await;
                 removed.with_context(|| format!("withdrawing token {number}"))?;
                 Ok(tokens.into_iter().find(|token| token.number == number))
             })?;
             match token {
-                _ if target.json => Ok(()),
+                _ if cluster.json => Ok(()),
                 Some(TokenInfo {
                     used_by: Some(node),
                     ..

@@ -8,8 +8,7 @@
 //! Metadata servers come first, their leader last of them, then storage servers, then gateways. The program must be
 //! installed before. The feature level is only raised on request, since no server can go back afterwards.
 
-use super::client::admin_client::Target;
-use super::client::metadata_client::ask_metadata;
+use super::client::cluster::Cluster;
 use super::deploy::description::{CommandTemplates, ROLES, fill, ports};
 use super::deploy::perform::run_there;
 use super::deploy::read;
@@ -44,7 +43,7 @@ pub(crate) struct Options {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 /// One server, and how it is restarted.
@@ -60,9 +59,9 @@ struct Restart {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let target = &options.target;
+    let cluster = &options.cluster;
     let (servers, members): (Vec<ServerInfo>, Vec<MetadataMember>) =
-        ask_metadata(target, async |servers: &RemoteMetadata| {
+        cluster.ask(async |servers: &RemoteMetadata| {
             let all = AdminService::servers(servers).await;
             let members = servers.members().await;
             Ok((
@@ -74,7 +73,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Some(file) => restarts_of_file(file, options.restart.as_deref())?,
         None => {
             let command = options.restart.as_deref().context("--restart is missing")?;
-            restarts_of_cluster(&servers, &target.profile()?.admin, command)?
+            restarts_of_cluster(&servers, &cluster.connection_file()?.admin, command)?
         }
     };
     let leader = members.iter().find(|member| member.leader);
@@ -92,11 +91,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
         return Ok(());
     }
     let timeout = Duration::from_secs(60 * options.minutes);
-    if let Some(doubt) = health::doubt(target) {
+    if let Some(doubt) = health::doubt(cluster) {
         bail!("nothing was restarted, because the cluster is not whole: {doubt}");
     }
     for (done, restart) in restarts.iter().enumerate() {
-        if !target.json {
+        if !cluster.json {
             write_line(&format!(
                 "{}/{} {}",
                 done + 1,
@@ -104,14 +103,14 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 restart.name()
             ))?;
         }
-        let restarted = restart.run(target, timeout);
-        let restarted = restarted.and_then(|()| health::wait(target, timeout));
+        let restarted = restart.run(cluster, timeout);
+        let restarted = restarted.and_then(|()| health::wait(cluster, timeout));
         restarted.with_context(|| {
             let (name, left) = (restart.name(), restarts.len() - done - 1);
             format!("the upgrade stopped at {name}; {left} servers after it were not restarted")
         })?;
     }
-    let levels = ask_metadata(target, async |servers: &RemoteMetadata| {
+    let levels = cluster.ask(async |servers: &RemoteMetadata| {
         if options.raise {
             let raised = AdminService::raise_level(servers, None).await;
             return raised.context("raising the feature level");
@@ -121,7 +120,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
             .await
             .context("asking for the feature level")
     })?;
-    if target.json {
+    if cluster.json {
         return write_json(&json!({ "restarted": restarts.len(), "level": levels.level }));
     }
     write_line(&format!(
@@ -230,8 +229,8 @@ impl Restart {
     }
 
     /// Restarts the server, and waits until another process answers.
-    fn run(&self, target: &Target, timeout: Duration) -> Result<()> {
-        let before = self.start_time(target).ok();
+    fn run(&self, cluster: &Cluster, timeout: Duration) -> Result<()> {
+        let before = self.start_time(cluster).ok();
         run_there(&self.shell, &self.command, &[])?;
         let Some(before) = before else {
             // Its admin address is not known, or only reached on its machine.
@@ -239,7 +238,7 @@ impl Restart {
         };
         let began = Instant::now();
         loop {
-            match self.start_time(target) {
+            match self.start_time(cluster) {
                 Ok(now) if now != before => return Ok(()),
                 Ok(_) if began.elapsed() > timeout => bail!(
                     "the command ended well, but the process still is the one from before: {}",
@@ -254,12 +253,12 @@ impl Restart {
     }
 
     /// When the process began, as its metrics have it.
-    fn start_time(&self, target: &Target) -> Result<String> {
+    fn start_time(&self, cluster: &Cluster) -> Result<String> {
         let admin = self
             .admin
             .clone()
             .context("its admin address is not known")?;
-        let metrics = target.api_at(admin)?.text("/metrics")?;
+        let metrics = cluster.api_at(admin)?.text("/metrics")?;
         let mut lines = metrics.lines();
         let line = lines.find_map(|line| line.strip_prefix("process_start_time_seconds "));
         Ok(line

@@ -5,7 +5,8 @@ mod policy;
 
 use super::key::user_name;
 use super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target, percent_encode};
+use crate::command::client::admin_client::{AdminClient, percent_encode};
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
@@ -15,7 +16,7 @@ use types::wire::accounts::{AccessKeyInfo, User};
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
     #[command(subcommand)]
     action: Action,
 }
@@ -49,29 +50,29 @@ enum Action {
 
 /// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
-    let Options { target, action } = options;
-    let api = target.api()?;
+    let Options { cluster, action } = options;
+    let api = cluster.api()?;
     match action {
         Action::Add { name } => {
-            add(&api, &target, &name).with_context(|| format!("adding user {name}"))
+            add(&api, &cluster, &name).with_context(|| format!("adding user {name}"))
         }
-        Action::Ls => list(&api, &target).context("listing the users"),
-        Action::Policy(action) => policy::run(&api, &target, action),
-        Action::Group(action) => group::run(&api, &target, action),
+        Action::Ls => list(&api, &cluster).context("listing the users"),
+        Action::Policy(action) => policy::run(&api, &cluster, action),
+        Action::Group(action) => group::run(&api, &cluster, action),
         Action::Rm { name, dry_run } => {
             let removed = if dry_run {
-                check(&api, &target, &name)
+                check(&api, &cluster, &name)
             } else {
-                remove(&api, &target, &name)
+                remove(&api, &cluster, &name)
             };
             removed.with_context(|| format!("removing user {name}"))
         }
     }
 }
 
-fn add(api: &AdminClient, target: &Target, name: &str) -> Result<()> {
+fn add(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
     let user: User = api.post("/users", &json!({ "name": name }))?;
-    if target.json {
+    if cluster.json {
         return write_json(&user);
     }
     write_line(&format!(
@@ -80,9 +81,9 @@ fn add(api: &AdminClient, target: &Target, name: &str) -> Result<()> {
     ))
 }
 
-fn list(api: &AdminClient, target: &Target) -> Result<()> {
+fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
     let users: Vec<User> = api.get("/users")?;
-    if target.json {
+    if cluster.json {
         return write_json(&users);
     }
     let mut rows = vec![["NAME", "SINCE", "ID"].map(str::to_owned).to_vec()];
@@ -94,14 +95,14 @@ fn list(api: &AdminClient, target: &Target) -> Result<()> {
     write_line(&display::table(&rows))
 }
 
-fn remove(api: &AdminClient, target: &Target, name: &str) -> Result<()> {
+fn remove(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
     api.delete(&format!("/users/{}", percent_encode(name)))?;
     let text = format!("removed user {name}");
-    write_done(target.json, "removed", name, &text)
+    write_done(cluster.json, "removed", name, &text)
 }
 
 /// Checks whether the user could be removed. Buckets are not checked.
-fn check(api: &AdminClient, target: &Target, name: &str) -> Result<()> {
+fn check(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
     let keys: Vec<AccessKeyInfo> = api.get(&format!("/keys?user={}", percent_encode(name)))?;
     if !keys.is_empty() {
         let ids: Vec<String> = keys.into_iter().map(|key| key.id).collect();
@@ -112,5 +113,5 @@ fn check(api: &AdminClient, target: &Target, name: &str) -> Result<()> {
     }
     let text =
         format!("would remove user {name}, unless the user owns buckets; nothing was changed");
-    write_done(target.json, "would_remove", name, &text)
+    write_done(cluster.json, "would_remove", name, &text)
 }

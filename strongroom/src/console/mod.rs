@@ -13,7 +13,7 @@ mod commands;
 mod files;
 mod guard;
 
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::files::{FileAccess, write};
 use crate::shutdown_signal::ShutdownSignal;
 use crate::stdout::write_line;
@@ -35,14 +35,14 @@ pub(crate) struct Options {
     #[arg(long)]
     no_browser: bool,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 /// Serves the console until a signal.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(!options.target.json, "the console prints no JSON");
+    ensure!(!options.cluster.json, "the console prints no JSON");
     // A missing profile is an error here, not on every page.
-    options.target.profile()?;
+    options.cluster.connection_file()?;
     crate::role::block_on(serve(options))
 }
 
@@ -61,7 +61,7 @@ async fn serve(options: &Options) -> Result<()> {
         true => None,
         false => Some(open_browser(&link)?),
     };
-    let commands = Arc::new(Commands::new(options.target.file()));
+    let commands = Arc::new(Commands::new(options.cluster.file()));
     let served = axum::serve(listener, router(guard, commands)).into_future();
     tokio::select! {
         served = served => served.context("serving the console"),

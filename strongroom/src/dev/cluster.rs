@@ -7,7 +7,7 @@
 use crate::admin::OPERATORS;
 use crate::admin::report::{DiskSources, ReadyWhen, Report};
 use crate::certificates::s3_certificate::CertificateFiles;
-use crate::cluster_profile::ClusterProfile;
+use crate::connection_file::ConnectionFile;
 use crate::dev::authority::DevAuthority;
 use crate::dev::bootstrap::bootstrap;
 use crate::dev::metadata_servers::MetadataServers;
@@ -173,7 +173,7 @@ impl DevCluster {
             drain,
             _lock: lock,
         };
-        let profile = ClusterProfile {
+        let profile = ConnectionFile {
             admin: vec![connectable(cluster.admin_address()).into()],
             ca: cluster.data.join("ca.pem"),
             operator: authority.operator_file().to_owned(),

@@ -136,30 +136,30 @@ service! {
     pub trait AccountService at "/accounts/" in account_calls {
         /// Creates a user. `UserExists` if the name is in use.
         // Users have no label.
-        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: none)]
+        #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: none)]
         fn add_user(name: String, tenant: TenantId) -> User;
         /// All users, in the order of their names.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: none)]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: none)]
         fn users() -> Vec<User>;
         /// Removes a user. `UserInUse` if the user has keys or owns buckets.
         // Whether a user can be removed depends on keys and buckets at every label.
-        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: all_labels())]
+        #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: all_labels())]
         fn remove_user(name: String) -> ();
         /// Creates an access key. Its secret is not shown again. `KeyExists` if a given id is in use.
-        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: new_key(new), then disclose)]
+        #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: new_key(new), then disclose)]
         fn add_key(new: NewAccessKey) -> Credential;
         /// Creates another access key with the user and the label of the active key `of`, which has signed the request.
         /// It needs no approval, since whoever gets it has as much already.
         #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: known_key(of), then disclose)]
         fn add_own_key(of: String) -> Credential;
         /// All keys, or those of one user, in the order of their ids.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: then covered)]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: then covered)]
         fn keys(user: Option<String>) -> Vec<AccessKeyInfo>;
         /// Disables or enables a key.
-        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: known_key(id))]
+        #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: known_key(id))]
         fn set_key_state(id: String, state: AccessKeyState) -> ();
         /// Removes a key permanently. Its id is never used again.
-        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: known_key(id))]
+        #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: known_key(id))]
         fn remove_key(id: String) -> ();
         /// A key with its secret, for a gateway. `None` if it does not exist. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Secret, scope: then disclose_covered)]
@@ -167,31 +167,31 @@ service! {
 
         /// Creates a named key. `NamedKeyExists` if the name is or was in use.
         // The name may belong to a key at any label.
-        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: all_labels())]
+        #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: all_labels())]
         fn add_named_key(new: NewNamedKey) -> ();
         /// All named keys, in the order of their names.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: then covered)]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: then covered)]
         fn named_keys() -> Vec<NamedKeyInfo>;
         /// Enables, disables or removes a named key. `NoSuchNamedKey` if there is none with that name.
-        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: known_named_key(name))]
+        #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: known_named_key(name))]
         fn change_named_key(name: String, change: NamedKeyChange) -> ();
         /// What needs a named key, from `after` on.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: known_named_key(name))]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: known_named_key(name))]
         fn named_key_uses(name: String, after: Option<(BucketId, ObjectKey)>) -> NamedKeyUses;
 
         /// Changes groups or policies. The caller has checked the document.
         // Policies apply at every label, and may name buckets at every label.
-        #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: all_labels())]
+        #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: all_labels())]
         fn change_policies(change: PolicyChange) -> ();
         /// All groups, in the order of their names.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: all_labels())]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: all_labels())]
         fn groups() -> Vec<UserGroup>;
         /// The policies of a user, group or tenant, with those attached to it, in the order of their names.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: only_providers(holder))]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: only_providers(holder))]
         fn policies(holder: PolicyHolder) -> Vec<HeldPolicy>;
 
         /// All roles in the order of their names, or the one with this name.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: only_one_role(name))]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: only_one_role(name))]
         fn roles(name: Option<String>) -> Vec<Role>;
         /// Creates a session. The caller has checked who asks, and that the trust policy of the role allows it.
         // A session is stored nowhere, so a repeated call only makes another one.

@@ -250,17 +250,17 @@ service! {
     pub trait UsageService at "/usages/" in usage_calls {
         /// All buckets with their usage, or those with one name, of which there is at most one for each label. In the
         /// order of their names.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: then covered)]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: then covered)]
         fn bucket_usages(name: Option<BucketName>) -> Vec<BucketUsage>;
         /// All tenants that have users, buckets or a quota.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: all_labels())]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: all_labels())]
         fn tenant_usages() -> Vec<TenantUsage>;
         /// Changes a quota, and returns the result. Stored data is not affected.
-        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: quota_holder(holder))]
+        #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: quota_holder(holder))]
         fn set_quota(holder: QuotaHolder, change: QuotaChange) -> Quota;
         /// Replaces a bucket's key, if its present version is `from`, and returns the versions. The old key is
         /// destroyed when no stored data needs it any more.
-        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
+        #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: read(bucket))]
         fn rotate_key(bucket: BucketId, from: u32) -> BucketKeyVersions;
     }
 }

@@ -9,7 +9,7 @@ mod report;
 pub(super) use handover::remove_member;
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display::{date, table};
 use anyhow::Result;
 use checkpoints::Checkpoints;
@@ -23,7 +23,7 @@ use types::wire::trail::GapRow;
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
     #[command(subcommand)]
     action: Action,
 }
@@ -43,19 +43,19 @@ enum Action {
 
 /// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
-    let Options { target, action } = options;
+    let Options { cluster, action } = options;
     match action {
-        Action::Verify { earlier } => verify(&target, earlier.as_deref()),
-        Action::Report(arguments) => report::run(&target, &arguments),
+        Action::Verify { earlier } => verify(&cluster, earlier.as_deref()),
+        Action::Report(arguments) => report::run(&cluster, &arguments),
     }
 }
 
-fn verify(target: &Target, earlier: Option<&Path>) -> Result<()> {
+fn verify(cluster: &Cluster, earlier: Option<&Path>) -> Result<()> {
     let earlier = match earlier {
-        Some(file) => checkpoints::read(file, &target.profile()?.ca)?,
+        Some(file) => checkpoints::read(file, &cluster.connection_file()?.ca)?,
         None => Checkpoints::new(),
     };
-    let trails = read_trails(target, &earlier, |_, _| ())?;
+    let trails = read_trails(cluster, &earlier, |_, _| ())?;
     for server in earlier.keys() {
         let has_left = |check: &TrailCheck| !check.is_member && !check.is_complete;
         let check = trails.checks.iter().find(|check| check.server == *server);
@@ -68,7 +68,7 @@ fn verify(target: &Target, earlier: Option<&Path>) -> Result<()> {
     }
     let (members, former): (Vec<_>, Vec<_>) = trails.checks.iter().partition(|it| it.is_member);
     let checks = members.into_iter().chain(former);
-    if target.json {
+    if cluster.json {
         let servers = checks.map(|check| to_json(check, &trails));
         write_json(&servers.collect::<Vec<_>>())?;
     } else {

@@ -4,8 +4,7 @@
 //! changed unless the log of all metadata servers was changed as well.
 
 use super::checkpoints::Checkpoints;
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::metadata_connection::{MEMBERS, address_book};
 use crate::role::credentials;
 use anyhow::{Context, Result, ensure};
@@ -58,12 +57,12 @@ impl Transport for OneServer {
 
 /// Verifies the trails of all metadata servers, and hands each record to `take`, with the server that has recorded it.
 pub(super) fn read_trails(
-    target: &Target,
+    cluster: &Cluster,
     earlier: &Checkpoints,
     mut take: impl FnMut(NodeId, AuditRecord),
 ) -> Result<VerifiedTrails> {
-    let profile = target.profile()?;
-    ask_metadata(target, async |servers: &RemoteMetadata| {
+    let profile = cluster.connection_file()?;
+    cluster.ask(async |servers: &RemoteMetadata| {
         let own = credentials(&profile.operator, &profile.operator, &profile.ca)?;
         let anchors = servers.trail_anchors().await;
         let anchors = anchors.context("asking for the known ends of the audit trails")?;

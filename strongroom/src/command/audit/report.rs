@@ -4,7 +4,7 @@ use super::super::{write_json, write_line};
 use super::checkpoints::Checkpoints;
 use super::owner_report::ask_gateway;
 use super::reader::read_trails;
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::all_names;
 use crate::command::output::csv_text::csv_line;
 use crate::command::output::display::{size, table};
@@ -46,16 +46,16 @@ pub(super) struct ReportArgs {
 }
 
 /// Prints the report, and what it cannot cover.
-pub(super) fn run(target: &Target, arguments: &ReportArgs) -> Result<()> {
-    ensure!(!(target.json && arguments.csv), "choose --json or --csv");
+pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
+    ensure!(!(cluster.json && arguments.csv), "choose --json or --csv");
     let filter = arguments.filter(wall_now())?;
     let endpoints = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"];
     let has_endpoint = endpoints
         .iter()
         .any(|name| std::env::var_os(name).is_some());
-    if arguments.as_owner || (has_endpoint && !target.file().exists()) {
+    if arguments.as_owner || (has_endpoint && !cluster.file().exists()) {
         let (rows, gaps) = ask_gateway(&filter)?;
-        print(target, arguments, rows, &gaps)?;
+        print(cluster, arguments, rows, &gaps)?;
         eprintln!(
             "this report has only requests whose label your access key dominates, and no commands of operators"
         );
@@ -63,13 +63,13 @@ pub(super) fn run(target: &Target, arguments: &ReportArgs) -> Result<()> {
     }
     let mut found = RecordSelection::default();
     let add = |server, record| found.add(server, record, |record| filter.wants(record));
-    let trails = read_trails(target, &Checkpoints::new(), add)?;
+    let trails = read_trails(cluster, &Checkpoints::new(), add)?;
     let gaps = trails.gaps.iter().filter(|gap| filter.suffers_from(gap));
     let gaps: Vec<GapRow> = gaps.map(GapRow::from).collect();
     print(
-        target,
+        cluster,
         arguments,
-        found.into_rows(&all_names(target)?),
+        found.into_rows(&all_names(cluster)?),
         &gaps,
     )?;
     trails.refuse_broken()
@@ -139,7 +139,7 @@ fn parse_moment(text: &str, now: WallTime, into_day_ms: u64) -> Option<WallTime>
 
 /// Programs read JSON and CSV, so there the gaps go to standard error.
 fn print(
-    target: &Target,
+    cluster: &Cluster,
     arguments: &ReportArgs,
     mut rows: Vec<AuditRow>,
     gaps: &[GapRow],
@@ -147,7 +147,7 @@ fn print(
     if arguments.reads {
         rows.retain(|row| row.access == AuditRow::READ);
     }
-    if target.json {
+    if cluster.json {
         write_json(&rows)?;
     } else if arguments.csv {
         write_line(&csv_line(AuditRow::FIELDS))?;
@@ -170,7 +170,7 @@ fn print(
         write_line(&table(&lines))?;
     }
     for gap in gaps {
-        match target.json || arguments.csv {
+        match cluster.json || arguments.csv {
             true => eprintln!("{gap}"),
             false => write_line(&gap.to_string())?,
         }

@@ -3,8 +3,8 @@
 //! If the profile names several addresses, the first one that answers is used until the command ends: only that process
 //! knows the work that it has begun. A request that may have been carried out is not sent to another address.
 
-use super::metadata_client::{RENEW_BELOW, ask_metadata};
-use crate::cluster_profile::ClusterProfile;
+use super::cluster::{Cluster, RENEW_BELOW};
+use crate::connection_file::ConnectionFile;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use ca::PeerCertificate;
 use client::RemoteMetadata;
@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::RefCell;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -40,28 +40,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest answer: hundreds of thousands of access keys.
 const MAX_ANSWER_BYTES: usize = 64 << 20;
 
-/// The cluster of a command, and how the answer is printed.
-#[derive(clap::Args)]
-pub(crate) struct Target {
-    /// The cluster's profile.toml, as `strongroom dev` writes it into its data folder
-    #[arg(
-        long,
-        global = true,
-        value_name = "FILE",
-        env = "STRONGROOM_CLUSTER",
-        default_value = "strongroom-data/profile.toml"
-    )]
-    cluster: PathBuf,
-    /// Print the answer as JSON
-    #[arg(long, global = true)]
-    pub(crate) json: bool,
-}
-
 type AdminConnection = http1::Connection<TokioIo<TlsStream<TcpStream>>, Full<Bytes>>;
 
 /// The admin API of one cluster.
 pub(crate) struct AdminClient {
-    profile: ClusterProfile,
+    profile: ConnectionFile,
     /// The server that has answered.
     answered: RefCell<Option<AdminAddress>>,
     /// [`CONNECT_TIMEOUT`], but for tests.
@@ -85,10 +68,10 @@ struct NoAnswer {
     sent: bool,
 }
 
-impl Target {
+impl Cluster {
     /// The cluster's API. Nothing is connected yet.
     pub(crate) fn api(&self) -> Result<AdminClient> {
-        let profile = self.profile()?;
+        let profile = self.connection_file()?;
         ensure!(
             !profile.admin.is_empty(),
             "{} has no `admin`: add the admin address of a gateway or a storage server",
@@ -100,27 +83,27 @@ impl Target {
 
     /// The API of each process that the profile names, with its address.
     pub(crate) fn apis(&self) -> Result<Vec<(HostAddress, AdminClient)>> {
-        let admin = self.profile()?.admin;
+        let admin = self.connection_file()?.admin;
         let one = |address: HostAddress| Ok((address.clone(), self.api_at(address)?));
         admin.into_iter().map(one).collect()
     }
 
     /// The API of the one server at this address.
     pub(crate) fn api_at(&self, address: HostAddress) -> Result<AdminClient> {
-        AdminClient::of(ClusterProfile {
+        AdminClient::of(ConnectionFile {
             admin: vec![address],
-            ..self.profile()?
+            ..self.connection_file()?
         })
     }
 
     /// Renews the operator's certificate in time, if the profile names metadata servers.
-    fn renew(&self, profile: &ClusterProfile) {
+    fn renew(&self, profile: &ConnectionFile) {
         let own = CertificateDer::from_pem_file(&profile.operator).ok();
         let own = own.and_then(|own| PeerCertificate::parse(&own).ok());
         let expires = own.is_some_and(|own| own.valid && own.remaining < RENEW_BELOW);
         if expires && !profile.metadata.is_empty() {
             // It prints its own errors, and there are weeks left.
-            drop(ask_metadata(self, async |_: &RemoteMetadata| Ok(())));
+            drop(self.ask(async |_: &RemoteMetadata| Ok(())));
         }
     }
 
@@ -130,13 +113,13 @@ impl Target {
     }
 
     /// The cluster's profile.
-    pub(crate) fn profile(&self) -> Result<ClusterProfile> {
-        ClusterProfile::read(&self.cluster)
+    pub(crate) fn connection_file(&self) -> Result<ConnectionFile> {
+        ConnectionFile::read(&self.cluster)
     }
 }
 
 impl AdminClient {
-    fn of(profile: ClusterProfile) -> Result<Self> {
+    fn of(profile: ConnectionFile) -> Result<Self> {
         Ok(Self {
             profile,
             answered: RefCell::new(None),
@@ -258,7 +241,7 @@ impl AdminClient {
     }
 
     fn tls(&self) -> Result<rustls::ClientConfig> {
-        let ClusterProfile { ca, operator, .. } = &self.profile;
+        let ConnectionFile { ca, operator, .. } = &self.profile;
         let attempt = || -> Result<rustls::ClientConfig> {
             let mut roots = RootCertStore::empty();
             roots.add(CertificateDer::from_pem_file(ca)?)?;
@@ -443,7 +426,7 @@ mod tests {
         let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let silent = frozen.local_addr().unwrap();
         let asking = |admin: Vec<SocketAddr>| {
-            let api = AdminClient::of(ClusterProfile {
+            let api = AdminClient::of(ConnectionFile {
                 admin: admin.into_iter().map(Into::into).collect(),
                 ca: ca.clone(),
                 operator: operator.clone(),

@@ -1,7 +1,7 @@
 //! The names of labels, for commands that show or take a label.
 
-use super::admin_client::{AdminClient, Target};
-use super::metadata_client::ask_metadata;
+use super::admin_client::AdminClient;
+use super::cluster::Cluster;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use icu_normalizer::ComposingNormalizerBorrowed;
@@ -109,9 +109,9 @@ pub(in crate::command) async fn names_at(servers: &RemoteMetadata) -> Result<Lab
 }
 
 /// All names: from the metadata servers, or from the `strongroom dev` that runs them.
-pub(in crate::command) fn all_names(target: &Target) -> Result<LabelCatalogue> {
-    match target.profile()?.metadata.is_empty() {
-        true => names_of(&target.api()?),
-        false => ask_metadata(target, names_at),
+pub(in crate::command) fn all_names(cluster: &Cluster) -> Result<LabelCatalogue> {
+    match cluster.connection_file()?.metadata.is_empty() {
+        true => names_of(&cluster.api()?),
+        false => cluster.ask(names_at),
     }
 }

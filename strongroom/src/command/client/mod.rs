@@ -2,8 +2,8 @@
 //! commands that run others.
 
 pub(crate) mod admin_client;
+pub(crate) mod cluster;
 pub(crate) mod label_names;
-pub(crate) mod metadata_client;
 pub(crate) mod own_program;
 pub(crate) mod s3_client;
 pub(crate) mod storage_process;

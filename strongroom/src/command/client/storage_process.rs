@@ -8,8 +8,8 @@
 //! The `admin` address also serves operators who cannot reach `listen` addresses, and profiles that name no metadata
 //! servers. It is the only way for disks of a removed server: another server takes their place.
 
-use super::admin_client::{AdminClient, LONG_TIMEOUT, Target, read_answer_json, server_error};
-use super::metadata_client::ask_metadata;
+use super::admin_client::{AdminClient, LONG_TIMEOUT, read_answer_json, server_error};
+use super::cluster::Cluster;
 use crate::metadata_connection::address_book;
 use crate::role::{block_on, credentials};
 use anyhow::{Context, Result, ensure};
@@ -69,9 +69,9 @@ impl StorageProcessInfo {
 
 impl DiskServer {
     /// The server to ask about a disk.
-    pub(in crate::command) fn of(target: &Target, disk: DiskId) -> Result<Self> {
-        let Some(processes) = storage_processes(target)? else {
-            return Ok(Self::Admin(target.api()?));
+    pub(in crate::command) fn of(cluster: &Cluster, disk: DiskId) -> Result<Self> {
+        let Some(processes) = storage_processes(cluster)? else {
+            return Ok(Self::Admin(cluster.api()?));
         };
         let mut processes = processes.into_iter();
         let process = processes.find(|process| process.disks.contains(&disk));
@@ -79,7 +79,7 @@ impl DiskServer {
             format!("there is no {disk}; list the disks with `strongroom disk ls`")
         })?;
         let node = process.node;
-        Self::at(target, process).or_else(|error| match target.api() {
+        Self::at(cluster, process).or_else(|error| match cluster.api() {
             Ok(admin) => {
                 eprintln!("strongroom: {error:#}; asking the profile's admin address instead");
                 Ok(Self::Admin(admin))
@@ -89,9 +89,9 @@ impl DiskServer {
     }
 
     /// This storage server, if it answers.
-    pub(in crate::command) fn at(target: &Target, process: StorageProcessInfo) -> Result<Self> {
+    pub(in crate::command) fn at(cluster: &Cluster, process: StorageProcessInfo) -> Result<Self> {
         let address = process.reachable_address()?;
-        let profile = target.profile()?;
+        let profile = cluster.connection_file()?;
         let process = StorageProcess {
             credentials: credentials(&profile.operator, &profile.operator, &profile.ca)?,
             node: process.node,
@@ -183,12 +183,12 @@ impl StorageProcess {
 
 /// Every storage server that has disks. None if the profile names no metadata servers.
 pub(in crate::command) fn storage_processes(
-    target: &Target,
+    cluster: &Cluster,
 ) -> Result<Option<Vec<StorageProcessInfo>>> {
-    if target.profile()?.metadata.is_empty() {
+    if cluster.connection_file()?.metadata.is_empty() {
         return Ok(None);
     }
-    let (slots, servers) = ask_metadata(target, async |servers: &RemoteMetadata| {
+    let (slots, servers) = cluster.ask(async |servers: &RemoteMetadata| {
         let slots = AdminService::slots(servers).await;
         let slots = slots.context("asking which server has which disk")?;
         let all = AdminService::servers(servers).await;

@@ -17,8 +17,7 @@ mod state;
 mod steps;
 mod toml_reader;
 
-use super::client::admin_client::Target;
-use super::client::metadata_client::ask_metadata;
+use super::client::cluster::Cluster;
 use super::{health, write_json, write_line};
 use anyhow::{Context, Result};
 use description::ClusterDescription;
@@ -33,7 +32,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
-    target: Target,
+    target: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -119,11 +118,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
 }
 
 /// What would keep the cluster from being restored: now, or after its ring key is replaced.
-fn recovery_warnings(target: &Target, replaces_ring_key: bool) -> Result<Vec<String>> {
+fn recovery_warnings(target: &Cluster, replaces_ring_key: bool) -> Result<Vec<String>> {
     if !target.file().exists() {
         return Ok(Vec::new());
     }
-    let status = ask_metadata(target, super::recovery::ask_status)?;
+    let status = target.ask(super::recovery::ask_status)?;
     let warnings = status.iter().flat_map(crate::admin::recovery::warnings);
     let mut warnings: Vec<String> = warnings.map(|warning| warning.to_string()).collect();
     if replaces_ring_key
@@ -138,7 +137,7 @@ fn recovery_warnings(target: &Target, replaces_ring_key: bool) -> Result<Vec<Str
     Ok(warnings)
 }
 
-fn make_plan(file: &Path, target: &Target) -> Result<(ClusterDescription, plan::Plan)> {
+fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan::Plan)> {
     let wanted = read(file)?;
     let state = state::read(target, &wanted).context("asking the cluster what there is")?;
     let plan = plan::plan(&wanted, state.as_ref());

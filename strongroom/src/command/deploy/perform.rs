@@ -1,10 +1,9 @@
 //! Does the steps of a plan, by the same commands as an operator does them by hand.
 
 use super::steps::{Action, Input, NUMBER, Step};
-use crate::cluster_profile::ClusterProfile;
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::write_line;
+use crate::connection_file::ConnectionFile;
 use crate::files::{self, FileAccess};
 use anyhow::{Context, Result, ensure};
 use client::RemoteMetadata;
@@ -24,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Does all steps. Stops at the first that fails; what was done is not in the next plan. `again` says
 /// how to go on then.
-pub(super) fn perform(steps: &[Step], target: &Target, again: &str) -> Result<()> {
+pub(super) fn perform(steps: &[Step], target: &Cluster, again: &str) -> Result<()> {
     let mut joined = None;
     for (index, step) in steps.iter().enumerate() {
         write_line(&format!("{}/{} {}", index + 1, steps.len(), step.about))?;
@@ -35,7 +34,11 @@ pub(super) fn perform(steps: &[Step], target: &Target, again: &str) -> Result<()
 }
 
 /// `joined` is the number of the last server that has joined.
-pub(super) fn do_step(action: &Action, target: &Target, joined: &mut Option<String>) -> Result<()> {
+pub(super) fn do_step(
+    action: &Action,
+    target: &Cluster,
+    joined: &mut Option<String>,
+) -> Result<()> {
     match action {
         Action::Here(arguments) => {
             let number = joined.as_deref().unwrap_or(NUMBER);
@@ -76,9 +79,9 @@ pub(super) fn do_step(action: &Action, target: &Target, joined: &mut Option<Stri
             ..
         } => fetch_operator(shell, print, admin, target),
         Action::SetAdmin(gateways) => {
-            let profile = ClusterProfile {
+            let profile = ConnectionFile {
                 admin: gateways.clone(),
-                ..target.profile()?
+                ..target.connection_file()?
             };
             profile.write(target.file())
         }
@@ -86,7 +89,7 @@ pub(super) fn do_step(action: &Action, target: &Target, joined: &mut Option<Stri
 }
 
 /// Runs a command of this program, and returns what it prints.
-fn run_here(arguments: &[&str], target: &Target) -> Result<Zeroizing<Vec<u8>>> {
+fn run_here(arguments: &[&str], target: &Cluster) -> Result<Zeroizing<Vec<u8>>> {
     let program = std::env::current_exe().context("finding this program")?;
     let mut command = Command::new(program);
     command.args(arguments).arg("--cluster").arg(target.file());
@@ -145,7 +148,7 @@ pub(super) fn stream_there(
     }
 }
 
-fn fetch_operator(shell: &str, print: &str, admin: &HostAddress, target: &Target) -> Result<()> {
+fn fetch_operator(shell: &str, print: &str, admin: &HostAddress, target: &Cluster) -> Result<()> {
     let profile = std::path::absolute(target.file())?;
     let folder = profile.parent().unwrap_or(Path::new("/"));
     files::make_folder(folder)?;
@@ -156,9 +159,9 @@ fn fetch_operator(shell: &str, print: &str, admin: &HostAddress, target: &Target
         Ok(file)
     };
     let theirs = run_there(shell, &format!("{print}profile.toml"), &[])?;
-    let theirs: ClusterProfile =
+    let theirs: ConnectionFile =
         toml::from_slice(&theirs).context("reading the server's profile.toml")?;
-    let found = ClusterProfile {
+    let found = ConnectionFile {
         ca: fetch("ca.pem", FileAccess::Public)?,
         operator: fetch("operator.pem", FileAccess::Private)?,
         admin: vec![admin.clone()],
@@ -167,9 +170,7 @@ fn fetch_operator(shell: &str, print: &str, admin: &HostAddress, target: &Target
     found.write(&profile)?;
     let began = Instant::now();
     loop {
-        let asked = ask_metadata(target, async |servers: &RemoteMetadata| {
-            Ok(servers.members().await?)
-        });
+        let asked = target.ask(async |servers: &RemoteMetadata| Ok(servers.members().await?));
         match asked {
             Ok(_) => return Ok(()),
             Err(error) if began.elapsed() > START_TIMEOUT => {

@@ -17,8 +17,7 @@ use super::{perform, plan, state, warn};
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::recovery_key::key_text;
 use crate::backup::source::{BackupSource, OpenedBackup};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::{health, restore, restore_report, write_line};
 use crate::date::{date, now};
 use crate::files;
@@ -64,7 +63,7 @@ pub(super) struct Options {
     minutes: u64,
 }
 
-pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Target) -> Result<()> {
+pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Cluster) -> Result<()> {
     ensure!(
         !target.json,
         "this command reports its steps as text, and has no --json"
@@ -114,7 +113,7 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Targe
         return write_line("nothing was changed");
     }
 
-    let known = target.profile()?.metadata.into_iter();
+    let known = target.connection_file()?.metadata.into_iter();
     let known: Vec<String> = known
         .map(|(id, address)| format!("{id}={address}"))
         .collect();
@@ -151,7 +150,7 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Targe
 fn is_restored(
     wanted: &ClusterDescription,
     source: &BackupSource,
-    target: &Target,
+    target: &Cluster,
 ) -> Result<bool> {
     let mut running = Vec::new();
     for machine in wanted
@@ -173,9 +172,7 @@ fn is_restored(
     if running.is_empty() {
         return Ok(false);
     }
-    let held = ask_metadata(target, async |servers: &RemoteMetadata| {
-        Ok(servers.held().await?)
-    });
+    let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?));
     if held
         .ok()
         .flatten()
@@ -229,7 +226,7 @@ fn group_tables(storage: &[Server<'_>], ca: &str) -> Result<BTreeSet<Vec<u8>>> {
 }
 
 /// The folder of the operator's profile.
-fn operator_folder(target: &Target) -> Result<PathBuf> {
+fn operator_folder(target: &Cluster) -> Result<PathBuf> {
     let profile = std::path::absolute(target.file())?;
     let folder = profile.parent().unwrap_or(Path::new("/"));
     files::make_folder(folder)?;
@@ -349,7 +346,7 @@ fn make_first(first: Server<'_>, transfer: Transfer, let_all_in: bool) -> Result
 
 /// Starts the restored server, and makes its operator the one of the profile. The operator's earlier files get another
 /// name: the old servers would need them.
-fn start_first(first: Server<'_>, target: &Target, folder: &Path) -> Result<()> {
+fn start_first(first: Server<'_>, target: &Cluster, folder: &Path) -> Result<()> {
     first.service(&first.commands.start)?;
     let ending = format!(".before-restore-{}", now()?.0 / 1000);
     for file in [target.file().to_owned(), folder.join("operator.pem")] {

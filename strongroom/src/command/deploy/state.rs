@@ -2,8 +2,7 @@
 
 use super::description::{ClusterDescription, Machine, ports};
 use crate::admin::status::ClusterStatus;
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -72,11 +71,11 @@ impl ClusterState {
 }
 
 /// The cluster of the operator's profile. `None`: there is no profile, and so no cluster yet.
-pub(super) fn read(target: &Target, wanted: &ClusterDescription) -> Result<Option<ClusterState>> {
+pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Option<ClusterState>> {
     if !target.file().exists() {
         return Ok(None);
     }
-    let (servers, members, slots) = ask_metadata(target, async |servers: &RemoteMetadata| {
+    let (servers, members, slots) = target.ask(async |servers: &RemoteMetadata| {
         let all = AdminService::servers(servers).await;
         let all = all.context("asking for the servers")?;
         let members = servers.members().await;
@@ -87,7 +86,7 @@ pub(super) fn read(target: &Target, wanted: &ClusterDescription) -> Result<Optio
     let folders = folders(target);
     let mut state = ClusterState {
         members: members.iter().map(|member| member.node).collect(),
-        admin: target.profile()?.admin,
+        admin: target.connection_file()?.admin,
         ..ClusterState::default()
     };
     for server in servers.into_iter().filter(|server| !server.removed) {
@@ -116,7 +115,7 @@ pub(super) fn read(target: &Target, wanted: &ClusterDescription) -> Result<Optio
 }
 
 /// The folder of each disk. Only gateways know it, so there is none before the first one runs.
-fn folders(target: &Target) -> BTreeMap<DiskId, String> {
+fn folders(target: &Cluster) -> BTreeMap<DiskId, String> {
     let status = target
         .api()
         .and_then(|api| api.get::<ClusterStatus>("/status"));

@@ -1,7 +1,6 @@
 //! The buckets in which copies of what `strongroom destroy begin` deletes stay readable.
 
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use serde_json::{Value, json};
@@ -19,8 +18,8 @@ pub(super) struct FoundCopies {
 }
 
 /// Searches for the copies of these targets.
-pub(super) fn find(cluster: &Target, targets: &[DestructionTarget]) -> Result<FoundCopies> {
-    ask_metadata(cluster, async |servers: &RemoteMetadata| {
+pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<FoundCopies> {
+    cluster.ask(async |servers: &RemoteMetadata| {
         let mut found = FoundCopies {
             holders: Vec::new(),
             unknown: UNKNOWN_COPIES,

@@ -1,9 +1,8 @@
 //! What `strongroom destroy begin` deletes first. It is found by name, and counted before anybody is asked.
 
 use crate::command::bucket::{all_buckets, data_set_versions};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, all_names};
-use crate::command::client::metadata_client::ask_metadata;
 use crate::command::deploy::quoted;
 use crate::command::downtime::exact_duration;
 use crate::command::output::display::{date, size, table};
@@ -107,11 +106,11 @@ impl Selection {
     }
 
     /// Finds everything that is named, in the order in which it is deleted.
-    pub(super) fn find(&self, target: &Target) -> Result<Vec<DestructionTarget>> {
+    pub(super) fn find(&self, cluster: &Cluster) -> Result<Vec<DestructionTarget>> {
         if self.is_empty() {
             return Ok(Vec::new());
         }
-        let api = target.api()?;
+        let api = cluster.api()?;
         let buckets = all_buckets(&api)?;
         let named = || {
             buckets
@@ -123,7 +122,7 @@ impl Selection {
             whole.push(bucket.find(named())?);
         }
         if let Some(label) = &self.label {
-            let wanted = label.resolve(|| all_names(target))?;
+            let wanted = label.resolve(|| all_names(cluster))?;
             let covered = buckets.iter().filter(|bucket| bucket.label == wanted);
             let before = whole.len();
             whole.extend(covered.map(|bucket| (bucket.id, bucket.name.clone())));
@@ -174,14 +173,14 @@ pub(super) struct DeletionPlans(Vec<(DestructionTarget, DeletionPlan)>);
 
 /// Counts what would be deleted after the waiting time.
 pub(super) fn count(
-    target: &Target,
+    cluster: &Cluster,
     targets: &[DestructionTarget],
     after_ms: u64,
 ) -> Result<DeletionPlans> {
     if targets.is_empty() {
         return Ok(DeletionPlans(Vec::new()));
     }
-    let counted = ask_metadata(target, async |servers: &RemoteMetadata| {
+    let counted = cluster.ask(async |servers: &RemoteMetadata| {
         let mut counted = Vec::new();
         for target in targets {
             let plan = count_one(servers, target, after_ms).await;

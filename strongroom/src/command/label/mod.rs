@@ -3,9 +3,8 @@
 mod file;
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
+use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, all_names};
-use crate::command::client::metadata_client::ask_metadata;
 use crate::command::output::display::table;
 use crate::command::output::json_text::write_json_with_names;
 use anyhow::{Context, Result};
@@ -20,7 +19,7 @@ use types::{Label, LabelCatalogue};
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
     #[command(subcommand)]
     action: Action,
 }
@@ -47,13 +46,13 @@ enum Action {
 
 /// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
-    let Options { target, action } = options;
+    let Options { cluster, action } = options;
     match action {
-        Action::Load { file, dry_run } => load(&target, &file, dry_run),
+        Action::Load { file, dry_run } => load(&cluster, &file, dry_run),
         Action::Ls => {
-            let names = all_names(&target)?;
+            let names = all_names(&cluster)?;
             let entries: Vec<&LabelEntry> = names.entries().collect();
-            match (target.json, entries.is_empty()) {
+            match (cluster.json, entries.is_empty()) {
                 (true, _) => write_json(&entries),
                 (false, true) => {
                     write_line("labels have no names yet; load some: strongroom label load FILE")
@@ -62,10 +61,10 @@ pub(crate) fn run(options: Options) -> Result<()> {
             }
         }
         Action::Show { label } => {
-            let names = all_names(&target)?;
+            let names = all_names(&cluster)?;
             let label = label.resolve(|| Ok(names.clone()))?;
             let entries = entries_of(&names, &label);
-            if target.json {
+            if cluster.json {
                 let shown = json!({ "label": label, "entries": entries });
                 return write_json_with_names(&shown, &names);
             }
@@ -108,17 +107,17 @@ fn entry_table(entries: &[&LabelEntry]) -> String {
     table(&rows)
 }
 
-fn load(target: &Target, path: &Path, dry_run: bool) -> Result<()> {
+fn load(cluster: &Cluster, path: &Path, dry_run: bool) -> Result<()> {
     let new = file::read(path)?;
     let entries: Vec<LabelEntry> = new.entries().cloned().collect();
-    let present = all_names(target)?;
-    let guarded = review(target, entries.clone()).context("comparing the names")?;
+    let present = all_names(cluster)?;
+    let guarded = review(cluster, entries.clone()).context("comparing the names")?;
     let changes = changes(&present, &new);
     let loaded = match dry_run || changes.is_empty() {
         true => None,
-        false => Some(send(target, entries).context("loading the names")?),
+        false => Some(send(cluster, entries).context("loading the names")?),
     };
-    if target.json {
+    if cluster.json {
         return write_json(&json!({
             "changes": changes,
             "two_operators": guarded,
@@ -133,7 +132,7 @@ fn load(target: &Target, path: &Path, dry_run: bool) -> Result<()> {
         (None, true) => "nothing was changed; one operator can load these names".to_owned(),
         (None, false) => "nothing was changed; two operators have to load these names".to_owned(),
         (Some(LabelLoad::Loaded), _) => "the names are loaded".to_owned(),
-        (Some(LabelLoad::Waiting { .. }), _) if target.profile()?.metadata.is_empty() => {
+        (Some(LabelLoad::Waiting { .. }), _) if cluster.connection_file()?.metadata.is_empty() => {
             "nothing was changed: this needs two operators, and `strongroom dev` has one".to_owned()
         }
         (Some(LabelLoad::Waiting { .. }), _) => format!(
@@ -146,23 +145,19 @@ fn load(target: &Target, path: &Path, dry_run: bool) -> Result<()> {
 }
 
 /// Asks the metadata servers, or the `strongroom dev` that runs them.
-fn review(target: &Target, entries: Vec<LabelEntry>) -> Result<Vec<GuardedChange>> {
-    if target.profile()?.metadata.is_empty() {
-        return target.api()?.post("/labels/review", &entries);
+fn review(cluster: &Cluster, entries: Vec<LabelEntry>) -> Result<Vec<GuardedChange>> {
+    if cluster.connection_file()?.metadata.is_empty() {
+        return cluster.api()?.post("/labels/review", &entries);
     }
-    ask_metadata(target, async |servers: &RemoteMetadata| {
-        Ok(servers.review_labels(entries.clone()).await?)
-    })
+    cluster.ask(async |servers: &RemoteMetadata| Ok(servers.review_labels(entries.clone()).await?))
 }
 
 /// As [`review`].
-fn send(target: &Target, entries: Vec<LabelEntry>) -> Result<LabelLoad> {
-    if target.profile()?.metadata.is_empty() {
-        return target.api()?.post("/labels", &entries);
+fn send(cluster: &Cluster, entries: Vec<LabelEntry>) -> Result<LabelLoad> {
+    if cluster.connection_file()?.metadata.is_empty() {
+        return cluster.api()?.post("/labels", &entries);
     }
-    ask_metadata(target, async |servers: &RemoteMetadata| {
-        Ok(servers.load_labels(entries.clone()).await?)
-    })
+    cluster.ask(async |servers: &RemoteMetadata| Ok(servers.load_labels(entries.clone()).await?))
 }
 
 /// A line for each entry that differs.

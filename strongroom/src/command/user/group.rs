@@ -1,7 +1,8 @@
 //! `strongroom user group`: groups of users.
 
 use super::super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target, percent_encode};
+use crate::command::client::admin_client::{AdminClient, percent_encode};
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use clap::Subcommand;
@@ -39,7 +40,7 @@ pub(crate) enum Action {
 }
 
 /// Runs the command.
-pub(crate) fn run(api: &AdminClient, target: &Target, action: Action) -> Result<()> {
+pub(crate) fn run(api: &AdminClient, cluster: &Cluster, action: Action) -> Result<()> {
     match action {
         Action::Add { name } => {
             api.begin("/user-groups", &json!({ "name": name }))
@@ -47,26 +48,26 @@ pub(crate) fn run(api: &AdminClient, target: &Target, action: Action) -> Result<
             let next = format!(
                 "added group {name}; give it a policy with `strongroom user policy set --group {name}`"
             );
-            write_done(target.json, "added", &name, &next)
+            write_done(cluster.json, "added", &name, &next)
         }
-        Action::Ls => list(target, api.get("/user-groups")?),
+        Action::Ls => list(cluster, api.get("/user-groups")?),
         Action::Rm { name } => {
             api.delete(&format!("/user-groups/{}", percent_encode(&name)))
                 .with_context(|| format!("removing group {name}"))?;
             let text = format!("removed group {name}");
-            write_done(target.json, "removed", &name, &text)
+            write_done(cluster.json, "removed", &name, &text)
         }
         Action::Join { group, user } => {
             api.put(&member(&group, &user), &())
                 .with_context(|| format!("adding user {user} to group {group}"))?;
             let text = format!("user {user} is in group {group} now");
-            write_done(target.json, "joined", &group, &text)
+            write_done(cluster.json, "joined", &group, &text)
         }
         Action::Leave { group, user } => {
             api.delete(&member(&group, &user))
                 .with_context(|| format!("removing user {user} from group {group}"))?;
             let text = format!("user {user} is not in group {group} any more");
-            write_done(target.json, "left", &group, &text)
+            write_done(cluster.json, "left", &group, &text)
         }
     }
 }
@@ -76,8 +77,8 @@ fn member(group: &str, user: &str) -> String {
     format!("/user-groups/{group}/members/{user}")
 }
 
-fn list(target: &Target, groups: Vec<UserGroup>) -> Result<()> {
-    if target.json {
+fn list(cluster: &Cluster, groups: Vec<UserGroup>) -> Result<()> {
+    if cluster.json {
         return write_json(&groups);
     }
     let mut rows = vec![["NAME", "SINCE", "MEMBERS"].map(str::to_owned).to_vec()];

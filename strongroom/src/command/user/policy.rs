@@ -1,7 +1,8 @@
 //! `strongroom user policy`: policies of users and groups.
 
 use super::super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, Target, percent_encode};
+use crate::command::client::admin_client::{AdminClient, percent_encode};
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use clap::Subcommand;
@@ -62,13 +63,13 @@ impl Holder {
 }
 
 /// Runs the command.
-pub(crate) fn run(api: &AdminClient, target: &Target, action: Action) -> Result<()> {
+pub(crate) fn run(api: &AdminClient, cluster: &Cluster, action: Action) -> Result<()> {
     match action {
         Action::Set { holder, name, file } => {
             let document = read(&file)?;
             api.put(&holder.path_of(&name), &document)
                 .with_context(|| format!("setting policy {name}"))?;
-            done(target, "set", &name)
+            done(cluster, "set", &name)
         }
         Action::Get { holder, name } => {
             let policies: Vec<HeldPolicy> = api.get(&holder.path())?;
@@ -76,16 +77,16 @@ pub(crate) fn run(api: &AdminClient, target: &Target, action: Action) -> Result<
             let found = found.with_context(|| {
                 format!("there is no policy {name}: list them with `strongroom user policy ls`")
             })?;
-            match target.json {
+            match cluster.json {
                 true => write_json(&found),
                 false => write_line(found.document.trim_end()),
             }
         }
-        Action::Ls { holder } => list(target, api.get(&holder.path())?),
+        Action::Ls { holder } => list(cluster, api.get(&holder.path())?),
         Action::Rm { holder, name } => {
             api.delete(&holder.path_of(&name))
                 .with_context(|| format!("removing policy {name}"))?;
-            done(target, "removed", &name)
+            done(cluster, "removed", &name)
         }
     }
 }
@@ -102,12 +103,12 @@ fn read(file: &Path) -> Result<String> {
     crate::files::read_text(file)
 }
 
-fn done(target: &Target, what: &str, name: &str) -> Result<()> {
-    write_done(target.json, what, name, &format!("{what} policy {name}"))
+fn done(cluster: &Cluster, what: &str, name: &str) -> Result<()> {
+    write_done(cluster.json, what, name, &format!("{what} policy {name}"))
 }
 
-fn list(target: &Target, policies: Vec<HeldPolicy>) -> Result<()> {
-    if target.json {
+fn list(cluster: &Cluster, policies: Vec<HeldPolicy>) -> Result<()> {
+    if cluster.json {
         return write_json(&policies);
     }
     let mut rows = vec![

@@ -108,7 +108,7 @@ service! {
         #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: then covered)]
         fn buckets_named(name: BucketName) -> Vec<Bucket>;
         /// All buckets, in the order of their names.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: then covered)]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: then covered)]
         fn buckets() -> Vec<Bucket>;
 
         /// Checks whether a body fits into the quotas now, before any of it is received. `QuotaExceeded` if it does
@@ -214,7 +214,7 @@ service! {
                scope: own_request(request.request), write(request.bucket))]
         fn set_bucket_setting(request: SetBucketSetting) -> ();
         /// The document of a setting of a bucket. `None`: it is not set. Linearizable.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: read(bucket))]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: read(bucket))]
         fn bucket_setting(bucket: BucketId, kind: BucketSetting) -> Option<String>;
 
         /// A named key, for the objects of a bucket. Linearizable.
@@ -260,7 +260,7 @@ service! {
                scope: own_request(request.request), write(request.bucket))]
         fn drop_dataset(request: DropDataset) -> ();
         /// The data set versions of a bucket, the oldest first. Linearizable.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: read(bucket))]
         fn datasets(bucket: BucketId) -> Vec<Dataset>;
         /// The next page of the signed list of a data set version, as [`ListLine`]s. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(dataset))]
@@ -272,7 +272,7 @@ service! {
         fn bucket_report(request: BucketReport) -> BucketReportPage;
 
         /// The cluster's feature level. Every server runs a build that knows it. Linearizable.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: none)]
         fn feature_level() -> u32;
     }
 }

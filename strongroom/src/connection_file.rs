@@ -11,7 +11,7 @@ use types::HostAddress;
 /// The addresses of a cluster, and the certificate of its operator.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ClusterProfile {
+pub(crate) struct ConnectionFile {
     /// Admin addresses, of which commands use the first one that answers. Without any, only commands that ask the
     /// metadata servers work.
     #[serde(default, skip_serializing_if = "Vec::is_empty", with = "one_or_more")]
@@ -25,7 +25,7 @@ pub(crate) struct ClusterProfile {
     pub(crate) metadata: BTreeMap<String, HostAddress>,
 }
 
-impl ClusterProfile {
+impl ConnectionFile {
     /// Writes the profile.
     pub(crate) fn write(&self, path: &Path) -> Result<()> {
         files::write(path, toml::to_string(self)?.as_bytes(), FileAccess::Public)
@@ -104,7 +104,7 @@ mod tests {
             ("admin = \"gateway1.example.org:9001\"\n", 1),
         ] {
             let text = format!("{line}{rest}");
-            let profile: ClusterProfile = toml::from_str(&text).unwrap();
+            let profile: ConnectionFile = toml::from_str(&text).unwrap();
             assert_eq!(profile.admin.len(), count, "{text}");
             assert_eq!(toml::to_string(&profile).unwrap(), text);
         }
@@ -113,7 +113,7 @@ mod tests {
             "admin = [\"here\"]\n",
             "admin = 9001\n",
         ] {
-            let refused = toml::from_str::<ClusterProfile>(&format!("{wrong}{rest}"));
+            let refused = toml::from_str::<ConnectionFile>(&format!("{wrong}{rest}"));
             assert!(refused.is_err(), "{wrong}");
         }
     }

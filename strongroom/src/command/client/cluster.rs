@@ -1,7 +1,6 @@
 //! Calls of an operator's commands to the metadata servers of the cluster.
 
-use super::admin_client::Target;
-use crate::cluster_profile::ClusterProfile;
+use crate::connection_file::ConnectionFile;
 use crate::files;
 use crate::metadata_connection::connect_metadata;
 use crate::role::credentials;
@@ -9,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use ca::{CertificateRequest, Credentials, Identity, PeerCertificate, Role};
 use client::{MetadataRouter, RemoteMetadata};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 use types::NodeId;
 use types::wire::EnrolmentService;
@@ -16,32 +16,51 @@ use types::wire::EnrolmentService;
 /// An operator's certificate is renewed when it is valid for less than this.
 pub(in crate::command) const RENEW_BELOW: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// Connects to the metadata servers, and lets `ask` call them. Then it renews the operator's certificate if that is
-/// due, and updates the addresses in the profile.
-pub(in crate::command) fn ask_metadata<T>(
-    target: &Target,
-    ask: impl AsyncFnOnce(&RemoteMetadata) -> Result<T>,
-) -> Result<T> {
-    crate::role::block_on(async {
-        let (profile, credentials, servers) = connect(target).await?;
-        let answer = ask(&servers).await?;
-        keep_current(target, profile, &credentials, &servers).await;
-        Ok(answer)
-    })
+/// The cluster of a command, and how the answer is printed.
+#[derive(clap::Args)]
+pub(crate) struct Cluster {
+    /// The cluster's profile.toml, as `strongroom dev` writes it into its data folder
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        env = "STRONGROOM_CLUSTER",
+        default_value = "strongroom-data/profile.toml"
+    )]
+    pub(super) cluster: PathBuf,
+    /// Print the answer as JSON
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
+}
+
+impl Cluster {
+    /// Connects to the metadata servers, and lets `ask` call them. Then it renews the operator's certificate if that is
+    /// due, and updates the addresses in the profile.
+    pub(in crate::command) fn ask<T>(
+        &self,
+        ask: impl AsyncFnOnce(&RemoteMetadata) -> Result<T>,
+    ) -> Result<T> {
+        crate::role::block_on(async {
+            let (profile, credentials, servers) = connect(self).await?;
+            let answer = ask(&servers).await?;
+            keep_current(self, profile, &credentials, &servers).await;
+            Ok(answer)
+        })
+    }
 }
 
 /// Connects to the metadata servers in the profile. Returns it, and the operator's certificate, too.
-async fn connect(target: &Target) -> Result<(ClusterProfile, Credentials, RemoteMetadata)> {
-    let profile = target.profile()?;
+async fn connect(cluster: &Cluster) -> Result<(ConnectionFile, Credentials, RemoteMetadata)> {
+    let profile = cluster.connection_file()?;
     let credentials = credentials(&profile.operator, &profile.operator, &profile.ca)?;
-    let servers = connect_as(target, &profile, &credentials)?;
+    let servers = connect_as(cluster, &profile, &credentials)?;
     Ok((profile, credentials, servers))
 }
 
 /// Connects to the metadata servers in the profile with this certificate.
 pub(in crate::command) fn connect_as(
-    target: &Target,
-    profile: &ClusterProfile,
+    cluster: &Cluster,
+    profile: &ConnectionFile,
     credentials: &Credentials,
 ) -> Result<RemoteMetadata> {
     ensure!(
@@ -54,15 +73,15 @@ pub(in crate::command) fn connect_as(
         let id: NodeId = id.parse().context("reading the profile")?;
         addresses.insert(id, address.clone());
     }
-    let written_in = format!("[metadata] of {}", target.file().display());
+    let written_in = format!("[metadata] of {}", cluster.file().display());
     connect_metadata(credentials, cluster, &addresses, &written_in)
 }
 
 /// Renews the operator's certificate if that is due, and updates the profile. A failure is only printed: the command
 /// itself has succeeded.
 async fn keep_current(
-    target: &Target,
-    profile: ClusterProfile,
+    cluster: &Cluster,
+    profile: ConnectionFile,
     credentials: &Credentials,
     servers: &RemoteMetadata,
 ) {
@@ -70,14 +89,14 @@ async fn keep_current(
         let operator = profile.operator.display();
         eprintln!("strongroom: {operator} expires soon and was not renewed: {error:#}");
     }
-    if let Err(error) = update_profile(target, profile, &servers.0) {
+    if let Err(error) = update_profile(cluster, profile, &servers.0) {
         eprintln!("strongroom: the metadata servers in the profile were not updated: {error:#}");
     }
 }
 
 /// Renews the operator's certificate. Only commands can do it: no process of the operator runs all the time.
 async fn renew_operator(
-    profile: &ClusterProfile,
+    profile: &ConnectionFile,
     credentials: &Credentials,
     servers: &RemoteMetadata,
 ) -> Result<()> {
@@ -93,8 +112,8 @@ async fn renew_operator(
 
 /// Writes the present metadata servers into the profile: the ones in it may be gone when the next command runs.
 fn update_profile(
-    target: &Target,
-    profile: ClusterProfile,
+    cluster: &Cluster,
+    profile: ConnectionFile,
     servers: &MetadataRouter,
 ) -> Result<()> {
     let listed = servers.member_addresses();
@@ -104,9 +123,9 @@ fn update_profile(
     if metadata.is_empty() || metadata == profile.metadata {
         return Ok(());
     }
-    ClusterProfile {
+    ConnectionFile {
         metadata,
         ..profile
     }
-    .write(target.file())
+    .write(cluster.file())
 }
