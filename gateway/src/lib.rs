@@ -43,11 +43,11 @@ mod text;
 mod xml;
 
 pub use admin::health::{DrainSignal, HealthServer};
-pub use admin::policy_check::{PolicyCheck, PolicyFinding, has_own_policy};
+pub use admin::policy_check::{CHANGED_AT_LEVEL, PolicyCheck, PolicyFinding, has_own_policy};
 pub use admin::{
     AddedNode, AdminApi, AdminError, AdminOperations, CheckRequest, GroupCount, IssuedKey,
     MetricsRecorder, NO_METADATA_SERVERS, RemoveOrphansRequest, ReplaceRequest, ReplacementDisk,
-    ScrubRequest, StatusReporter, metric_help,
+    ScrubRequest, StatusReporter, check_user_policy, explain_refusal, metric_help,
 };
 pub use auth::authenticator::Authenticator;
 pub use auth::identity_keys::{IdentityProvider, IdentityProviderError};

@@ -1,4 +1,4 @@
-//! `profile.toml`: how the commands of an operator reach the cluster.
+//! The connection file, `profile.toml`: how the commands of an operator reach the cluster.
 
 use crate::files::{self, FileAccess};
 use anyhow::{Context, Result};
@@ -12,30 +12,27 @@ use types::HostAddress;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ConnectionFile {
-    /// Admin addresses, of which commands use the first one that answers. Without any, only commands that ask the
-    /// metadata servers work.
+    /// Admin addresses of servers of any role. One that answers is enough to find the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty", with = "one_or_more")]
     pub(crate) admin: Vec<HostAddress>,
     /// The certificate of the cluster's authority.
     pub(crate) ca: PathBuf,
     /// The operator's key and certificate in one PEM file.
     pub(crate) operator: PathBuf,
-    /// Addresses of metadata servers, by id. The profile of `strongroom dev` has none.
+    /// Addresses of metadata servers, by id. Commands keep them up to date.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) metadata: BTreeMap<String, HostAddress>,
 }
 
 impl ConnectionFile {
-    /// Writes the profile.
     pub(crate) fn write(&self, path: &Path) -> Result<()> {
         files::write(path, toml::to_string(self)?.as_bytes(), FileAccess::Public)
     }
 
-    /// Reads a profile.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let text = fs::read_to_string(path).with_context(|| {
             format!(
-                "reading {}; name the profile of your cluster with --cluster FILE",
+                "reading {}; name the connection file of your cluster with --cluster FILE",
                 path.display()
             )
         })?;
@@ -93,9 +90,9 @@ mod one_or_more {
 mod tests {
     use super::*;
 
-    /// A profile has any number of admin addresses. What is not an address is refused.
+    /// A connection file has any number of admin addresses. What is not an address is refused.
     #[test]
-    fn a_profile_names_one_address_or_several() {
+    fn a_file_names_one_address_or_several() {
         let rest = "ca = \"ca.pem\"\noperator = \"operator.pem\"\n";
         for (line, count) in [
             ("", 0),
@@ -104,9 +101,9 @@ mod tests {
             ("admin = \"gateway1.example.org:9001\"\n", 1),
         ] {
             let text = format!("{line}{rest}");
-            let profile: ConnectionFile = toml::from_str(&text).unwrap();
-            assert_eq!(profile.admin.len(), count, "{text}");
-            assert_eq!(toml::to_string(&profile).unwrap(), text);
+            let file: ConnectionFile = toml::from_str(&text).unwrap();
+            assert_eq!(file.admin.len(), count, "{text}");
+            assert_eq!(toml::to_string(&file).unwrap(), text);
         }
         for wrong in [
             "admin = \"here\"\n",

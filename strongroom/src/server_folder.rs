@@ -14,7 +14,7 @@
 //! backups/           its backups of the metadata, unless its configuration names another folder
 //! before-restore-*/  a metadata server that was here before a restore
 //! begun              the server has had a log: if the log is missing, it was lost
-//! operator.pem, profile.toml   of the first server: certificate and profile of the first operator
+//! operator.pem, profile.toml   of the first server: certificate and connection file of the first operator
 //! certificates/      certificates of operators and monitors that were made here, until the cluster knows them
 //! ```
 
@@ -73,7 +73,7 @@ impl ServerFolder {
         self.0.join("operator.pem")
     }
 
-    pub(crate) fn profile(&self) -> PathBuf {
+    pub(crate) fn connection_file(&self) -> PathBuf {
         self.0.join("profile.toml")
     }
 
@@ -164,7 +164,7 @@ impl ServerFolder {
             self.certificate(),
             self.ca(),
             self.operator(),
-            self.profile(),
+            self.connection_file(),
         ];
         let parts: Vec<_> = parts.iter().filter(|part| part.exists()).collect();
         if parts.is_empty() {

@@ -422,7 +422,16 @@ impl Processes {
     pub fn disks_of(&self, index: usize) -> Result<Vec<u64>> {
         let output = self.storage_command(index, &["disk", "ls", "--json"])?;
         let disks: Vec<Value> = serde_json::from_slice(&output.stdout)?;
-        let ids = disks.iter().map(|disk| disk["disk"].as_u64());
+        let home = self.folder.join(storage(index));
+        let is_own = |disk: &&Value| {
+            disk["folder"]
+                .as_str()
+                .is_some_and(|folder| Path::new(folder).starts_with(&home))
+        };
+        let ids = disks
+            .iter()
+            .filter(is_own)
+            .map(|disk| disk["disk"].as_u64());
         ids.collect::<Option<_>>().context("disks without ids")
     }
 

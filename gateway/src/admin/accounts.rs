@@ -272,6 +272,12 @@ impl AdminFailure {
     }
 }
 
+/// What the admin API says of a refusal, with what to do next. `None` if it has nothing to add.
+pub fn explain_refusal(error: &MetadataError) -> Option<String> {
+    let (status, _, message) = AdminFailure::Service(error.clone()).describe();
+    status.is_client_error().then_some(message)
+}
+
 fn describe_policy_refusal(refusal: PolicyRefusal) -> (StatusCode, &'static str, String) {
     let (status, error) = match refusal {
         PolicyRefusal::NoSuchGroup => (StatusCode::NOT_FOUND, "NoSuchGroup"),

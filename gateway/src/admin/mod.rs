@@ -6,6 +6,7 @@
 //! GET /metrics   Prometheus text
 //! GET /status    JSON
 //! GET /events    the part of the status about withheld events
+//! GET /metadata-servers   {ID: ADDRESS}: where the metadata servers listen
 //! /users, /keys                               users and access keys (see `accounts`)
 //! /kms-keys                                   named keys (see `named_keys`)
 //! /labels                                     names of labels (see `labels`)
@@ -43,17 +44,19 @@ use http_body_util::{BodyExt, Full};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use types::TenantId;
 use types::wire::origin::{Origins, RequestOrigin};
 use types::wire::{AccountService, UsageService};
+use types::{HostAddress, NodeId, TenantId};
 
-pub use accounts::{AdminError, IssuedKey};
+pub use accounts::{AdminError, IssuedKey, explain_refusal};
 pub use metric_descriptions::metric_help;
 pub use operations::{
     AddedNode, AdminOperations, CheckRequest, GroupCount, NO_METADATA_SERVERS,
     RemoveOrphansRequest, ReplaceRequest, ReplacementDisk, ScrubRequest,
 };
+pub use policies::check_user_policy;
 
 /// What a process reports about itself.
 pub trait StatusReporter: Send + Sync + 'static {
@@ -70,6 +73,10 @@ pub trait StatusReporter: Send + Sync + 'static {
     /// The part of the status that only this process knows if it is a gateway: the events that it withholds.
     fn withheld_events(&self) -> serde_json::Value {
         serde_json::Value::Array(Vec::new())
+    }
+    /// Where the metadata servers listen. So the address of any server leads a command to them.
+    fn metadata_servers(&self) -> BTreeMap<NodeId, HostAddress> {
+        BTreeMap::new()
     }
 }
 
@@ -245,6 +252,7 @@ fn status_router(report: Arc<dyn StatusReporter>) -> Router {
         .route("/metrics", get(metrics))
         .route("/status", get(status))
         .route("/events", get(withheld_events))
+        .route("/metadata-servers", get(metadata_servers))
         .with_state(report)
 }
 
@@ -269,6 +277,10 @@ async fn withheld_events(State(report): State<Arc<dyn StatusReporter>>) -> Json<
     Json(report.withheld_events())
 }
 
+async fn metadata_servers(State(report): State<Arc<dyn StatusReporter>>) -> Response {
+    Json(report.metadata_servers()).into_response()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -277,7 +289,7 @@ mod tests {
     use ca::{Authority, Identity};
     use http_body_util::BodyExt;
     use tower::ServiceExt;
-    use types::{ClusterId, NodeId};
+    use types::ClusterId;
 
     struct FakeReport(Result<(), String>);
 
@@ -326,6 +338,7 @@ mod tests {
             ("GET", "/metrics", 200, 200),
             ("GET", "/status", 200, 200),
             ("GET", "/scrub", 200, 200),
+            ("GET", "/metadata-servers", 200, 200),
             ("POST", "/scrub", 403, 415),
             ("POST", "/disks/4/replace", 403, 409),
             ("POST", "/nodes", 403, 409),

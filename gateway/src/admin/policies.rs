@@ -87,15 +87,22 @@ async fn policies(
     Ok(Json(shared.accounts.policies(kind.named(holder)).await?))
 }
 
+/// Checks the policy of a user or a group before it is stored. The metadata servers do not read policies.
+///
+/// # Errors
+/// `Malformed`, with the reason.
+pub fn check_user_policy(document: &str) -> Result<(), MetadataError> {
+    let parsed = Policy::parse_new(document, PolicyKind::User).map(drop);
+    parsed.map_err(|error| MetadataError::Malformed(format!("not a policy: {error}")))
+}
+
 async fn set_policy(
     State(shared): State<AccountsState>,
     Path((kind, holder, name)): Path<(HolderKind, String, String)>,
     body: Result<Json<String>, JsonRejection>,
 ) -> AdminResult<StatusCode> {
     let Json(document) = body?;
-    if let Err(error) = Policy::parse_new(&document, PolicyKind::User) {
-        return Err(MetadataError::Malformed(format!("not a policy: {error}")).into());
-    }
+    check_user_policy(&document)?;
     let change = PolicyChange::SetPolicy {
         holder: kind.named(holder),
         name,

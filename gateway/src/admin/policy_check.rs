@@ -5,7 +5,7 @@
 //! ```
 //!
 //! It changes nothing. The answer has findings and no documents, because a bucket's policy can contain names of objects.
-//! The command fills the same [`PolicyCheck`] by itself if the gateways are of an earlier build.
+//! The command fills the same [`PolicyCheck`] by itself.
 
 use super::accounts::{AdminFailure, forbid_caching};
 use super::datasets::bucket_failure;
@@ -26,7 +26,7 @@ use types::wire::metadata::{Bucket, BucketSetting, MetadataError};
 use types::wire::policies::{HeldPolicy, PolicyHolder};
 
 /// The feature level of the release whose changes [`FindingKind::Changes`] describes.
-const CHANGED_AT_LEVEL: u32 = 8;
+pub const CHANGED_AT_LEVEL: u32 = 8;
 
 /// What a review of stored policies has found.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -273,8 +273,8 @@ impl RemoteDisks {
     fn refuse<T: Send + 'static>(&self, disk: DiskId) -> BoxFuture<'_, Result<T, String>> {
         let why = match self.0.node_of_disk(disk) {
             Some(node) => format!(
-                "{disk} is in {node}, and a gateway cannot change it. `strongroom disk` asks {node} itself if the profile \
-                 names the metadata servers"
+                "{disk} is in {node}, and a gateway cannot change it. `strongroom disk` asks {node} itself: check that it runs. \
+                 If it was revoked, choose another storage server with --server"
             ),
             None => format!("there is no {disk}; list the disks with `strongroom disk ls`"),
         };

@@ -13,6 +13,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join, join3};
 use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusReporter};
 use metadata::raft::RaftNode;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use storage_node::upkeep::UpkeepWorker;
 use tokio::time::timeout;
@@ -24,6 +25,9 @@ use types::{ClusterId, HostAddress, NodeId, Profile};
 
 /// The state of the metadata servers in this process.
 pub(crate) type MetadataStates = Box<dyn Fn() -> Vec<MetadataStatus> + Send + Sync>;
+
+pub(crate) type MetadataServerAddresses =
+    Box<dyn Fn() -> BTreeMap<NodeId, HostAddress> + Send + Sync>;
 
 /// The profile that a cluster reports before it has groups. Nothing is coded with it.
 const DEFAULT_PROFILE: &str = "4+2";
@@ -37,6 +41,8 @@ pub(crate) struct Report {
     /// How new buckets are coded, as last known.
     pub(crate) profile: Mutex<Profile>,
     pub(crate) metadata: Option<MetadataStates>,
+    /// Where the metadata servers listen, for commands that know only this server.
+    pub(crate) metadata_servers: MetadataServerAddresses,
     /// None in a metadata server, which knows no disks.
     pub(crate) disks: Option<DiskSources>,
     pub(crate) metrics: MetricsRecorder,
@@ -83,6 +89,7 @@ impl Report {
             profile: self.known_profile(None),
             metadata: metadata.unwrap_or_default(),
             disks: Vec::new(),
+            all_disks: None,
             health: None,
             upkeep: UpkeepStatus::default(),
             encryption: self.encryption.map(str::to_owned),
@@ -104,6 +111,7 @@ impl Report {
         status.profile = self.known_profile(table.as_ref());
         status.refused = self.upload_refusal(table.as_ref(), status.profile, all_disks);
         status.health = health;
+        status.all_disks = others;
         if let Some(keeper) = &sources.keeper {
             status.upkeep = keeper.totals().into();
         }
@@ -179,6 +187,12 @@ impl Report {
             }
         }
     }
+}
+
+/// The members, as one of them knows them.
+pub(crate) fn member_addresses(node: Arc<RaftNode>) -> MetadataServerAddresses {
+    let parse = |(id, address): (u64, String)| Some((NodeId::new(id), address.parse().ok()?));
+    Box::new(move || node.membership().1.into_iter().filter_map(parse).collect())
 }
 
 fn ensure_member(node: &RaftNode) -> Result<()> {
@@ -273,6 +287,10 @@ impl StatusReporter for Report {
     fn withheld_events(&self) -> serde_json::Value {
         serde_json::json!(self.withheld())
     }
+
+    fn metadata_servers(&self) -> BTreeMap<NodeId, HostAddress> {
+        (self.metadata_servers)()
+    }
 }
 
 /// The address at which anybody can ask whether a process is ready, if one is configured.
@@ -317,7 +335,7 @@ impl HealthEndpoint {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hyper::body::Bytes;
+    use bytes::Bytes;
     use tokio::time::Instant;
     use types::shard::ChunkDescription;
     use types::wire::calls::{Call, RemoteServices, Transport};
@@ -377,6 +395,7 @@ mod tests {
             role: "storage".to_owned(),
             profile: Mutex::new("4+2".parse().unwrap()),
             metadata: None,
+            metadata_servers: Box::new(BTreeMap::new),
             disks: Some(DiskSources {
                 listed: Arc::new(OneDisk(disk)),
                 all: None,

@@ -19,8 +19,11 @@ pub(crate) struct ClusterStatus {
     pub(crate) profile: Profile,
     /// The metadata servers in the process that answers.
     pub(crate) metadata: Vec<MetadataStatus>,
-    /// Every admitted disk. Empty if a metadata server answers.
+    /// Every admitted disk. A storage server lists its own here, and a metadata server none.
     pub(crate) disks: Vec<DiskReport>,
+    /// Every admitted disk, if a storage server answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) all_disks: Option<Vec<DiskReport>>,
     /// How safe the data is. None while the metadata servers do not answer, and if one of them is asked for the status.
     pub(crate) health: Option<ClusterHealth>,
     /// The repairs that run.
@@ -145,9 +148,37 @@ pub(crate) fn disk_json(disk: &DiskReport) -> Value {
 }
 
 impl ClusterStatus {
+    /// Whether a gateway has answered, or a storage server that has asked the others.
+    pub(crate) fn knows_all_disks(&self) -> bool {
+        self.encryption.is_some() || self.all_disks.is_some()
+    }
+
+    /// This status with all disks that its server knows, and with what only an earlier answer has.
+    pub(crate) fn completing(mut self, earlier: Option<Self>) -> Self {
+        let is_complete = self.knows_all_disks();
+        if let Some(all) = &mut self.all_disks {
+            self.disks = std::mem::take(all);
+        }
+        if let Some(earlier) = earlier {
+            if !earlier.metadata.is_empty() {
+                self.metadata = earlier.metadata;
+            }
+            if !is_complete {
+                self.disks.extend(earlier.disks);
+                self.disks.sort_by_key(|report| report.disk);
+                self.disks.dedup_by_key(|report| report.disk);
+                self.health = self.health.or(earlier.health);
+            }
+        }
+        self
+    }
+
     /// The status for programs.
     pub(crate) fn json(&self) -> Value {
         let mut value = json!(self);
+        if let Some(fields) = value.as_object_mut() {
+            fields.remove("all_disks");
+        }
         value["disks"] = self.disks.iter().map(disk_json).collect();
         value["whole"] = self.is_whole().into();
         value["warnings"] = json!(self.recovery().map(recovery::warnings).unwrap_or_default());
@@ -163,7 +194,7 @@ impl ClusterStatus {
         let readable = match &self.health {
             Some(health) => health.tolerates.is_none_or(|spare| spare >= 0),
             // A metadata server lists no disks, and does not know.
-            None => self.disks.is_empty(),
+            None => self.disks.is_empty() && self.refused.is_none(),
         };
         let serve = self.metadata.iter().all(|server| server.stopped.is_none());
         readable && serve && self.serving() == self.disks.len()
@@ -180,7 +211,10 @@ impl ClusterStatus {
 impl ClusterStatus {
     fn write_safety(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(health) = &self.health else {
-            return writeln!(f, "data     unknown: the metadata servers do not answer");
+            return match self.disks.iter().any(DiskReport::is_readable) {
+                true => writeln!(f, "data     unknown: the metadata servers do not answer"),
+                false => writeln!(f, "data     unknown: no disk can be read"),
+            };
         };
         match health.tolerates {
             None => writeln!(f, "data     none stored")?,
@@ -232,7 +266,9 @@ impl fmt::Display for ClusterStatus {
             writeln!(f, "crypto   AES-256-GCM by {library}")?;
         }
         if self.disks.is_empty() {
-            writeln!(f, "disks    unknown to this server; ask a gateway")?;
+            let why = self.refused.as_deref();
+            let why = why.unwrap_or("no storage server or gateway reports any");
+            writeln!(f, "disks    unknown: {why}")?;
         } else {
             writeln!(
                 f,
@@ -312,6 +348,7 @@ mod tests {
                 stopped: None,
             }],
             disks: vec![DiskReport::unavailable(DiskId::new(4), DiskState::Serving)],
+            all_disks: None,
             health: Some(ClusterHealth {
                 tolerates: Some(0),
                 repairs: Vec::new(),

@@ -3,7 +3,7 @@
 
 use super::destroy::begin_command;
 use super::downtime::readable_duration;
-use super::key::user_name;
+use super::user::user_name;
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, names_at};
@@ -30,7 +30,7 @@ pub(super) enum Action {
     },
     /// Show or set how many operators must approve an access key at another label than level 0
     Rule {
-        /// 1 or 2; it takes two operators to go back to 1
+        /// 1 or 2; a return to 1 takes two operators
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=2))]
         operators: Option<u32>,
     },

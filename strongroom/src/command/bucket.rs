@@ -2,16 +2,17 @@
 
 use super::quota::{self, QuotaArgs, row};
 use super::{bucket_release, relabel, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, percent_encode};
 use crate::command::client::cluster::Cluster;
-use crate::command::client::label_names::{LabelArg, shown_names};
+use crate::command::client::label_names::{LabelArg, names_at};
 use crate::command::output::display;
 use crate::command::output::json_text::write_json_with_names;
 use anyhow::{Context, Result, bail};
+use client::RemoteMetadata;
 use serde_json::{Value, json};
 use types::wire::accounts::User;
 use types::wire::metadata::{Bucket, Dataset};
-use types::wire::usage::{BucketKeyVersions, BucketUsage, LifecycleUsage, Quota};
+use types::wire::usage::{BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder};
+use types::wire::{AccountService, MetadataService, UsageService};
 use types::{BucketId, BucketName};
 
 #[derive(clap::Args)]
@@ -53,7 +54,7 @@ enum Action {
         #[arg(long)]
         id: Option<BucketId>,
     },
-    /// Give a bucket another label. If others may read it then, a second operator runs the same within a day
+    /// Give a bucket another label. If more people may then read it, a second operator must run the same command within a day
     Relabel {
         /// The name
         #[arg(value_parser = bucket_name)]
@@ -64,7 +65,7 @@ enum Action {
         /// The id, as `bucket stat` shows it, if buckets at several labels have this name
         #[arg(long)]
         id: Option<BucketId>,
-        /// Why; needed if others may read the bucket then
+        /// The reason; required if more people may then read the bucket
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -82,42 +83,56 @@ enum Action {
     },
 }
 
-/// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
-    let api = cluster.api()?;
+    cluster.ask(async |servers: &RemoteMetadata| act(servers, cluster.json, action).await)
+}
+
+async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()> {
     match action {
-        Action::Ls => list(&api, &cluster).context("listing the buckets"),
-        Action::Stat { name } => {
-            stat(&api, &cluster, &name).with_context(|| format!("reading bucket {name}"))
+        Action::Ls => list(servers, json).await.context("listing the buckets"),
+        Action::Stat { name } => stat(servers, json, &name)
+            .await
+            .with_context(|| format!("reading bucket {name}")),
+        Action::Quota { name, id, change } => {
+            let bucket = QuotaHolder::Bucket(find_bucket(servers, &name, id).await?.bucket.id);
+            let quota = servers.set_quota(bucket, change.to_change()).await;
+            let quota = quota.with_context(|| format!("setting the quota of bucket {name}"))?;
+            quota::write_quota(json, &format!("bucket {name}"), &quota)
         }
-        Action::Quota { name, id, change } => set(&api, &cluster, &name, id, &change)
-            .with_context(|| format!("setting the quota of bucket {name}")),
-        Action::RotateKey { name, id } => rotate(&api, &cluster, &name, id)
-            .with_context(|| format!("replacing the key of bucket {name}")),
+        Action::RotateKey { name, id } => {
+            let of = find_bucket(servers, &name, id).await?;
+            let key = servers.rotate_key(of.bucket.id, of.key.present).await;
+            let key = key.with_context(|| format!("replacing the key of bucket {name}"))?;
+            match json {
+                true => write_json(&key),
+                false => write_line(&format!("bucket {name}: key {}", key_versions_text(&key))),
+            }
+        }
         Action::Relabel {
             name,
             label,
             id,
             reason,
-        } => find_bucket(&api, &name, id)
-            .and_then(|of| relabel::run(&cluster, &of.bucket, &label, reason))
-            .with_context(|| format!("changing the label of bucket {name}")),
-        Action::Release { name: None, .. } => bucket_release::run(&cluster, all_buckets(&api)?),
-        Action::Release {
-            name: Some(name),
-            id,
-            ..
-        } => find_bucket(&api, &name, id)
-            .with_context(|| format!("finding bucket {name}"))
-            .and_then(|of| bucket_release::run(&cluster, vec![of.bucket])),
+        } => {
+            let bucket = find_bucket(servers, &name, id).await?.bucket;
+            let relabelled = relabel::run(servers, json, &bucket, &label, reason).await;
+            relabelled.with_context(|| format!("changing the label of bucket {name}"))
+        }
+        Action::Release { name, id, .. } => {
+            let buckets = match name {
+                Some(name) => vec![find_bucket(servers, &name, id).await?.bucket],
+                None => all_buckets(servers).await?,
+            };
+            bucket_release::run(servers, json, buckets).await
+        }
     }
 }
 
-fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
-    let buckets: Vec<BucketUsage> = api.get("/buckets")?;
-    let (owners, names) = (OwnerNames::ask(api), shown_names(api));
-    if cluster.json {
+async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
+    let buckets = servers.bucket_usages(None).await?;
+    let (owners, names) = (OwnerNames(servers.users().await?), names_at(servers).await?);
+    if json {
         return write_json_with_names(&owners.to_json(&buckets), &names);
     }
     let heading = [
@@ -151,34 +166,22 @@ fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
         .try_for_each(|line| write_line(&line))
 }
 
-fn stat(api: &AdminClient, cluster: &Cluster, name: &BucketName) -> Result<()> {
-    let buckets = buckets_named(api, name)?;
-    let (owners, names) = (OwnerNames::ask(api), shown_names(api));
-    let versions = |of: &BucketUsage| data_set_versions(api, &of.bucket);
-    if cluster.json {
-        let mut values = owners.to_json(&buckets);
-        for (value, of) in values.iter_mut().zip(&buckets) {
-            value["datasets"] = json!(versions(of));
-        }
-        return write_json_with_names(&values, &names);
-    }
-    let table = |of: &BucketUsage| {
+async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result<()> {
+    let buckets = buckets_named(servers, name).await?;
+    let (owners, names) = (OwnerNames(servers.users().await?), names_at(servers).await?);
+    let (mut values, mut tables) = (owners.to_json(&buckets), Vec::new());
+    for (value, of) in values.iter_mut().zip(&buckets) {
+        let versions = servers.datasets(of.bucket.id).await?;
+        value["datasets"] = json!(versions);
         let label = names.text(&of.bucket.label);
-        let table = table(of, owners.name(&of.bucket), &label);
-        let versions = match versions(of) {
-            Some(versions) => versions.iter().map(version_text).collect(),
-            None => vec!["data set versions are unknown".to_owned()],
-        };
-        [vec![table], versions].concat().join("\n")
-    };
-    let tables: Vec<String> = buckets.iter().map(table).collect();
-    write_line(&tables.join("\n\n"))
-}
-
-/// The data set versions of a bucket. `None`: the gateway does not tell them, like earlier builds.
-pub(super) fn data_set_versions(api: &AdminClient, bucket: &Bucket) -> Option<Vec<Dataset>> {
-    api.get(&format!("/buckets/{}/datasets", bucket.id.get()))
-        .ok()
+        let mut lines = vec![table(of, owners.name(&of.bucket), &label)];
+        lines.extend(versions.iter().map(version_text));
+        tables.push(lines.join("\n"));
+    }
+    match json {
+        true => write_json_with_names(&values, &names),
+        false => write_line(&tables.join("\n\n")),
+    }
 }
 
 /// `corpus--v3, 2026-01-31 02:00 UTC, keeps 34.5 GiB`.
@@ -197,11 +200,6 @@ fn version_text(version: &Dataset) -> String {
 struct OwnerNames(Vec<User>);
 
 impl OwnerNames {
-    /// If the server does not list users, ids are shown.
-    fn ask(api: &AdminClient) -> Self {
-        Self(api.get("/users").unwrap_or_default())
-    }
-
     /// The owner's name, or the id if it is unknown.
     fn name<'a>(&'a self, bucket: &'a Bucket) -> &'a str {
         let owner = self.0.iter().find(|user| user.id == bucket.owner);
@@ -259,41 +257,6 @@ fn lifecycle_text(lifecycle: &LifecycleUsage) -> String {
     format!("{finished}, {removed} removed, {bytes} deleted")
 }
 
-fn set(
-    api: &AdminClient,
-    cluster: &Cluster,
-    name: &BucketName,
-    id: Option<BucketId>,
-    change: &QuotaArgs,
-) -> Result<()> {
-    let bucket = find_bucket(api, name, id)?.bucket.id.get();
-    let path = format!("/buckets/{bucket}/quota");
-    let quota: Quota = api.put_for_answer(&path, &change.to_change())?;
-    if cluster.json {
-        return write_json(&quota);
-    }
-    write_line(&format!(
-        "bucket {name}: quota {}",
-        quota::quota_text(&quota)
-    ))
-}
-
-fn rotate(
-    api: &AdminClient,
-    cluster: &Cluster,
-    name: &BucketName,
-    id: Option<BucketId>,
-) -> Result<()> {
-    let of = find_bucket(api, name, id)?;
-    let path = format!("/buckets/{}/key", of.bucket.id.get());
-    let asked = serde_json::json!({ "from": of.key.present });
-    let key: BucketKeyVersions = api.put_for_answer(&path, &asked)?;
-    if cluster.json {
-        return write_json(&key);
-    }
-    write_line(&format!("bucket {name}: key {}", key_versions_text(&key)))
-}
-
 /// The present version and older ones that are still needed: `2 (1 is still in use)`.
 fn key_versions_text(key: &BucketKeyVersions) -> String {
     let BucketKeyVersions { present, older } = key;
@@ -308,9 +271,13 @@ fn key_versions_text(key: &BucketKeyVersions) -> String {
     }
 }
 
-/// Finds one bucket.
-fn find_bucket(api: &AdminClient, name: &BucketName, id: Option<BucketId>) -> Result<BucketUsage> {
-    let mut buckets = buckets_named(api, name)?;
+async fn find_bucket(
+    servers: &RemoteMetadata,
+    name: &BucketName,
+    id: Option<BucketId>,
+) -> Result<BucketUsage> {
+    let found = buckets_named(servers, name).await;
+    let mut buckets = found.with_context(|| format!("finding bucket {name}"))?;
     if let Some(id) = id {
         buckets.retain(|of| of.bucket.id == id);
     }
@@ -325,16 +292,15 @@ fn find_bucket(api: &AdminClient, name: &BucketName, id: Option<BucketId>) -> Re
     }
 }
 
-/// All buckets.
-pub(super) fn all_buckets(api: &AdminClient) -> Result<Vec<Bucket>> {
-    let buckets: Vec<BucketUsage> = api.get("/buckets").context("listing the buckets")?;
+pub(super) async fn all_buckets(servers: &RemoteMetadata) -> Result<Vec<Bucket>> {
+    let buckets = servers.bucket_usages(None).await;
+    let buckets = buckets.context("listing the buckets")?;
     Ok(buckets.into_iter().map(|of| of.bucket).collect())
 }
 
 /// All buckets of a name. Fails if there is none.
-fn buckets_named(api: &AdminClient, name: &BucketName) -> Result<Vec<BucketUsage>> {
-    let path = format!("/buckets?name={}", percent_encode(name.as_str()));
-    let buckets: Vec<BucketUsage> = api.get(&path)?;
+async fn buckets_named(servers: &RemoteMetadata, name: &BucketName) -> Result<Vec<BucketUsage>> {
+    let buckets = servers.bucket_usages(Some(name.clone())).await?;
     if buckets.is_empty() {
         bail!("there is no bucket of that name; list them with `strongroom bucket ls`");
     }

@@ -1,32 +1,30 @@
 //! `strongroom bucket release`: opens buckets again that a restore has left open to their owners alone.
 
 use super::{write_json, write_line};
-use crate::command::client::cluster::Cluster;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use serde_json::json;
 use types::wire::Recovery;
 use types::wire::metadata::Bucket;
 
-/// Releases those of the buckets that are closed. It asks the metadata servers, so that the audit names the operator.
-pub(super) fn run(cluster: &Cluster, mut buckets: Vec<Bucket>) -> Result<()> {
+/// Releases those of the buckets that are closed.
+pub(super) async fn run(
+    servers: &RemoteMetadata,
+    json: bool,
+    mut buckets: Vec<Bucket>,
+) -> Result<()> {
     buckets.retain(|bucket| bucket.owner_only);
-    if !buckets.is_empty() {
-        cluster.ask(async |servers: &RemoteMetadata| {
-            for Bucket { id, name, .. } in &buckets {
-                let released = servers.release_restored_bucket(*id).await;
-                released.with_context(|| format!("releasing bucket {name}"))?;
-            }
-            Ok(())
-        })?;
+    for Bucket { id, name, .. } in &buckets {
+        let released = servers.release_restored_bucket(*id).await;
+        released.with_context(|| format!("releasing bucket {name}"))?;
     }
-    if cluster.json {
+    if json {
         let named = |bucket: &Bucket| json!({ "name": bucket.name, "id": bucket.id });
         let released: Vec<_> = buckets.iter().map(named).collect();
         return write_json(&json!({ "released": released }));
     }
     if buckets.is_empty() {
-        return write_line("nothing was changed: no such bucket is open to its owner alone");
+        return write_line("nothing was changed: no bucket needs to be released");
     }
     buckets.iter().try_for_each(|Bucket { name, .. }| {
         write_line(&format!(

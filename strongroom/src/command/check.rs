@@ -3,8 +3,8 @@
 
 use super::{write_json, write_line};
 use crate::admin::disk_check::{CheckOutcome, CheckStatus, DiskCheckOutcome};
+use crate::command::client::admin_api::AdminApi;
 use crate::command::client::cluster::Cluster;
-use crate::command::client::storage_process::{self, DiskServer};
 use crate::command::output::display;
 use crate::command::output::progress::{self, ProgressStep, Unit};
 use anyhow::{Context, Result, bail};
@@ -57,22 +57,13 @@ pub(crate) fn run(options: Options) -> Result<()> {
 fn begin(
     cluster: &Cluster,
     request: CheckRequest,
-) -> Result<(Vec<DiskServer>, Vec<DiskCheckOutcome>)> {
-    let (mut servers, mut away) = (Vec::new(), Vec::new());
-    for process in storage_process::storage_processes(cluster)?.unwrap_or_default() {
-        let disks = process.disks.clone();
-        match DiskServer::at(cluster, process) {
-            Ok(server) => servers.push(server),
-            Err(error) => {
-                let why = format!("{error:#}");
-                let unavailable = |disk| DiskCheckOutcome::unavailable(disk, why.clone());
-                away.extend(disks.into_iter().map(unavailable));
-            }
-        }
-    }
-    if servers.is_empty() {
-        servers.push(DiskServer::Admin(cluster.api()?));
-        away.clear();
+) -> Result<(Vec<AdminApi>, Vec<DiskCheckOutcome>)> {
+    let found = cluster.disk_servers()?;
+    let servers: Vec<AdminApi> = found.answering.into_iter().map(|(api, _)| api).collect();
+    let mut away = Vec::new();
+    for (member, why) in found.away {
+        let unavailable = |disk| DiskCheckOutcome::unavailable(disk, why.clone());
+        away.extend(member.disks.into_iter().map(unavailable));
     }
     for server in &servers {
         server.begin("/check", &request)?;
@@ -81,7 +72,7 @@ fn begin(
 }
 
 /// The status of the checks on all servers, as if they were one.
-fn combined_status(servers: &[DiskServer]) -> Result<CheckStatus> {
+fn combined_status(servers: &[AdminApi]) -> Result<CheckStatus> {
     let mut all = CheckStatus {
         done: true,
         outcome: Some(CheckOutcome::default()),
@@ -104,7 +95,7 @@ fn combined_status(servers: &[DiskServer]) -> Result<CheckStatus> {
 }
 
 /// Waits until all have ended. Only a deep check has progress to show.
-fn await_end(servers: &[DiskServer]) -> Result<CheckStatus> {
+fn await_end(servers: &[AdminApi]) -> Result<CheckStatus> {
     progress::follow_progress(Unit::Shards, || {
         let checked = combined_status(servers).context("asking for the progress of the check")?;
         Ok(ProgressStep {

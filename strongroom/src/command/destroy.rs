@@ -106,7 +106,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
             let all = all(cluster)?;
             match cluster.json {
                 true => write_json(&all),
-                false if all.is_empty() => write_line("nothing was or will be destroyed"),
+                false if all.is_empty() => write_line("there are no destructions"),
                 false => write_line(&table(&rows(&all))),
             }
         }

@@ -1,9 +1,8 @@
 //! `strongroom disk`: lists disks, replaces lost ones, and takes others out of the cluster.
 
 use super::{write_json, write_line};
-use crate::admin::status::{ClusterStatus, disk_json, disk_state_text};
+use crate::admin::status::{disk_json, disk_state_text};
 use crate::command::client::cluster::Cluster;
-use crate::command::client::storage_process::DiskServer;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
@@ -33,6 +32,9 @@ enum Action {
         /// Replace it even if some objects cannot be read without it: it is lost for good
         #[arg(long)]
         lost: bool,
+        /// For a disk of a revoked server: the storage server with the empty folder
+        #[arg(long, value_name = "SERVER")]
+        server: Option<NodeId>,
     },
     /// Move a disk of a revoked server, with all its data, to the server that it was put into
     Adopt {
@@ -73,7 +75,9 @@ pub(crate) fn run(options: Options) -> Result<()> {
     let cluster = options.cluster;
     match options.action {
         Action::Ls => list(&cluster),
-        Action::Replace { disk, lost } => replace(&cluster, disk, ReplaceRequest { lost }),
+        Action::Replace { disk, lost, server } => {
+            replace(&cluster, disk, server, ReplaceRequest { lost })
+        }
         Action::Adopt { disk, server } => adopt(&cluster, disk, server),
         Action::Drain { disk, cancel } => drain(&cluster, disk, !cancel),
         Action::Remove { disk } => remove(&cluster, disk),
@@ -82,10 +86,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
 }
 
 fn list(cluster: &Cluster) -> Result<()> {
-    let status: ClusterStatus = cluster
-        .api()?
-        .get("/status")
-        .context("asking for the disks")?;
+    let status = cluster.status().context("asking for the disks")?;
     if cluster.json {
         return write_json(&status.disks.iter().map(disk_json).collect::<Vec<_>>());
     }
@@ -114,10 +115,16 @@ fn list(cluster: &Cluster) -> Result<()> {
     write_line(&display::table(&rows))
 }
 
-fn replace(cluster: &Cluster, disk: DiskId, request: ReplaceRequest) -> Result<()> {
+fn replace(
+    cluster: &Cluster,
+    disk: DiskId,
+    server: Option<NodeId>,
+    request: ReplaceRequest,
+) -> Result<()> {
     let path = format!("/disks/{}/replace", disk.get());
-    let replaced =
-        DiskServer::of(cluster, disk).and_then(|server| server.post_long(&path, &request));
+    let replaced = cluster
+        .server_of_disk(disk, server)
+        .and_then(|server| server.post(&path, &request));
     let replaced: ReplacementDisk = replaced.with_context(|| format!("replacing {disk}"))?;
     if cluster.json {
         return write_json(&replaced);
@@ -133,8 +140,7 @@ fn adopt(cluster: &Cluster, disk: DiskId, server: NodeId) -> Result<()> {
         let adopted = servers.adopt_disk(disk, server).await;
         adopted.with_context(|| format!("moving {disk} to {server}"))
     })?;
-    let next = "the disk is adopted; it serves once its folder is among the `disks` in that server's configuration, and the server \
-                was restarted";
+    let next = "the disk is adopted. Add its folder to `disks` in that server's configuration, and restart the server";
     done(cluster, disk, next)
 }
 
@@ -158,7 +164,7 @@ fn remove(cluster: &Cluster, disk: DiskId) -> Result<()> {
         removed.with_context(|| format!("removing {disk}"))
     })?;
     let next = "the disk is removed from the cluster. Once `strongroom disk ls` shows no shards on it, remove its folder from \
-                its server's configuration, and restart that server. Then the disk can be taken out";
+                its server's configuration, and restart that server. Then take the disk out";
     done(cluster, disk, next)
 }
 
@@ -173,7 +179,8 @@ fn done(cluster: &Cluster, disk: DiskId, next: &str) -> Result<()> {
 fn collect(cluster: &Cluster, disk: DiskId, orphans: u64) -> Result<()> {
     let path = format!("/disks/{}/collect", disk.get());
     let request = RemoveOrphansRequest { orphans };
-    DiskServer::of(cluster, disk)
+    cluster
+        .server_of_disk(disk, None)
         .and_then(|server| server.begin(&path, &request))
         .with_context(|| format!("removing orphaned shards from {disk}"))?;
     write_line("the shards are being removed; `strongroom disk ls` shows how many are left")

@@ -72,7 +72,7 @@ pub(super) fn run(options: Options) -> Result<()> {
                 let last = time.context("asking for the proposal")?.last;
                 if let Some(last) = last.filter(|last| last.number == number) {
                     let (is, meant) = (exact_duration(last.length_ms), exact_duration(length_ms));
-                    ensure!(is == meant, "proposal {number} is to add {is}, not {meant}");
+                    ensure!(is == meant, "proposal {number} adds {is}, not {meant}; see `strongroom metadata time status`");
                 }
                 let approved = servers.approve_downtime(number).await;
                 approved.with_context(|| format!("approving proposal {number}"))

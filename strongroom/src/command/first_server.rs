@@ -122,13 +122,13 @@ impl FirstServer<'_> {
             &operator.certificate_pem,
         )?;
         let own = (self.node.get().to_string(), options.address().clone());
-        let profile = ConnectionFile {
+        let connection = ConnectionFile {
             admin: vec![options.admin.clone()],
             ca: home.ca(),
             operator: home.operator(),
             metadata: BTreeMap::from([own]),
         };
-        profile.write(&home.profile())?;
+        connection.write(&home.connection_file())?;
         let keys = MetadataArgs {
             data: Some(home.folder().to_owned()),
             listen: Some(options.listen.clone()),
@@ -147,7 +147,10 @@ impl FirstServer<'_> {
             "run      strongroom metadata --config {}",
             config.display()
         ))?;
-        write_line(&format!("operate  --cluster {}", home.profile().display()))
+        write_line(&format!(
+            "operate  --cluster {}",
+            home.connection_file().display()
+        ))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use gateway::{AddedNode, GroupCount};
 use types::Profile;
@@ -53,15 +53,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
     }
 }
 
-/// Asks the metadata servers, or the `strongroom dev` that runs them.
 fn create_groups(cluster: &Cluster, profile: Option<Profile>) -> Result<GroupCount> {
-    if cluster.connection_file()?.metadata.is_empty() {
-        ensure!(
-            profile.is_none(),
-            "the profile of a `strongroom dev` cluster is fixed at its first start"
-        );
-        return cluster.api()?.post("/groups", &serde_json::Value::Null);
-    }
     let groups =
         cluster.ask(async |servers: &RemoteMetadata| Ok(servers.create_groups(profile).await?))?;
     Ok(GroupCount {
@@ -72,10 +64,8 @@ fn create_groups(cluster: &Cluster, profile: Option<Profile>) -> Result<GroupCou
 pub(crate) fn run_node(options: NodeOptions) -> Result<()> {
     match options.action {
         NodeAction::Add => {
-            let api = options.cluster.api()?;
-            let added: AddedNode = api
-                .post("/nodes", &serde_json::Value::Null)
-                .context("asking for an id")?;
+            let server = options.cluster.first_listed(Ok)?;
+            let added: AddedNode = server.post("/nodes", &()).context("asking for an id")?;
             if options.cluster.json {
                 return write_json(&added);
             }

@@ -5,13 +5,14 @@ use crate::admin::status::{ClusterStatus, disk_state_text};
 use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
 use std::time::{Duration, Instant};
-use types::HostAddress;
 use types::wire::AdminService;
 use types::wire::admin::MetadataMember;
 use types::wire::shard_store::DiskState;
 
 /// Between two looks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// For the list of gateways: longer than an election.
+const GATEWAYS_TIMEOUT: Duration = Duration::from_secs(15);
 /// A metadata server that has not answered the leader for so long is away.
 const SILENT_MS: u64 = 5_000;
 /// A metadata server that lacks more entries of the log has not caught up.
@@ -48,19 +49,15 @@ fn look(cluster: &Cluster) -> Result<Option<String>> {
     if let Some(doubt) = doubt_of_members(&members) {
         return Ok(Some(doubt));
     }
-    for gateway in cluster.connection_file()?.admin {
-        if let Some(doubt) = doubt_of_gateway(cluster, gateway)? {
+    for server in cluster.gateways(GATEWAYS_TIMEOUT)? {
+        let ready = server.text("/readyz");
+        ready.with_context(|| format!("asking whether {} is ready", server.address))?;
+        // Each gateway must reach every disk.
+        if let Some(doubt) = doubt_of_status(&server.get("/status")?) {
             return Ok(Some(doubt));
         }
     }
-    Ok(None)
-}
-
-fn doubt_of_gateway(cluster: &Cluster, gateway: HostAddress) -> Result<Option<String>> {
-    let api = cluster.api_at(gateway.clone())?;
-    let ready = api.text("/readyz");
-    ready.with_context(|| format!("asking whether {gateway} is ready"))?;
-    Ok(doubt_of_status(&api.get("/status")?))
+    Ok(doubt_of_status(&cluster.status()?))
 }
 
 fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {

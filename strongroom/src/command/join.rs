@@ -47,7 +47,7 @@ pub(crate) struct Options {
     /// Address to listen on for other servers: a host name or an IP address, and a port. Not for a gateway
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_LISTEN")]
     listen: Option<HostAddress>,
-    /// Where others reach it, if that is not --listen: a host name or an IP address, and a port
+    /// Where others reach it, if that is not --listen (for a gateway: --admin): a host name or an IP address, and a port
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_ADVERTISE")]
     advertise: Option<HostAddress>,
     /// Address of status, health, metrics and the operator's API
@@ -224,7 +224,16 @@ async fn enrol(
         &addresses,
         "the token",
     )?;
+    // Operators find a gateway by its admin address. A loopback address helps only if the whole cluster is on one machine.
+    let is_local = |at: &HostAddress| match at {
+        HostAddress::Ip(at) => at.ip().is_loopback(),
+        HostAddress::Name { name, .. } => name == "localhost",
+    };
+    let admin = Some(&options.admin).filter(|admin| {
+        ensure_reachable(admin).is_ok() && (!is_local(admin) || addresses.values().all(is_local))
+    });
     let address = options.advertise.as_ref().or(options.listen.as_ref());
+    let address = address.or(admin);
     let asked = EnrolRequest {
         request: request.request.clone(),
         address: address.map(ToString::to_string),

@@ -1,10 +1,10 @@
 //! `strongroom key`: access keys, which act for users. Only the command that makes a key prints its secret.
 
 use super::approval;
+use super::user::user_name;
 use super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, percent_encode};
 use crate::command::client::cluster::Cluster;
-use crate::command::client::label_names::{LabelArg, names_of, shown_names};
+use crate::command::client::label_names::{LabelArg, names_at};
 use crate::command::output::display;
 use crate::command::output::json_text::write_json_with_names;
 use crate::dev::root_user;
@@ -13,9 +13,11 @@ use clap::Subcommand;
 use client::RemoteMetadata;
 use gateway::IssuedKey;
 use serde_json::json;
-use types::wire::AdminService;
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState, is_access_key_id, is_user_name};
-use types::{Label, NodeId};
+use types::wire::accounts::{
+    AccessKeyInfo, AccessKeyState, Credential, NewAccessKey, is_access_key_id,
+};
+use types::wire::{AccountService, AdminService};
+use types::{Label, LabelCatalogue, NodeId};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -88,54 +90,74 @@ enum Action {
     },
 }
 
-/// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
-    let action = match action {
-        AnyAction::Keys(action) => action,
-        AnyAction::Approvals(action) => return approval::run(&cluster, action),
-    };
-    let api = cluster.api()?;
+    match action {
+        AnyAction::Approvals(action) => approval::run(&cluster, action),
+        AnyAction::Keys(action) => {
+            cluster.ask(async |servers: &RemoteMetadata| act(servers, cluster.json, action).await)
+        }
+    }
+}
+
+async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()> {
+    // Before a key is made: nothing may fail between that and printing its secret.
+    let names = &names_at(servers).await?;
     match action {
         Action::Add { user, label } => {
-            let label = label.resolve(|| names_of(&api))?;
-            let made = make(&api, &user, &label);
+            let made = make(servers, &user, &label.resolve(names)?).await;
             let made = made.with_context(|| format!("making an access key for user {user}"))?;
-            print_key(&api, &cluster, &made)
+            print_key(json, names, &made)
         }
         Action::Ls { user, learnt_by } => {
-            list(&api, &cluster, user, learnt_by).context("listing the access keys")
+            let keys = match learnt_by {
+                Some(gateway) => keys_learnt_by(servers, gateway).await?,
+                None => servers
+                    .keys(user)
+                    .await
+                    .context("listing the access keys")?,
+            };
+            list(json, names, keys)
         }
         Action::Rotate {
             id: Some(id),
             keep_old,
             ..
-        } => rotate(&api, &cluster, &id, keep_old),
+        } => rotate(servers, json, names, &id, keep_old).await,
         Action::Rotate {
             learnt_by,
             keep_old,
             ..
         } => {
-            let gateway = learnt_by.context("an id or a gateway is required")?;
-            rotate_learnt(&api, &cluster, gateway, keep_old)
+            let gateway = learnt_by.context("name an access key, or a gateway with --learnt-by")?;
+            rotate_learnt(servers, json, names, gateway, keep_old).await
         }
-        Action::Disable { id } => set(&api, &cluster, &id, AccessKeyState::Disabled)
+        Action::Disable { id } => set(servers, json, &id, AccessKeyState::Disabled)
+            .await
             .with_context(|| format!("disabling access key {id}")),
-        Action::Enable { id } => set(&api, &cluster, &id, AccessKeyState::Active)
+        Action::Enable { id } => set(servers, json, &id, AccessKeyState::Active)
+            .await
             .with_context(|| format!("enabling access key {id}")),
-        Action::Rm { id, dry_run } => remove(&api, &cluster, &id, dry_run)
+        Action::Rm { id, dry_run } => remove(servers, json, &id, dry_run)
+            .await
             .with_context(|| format!("removing access key {id}")),
     }
 }
 
-fn make(api: &AdminClient, user: &str, label: &Label) -> Result<IssuedKey> {
-    api.post("/keys", &json!({ "user": user, "label": label }))
+async fn make(servers: &RemoteMetadata, user: &str, label: &Label) -> Result<IssuedKey> {
+    let new = NewAccessKey {
+        user: user.to_owned(),
+        label: label.clone(),
+        given: None,
+    };
+    let Credential { key, secret, .. } = servers.add_key(new).await?;
+    Ok(IssuedKey { key, secret })
 }
 
 /// Prints a new key in the format of the AWS credentials file.
-fn print_key(api: &AdminClient, cluster: &Cluster, made: &IssuedKey) -> Result<()> {
-    if cluster.json {
-        return write_json_with_names(made, &shown_names(api));
+fn print_key(json: bool, names: &LabelCatalogue, made: &IssuedKey) -> Result<()> {
+    if json {
+        return write_json_with_names(made, names);
     }
     let IssuedKey { key, secret } = made;
     let ini = zeroize::Zeroizing::new(root_user::to_ini(&key.user, &key.id, secret));
@@ -144,20 +166,9 @@ fn print_key(api: &AdminClient, cluster: &Cluster, made: &IssuedKey) -> Result<(
     Ok(())
 }
 
-fn list(
-    api: &AdminClient,
-    cluster: &Cluster,
-    user: Option<String>,
-    learnt_by: Option<NodeId>,
-) -> Result<()> {
-    let keys: Vec<AccessKeyInfo> = match (user, learnt_by) {
-        (_, Some(gateway)) => keys_learnt_by(cluster, gateway)?,
-        (Some(user), None) => api.get(&format!("/keys?user={}", percent_encode(&user)))?,
-        (None, None) => api.get("/keys")?,
-    };
-    let names = shown_names(api);
-    if cluster.json {
-        return write_json_with_names(&keys, &names);
+fn list(json: bool, names: &LabelCatalogue, keys: Vec<AccessKeyInfo>) -> Result<()> {
+    if json {
+        return write_json_with_names(&keys, names);
     }
     let heading = ["ID", "USER", "STATE", "LABEL", "SINCE"];
     let mut rows = vec![heading.map(str::to_owned).to_vec()];
@@ -174,53 +185,59 @@ fn list(
 }
 
 /// Prints the new key before it removes the old one: the secret cannot be shown later.
-fn rotate(api: &AdminClient, cluster: &Cluster, id: &str, keep_old: bool) -> Result<()> {
+async fn rotate(
+    servers: &RemoteMetadata,
+    json: bool,
+    names: &LabelCatalogue,
+    id: &str,
+    keep_old: bool,
+) -> Result<()> {
     let rotating = || format!("rotating access key {id}");
-    let old = find(api, id).with_context(rotating)?;
-    let made = make(api, &old.user, &old.label).with_context(rotating)?;
-    print_key(api, cluster, &made)?;
+    let old = find(servers, id).await.with_context(rotating)?;
+    let made = make(servers, &old.user, &old.label).await;
+    let made = made.with_context(rotating)?;
+    print_key(json, names, &made)?;
     if keep_old {
         return Ok(());
     }
-    api.delete(&format!("/keys/{id}")).with_context(|| {
+    servers.remove_key(old.id).await.with_context(|| {
         let new = &made.key.id;
         format!("{new} was made, but {id} was not removed; remove it with `strongroom key rm {id}`")
     })
 }
 
 /// The keys whose secrets a gateway knows.
-fn keys_learnt_by(cluster: &Cluster, gateway: NodeId) -> Result<Vec<AccessKeyInfo>> {
-    cluster.ask(async |servers: &RemoteMetadata| {
-        let learnt = AdminService::learnt_keys(servers, gateway).await;
-        learnt.with_context(|| format!("asking for the access keys that {gateway} knows"))
-    })
+async fn keys_learnt_by(servers: &RemoteMetadata, gateway: NodeId) -> Result<Vec<AccessKeyInfo>> {
+    let learnt = servers.learnt_keys(gateway).await;
+    learnt.with_context(|| format!("asking for the access keys that {gateway} knows"))
 }
 
 /// Replaces every active key that a gateway knows. Prints all new keys before it removes the first old one.
-fn rotate_learnt(
-    api: &AdminClient,
-    cluster: &Cluster,
+async fn rotate_learnt(
+    servers: &RemoteMetadata,
+    json: bool,
+    names: &LabelCatalogue,
     gateway: NodeId,
     keep_old: bool,
 ) -> Result<()> {
-    let mut old = keys_learnt_by(cluster, gateway)?;
-    old.retain(|key| key.state == AccessKeyState::Active);
-    let mut made = Vec::new();
-    let mut failed = None;
-    let all = old.len();
+    let mut learnt = keys_learnt_by(servers, gateway).await?;
+    learnt.retain(|key| key.state == AccessKeyState::Active);
+    let (mut old, mut made, mut failed) = (Vec::new(), Vec::new(), None);
+    let all = learnt.len();
     // A key that two operators have not approved yet does not keep the others from being replaced.
-    old.retain(|key| match make(api, &key.user, &key.label) {
-        Ok(new) => {
-            made.push(new);
-            true
+    for key in learnt {
+        match make(servers, &key.user, &key.label).await {
+            Ok(new) => {
+                old.push(key);
+                made.push(new);
+            }
+            Err(error) => {
+                failed.get_or_insert(error.context(format!("replacing access key {}", key.id)));
+            }
         }
-        Err(error) => {
-            failed.get_or_insert(error.context(format!("replacing access key {}", key.id)));
-            false
-        }
-    });
-    if cluster.json {
-        write_json_with_names(&made, &shown_names(api))?;
+    }
+    if json {
+        write_json_with_names(&made, names)?;
     } else {
         for (old, IssuedKey { key, secret }) in old.iter().zip(&made) {
             let ini = zeroize::Zeroizing::new(root_user::to_ini(&key.user, &key.id, secret));
@@ -235,7 +252,7 @@ fn rotate_learnt(
     if !keep_old {
         for old in &old {
             let id = &old.id;
-            api.delete(&format!("/keys/{id}")).with_context(|| {
+            servers.remove_key(id.clone()).await.with_context(|| {
                 format!(
                     "{id} was replaced, but not removed; remove it with `strongroom key rm {id}`"
                 )
@@ -245,31 +262,31 @@ fn rotate_learnt(
     failed.map_or(Ok(()), Err)
 }
 
-fn set(api: &AdminClient, cluster: &Cluster, id: &str, to: AccessKeyState) -> Result<()> {
-    api.put(&format!("/keys/{id}/state"), &to)?;
-    if cluster.json {
+async fn set(servers: &RemoteMetadata, json: bool, id: &str, to: AccessKeyState) -> Result<()> {
+    servers.set_key_state(id.to_owned(), to).await?;
+    if json {
         return write_json(&json!({ "id": id, "state": to }));
     }
     write_line(&format!("access key {id} is now {}", state_text(to)))
 }
 
-fn remove(api: &AdminClient, cluster: &Cluster, id: &str, dry_run: bool) -> Result<()> {
+async fn remove(servers: &RemoteMetadata, json: bool, id: &str, dry_run: bool) -> Result<()> {
     if dry_run {
-        let AccessKeyInfo { user, .. } = find(api, id)?;
-        if cluster.json {
+        let AccessKeyInfo { user, .. } = find(servers, id).await?;
+        if json {
             return write_json(&json!({ "would_remove": id, "user": user }));
         }
         return write_line(&format!(
             "would remove access key {id} of user {user}; nothing was changed"
         ));
     }
-    api.delete(&format!("/keys/{id}"))?;
+    servers.remove_key(id.to_owned()).await?;
     let text = format!("removed access key {id}");
-    write_done(cluster.json, "removed", id, &text)
+    write_done(json, "removed", id, &text)
 }
 
-fn find(api: &AdminClient, id: &str) -> Result<AccessKeyInfo> {
-    let keys: Vec<AccessKeyInfo> = api.get("/keys")?;
+async fn find(servers: &RemoteMetadata, id: &str) -> Result<AccessKeyInfo> {
+    let keys = servers.keys(None).await?;
     match keys.into_iter().find(|key| key.id == id) {
         Some(key) => Ok(key),
         None => bail!("there is no access key of that id; list them with `strongroom key ls`"),
@@ -281,15 +298,6 @@ fn state_text(state: AccessKeyState) -> &'static str {
         AccessKeyState::Active => "active",
         AccessKeyState::Disabled => "disabled",
         _ => "unknown",
-    }
-}
-
-/// Parses the name of a user.
-pub(super) fn user_name(text: &str) -> Result<String, String> {
-    if is_user_name(text) {
-        Ok(text.to_owned())
-    } else {
-        Err("a user's name has 1 to 64 letters, digits and +=,.@_-".to_owned())
     }
 }
 

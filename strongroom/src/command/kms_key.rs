@@ -1,18 +1,18 @@
 //! `strongroom kms-key`: the keys that clients name when they encrypt objects (SSE-KMS). Nobody sees a key itself.
 
 use super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, percent_encode};
 use crate::command::client::cluster::Cluster;
-use crate::command::client::label_names::{LabelArg, names_of, shown_names};
+use crate::command::client::label_names::{LabelArg, names_at};
 use crate::command::output::display;
 use crate::command::output::json_text::write_json_with_names;
+use crate::role::DEFAULT_TENANT;
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
+use client::RemoteMetadata;
 use serde_json::json;
 use types::encryption::{MAX_KEY_NAME, is_key_name};
-use types::wire::named_keys::{
-    NamedKeyChange, NamedKeyInfo, NamedKeyState, NamedKeyUses, WAITING_DAYS,
-};
+use types::wire::AccountService;
+use types::wire::named_keys::{NamedKeyChange, NamedKeyState, NewNamedKey, WAITING_DAYS};
 use types::{BucketName, ObjectKey};
 
 /// Most objects that are named without `--json`.
@@ -65,62 +65,70 @@ enum Action {
     },
 }
 
-/// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
-    let api = cluster.api()?;
+    cluster.ask(async |servers: &RemoteMetadata| act(servers, cluster.json, action).await)
+}
+
+async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()> {
+    let change = |name: &str, change| servers.change_named_key(name.to_owned(), change);
     match action {
         Action::Add { name, label } => {
-            let label = label.resolve(|| names_of(&api))?;
-            let new = json!({ "name": name, "label": label });
-            api.begin("/kms-keys", &new)
+            let new = NewNamedKey {
+                name: name.clone(),
+                tenant: DEFAULT_TENANT,
+                label: label.resolve_at(servers).await?,
+            };
+            servers
+                .add_named_key(new)
+                .await
                 .with_context(|| format!("making the key {name}"))?;
             let text = format!("added the key {name}");
-            write_done(cluster.json, "added", &name, &text)
+            write_done(json, "added", &name, &text)
         }
-        Action::Ls => list(&api, &cluster).context("listing the keys"),
+        Action::Ls => list(servers, json).await.context("listing the keys"),
         Action::Disable { name } => {
-            change(&api, &name, NamedKeyChange::Disable)
+            change(&name, NamedKeyChange::Disable)
+                .await
                 .with_context(|| format!("disabling the key {name}"))?;
             let text = format!("the key {name} is now disabled; gateways notice it within seconds");
-            write_done(cluster.json, "disabled", &name, &text)
+            write_done(json, "disabled", &name, &text)
         }
         Action::Enable { name } => {
-            change(&api, &name, NamedKeyChange::Enable)
+            change(&name, NamedKeyChange::Enable)
+                .await
                 .with_context(|| format!("enabling the key {name}"))?;
             let text = format!("the key {name} is now active");
-            write_done(cluster.json, "enabled", &name, &text)
+            write_done(json, "enabled", &name, &text)
         }
         Action::Rm {
             name,
             dry_run: true,
             ..
-        } => show_uses(&api, &cluster, &name)
+        } => show_uses(servers, json, &name)
+            .await
             .with_context(|| format!("looking for objects that need the key {name}")),
         Action::Rm { name, days, .. } => {
             if !WAITING_DAYS.contains(&days) {
                 let (first, last) = (WAITING_DAYS.start(), WAITING_DAYS.end());
-                bail!("a key is removed after {first} to {last} days, not {days}");
+                bail!("--days is {days}; the waiting period must be {first} to {last} days");
             }
-            change(&api, &name, NamedKeyChange::Remove { days })
+            change(&name, NamedKeyChange::Remove { days })
+                .await
                 .with_context(|| format!("removing the key {name}"))?;
             let text = format!(
                 "the key {name} is disabled, and will be removed in {days} days; cancel that with \
                  `strongroom kms-key enable {name}`"
             );
-            write_done(cluster.json, "removing", &name, &text)
+            write_done(json, "removing", &name, &text)
         }
     }
 }
 
-fn change(api: &AdminClient, name: &str, change: NamedKeyChange) -> Result<()> {
-    api.put(&format!("/kms-keys/{}", percent_encode(name)), &change)
-}
-
-fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
-    let keys: Vec<NamedKeyInfo> = api.get("/kms-keys")?;
-    let names = shown_names(api);
-    if cluster.json {
+async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
+    let keys = servers.named_keys().await?;
+    let names = names_at(servers).await?;
+    if json {
         return write_json_with_names(&keys, &names);
     }
     let heading = ["NAME", "STATE", "LABEL", "SINCE"];
@@ -145,18 +153,17 @@ fn state_text(state: NamedKeyState) -> String {
     }
 }
 
-fn show_uses(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
-    let path = format!("/kms-keys/{}/uses", percent_encode(name));
+async fn show_uses(servers: &RemoteMetadata, json: bool, name: &str) -> Result<()> {
     let (mut objects, mut after) = (Vec::new(), None);
     loop {
-        let found: NamedKeyUses = api.post(&path, &json!({ "after": after }))?;
+        let found = servers.named_key_uses(name.to_owned(), after).await?;
         objects.extend(found.objects);
         after = found.next;
         if after.is_none() {
             break;
         }
     }
-    if cluster.json {
+    if json {
         return write_json(&json!({ "would_remove": name, "unreadable": objects }));
     }
     write_line(&uses_text(name, &objects))
@@ -175,7 +182,7 @@ fn uses_text(name: &str, objects: &[(BucketName, ObjectKey)]) -> String {
         let more = objects.len() - MAX_NAMED;
         lines.push(format!("  and {more} more: --json names all"));
     }
-    lines.push("unfinished uploads were not looked at; nothing was changed".to_owned());
+    lines.push("unfinished uploads were not checked; nothing was changed".to_owned());
     lines.join("\n")
 }
 

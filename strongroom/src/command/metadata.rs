@@ -39,7 +39,7 @@ enum Action {
         #[command(flatten)]
         cluster: Cluster,
     },
-    /// Make a server that has joined a member; it votes once it has caught up
+    /// Add a joined metadata server to the members; it votes once it has caught up
     Add {
         /// The server, as `strongroom join` printed it
         node: NodeId,

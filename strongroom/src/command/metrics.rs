@@ -2,17 +2,17 @@
 
 use super::write_line;
 use crate::command::client::cluster::Cluster;
-use crate::command::client::storage_process::{DiskServer, storage_processes};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use std::thread;
+use types::HostAddress;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Only metrics whose names begin like one of these
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Ask every server at the addresses of the profile, and every storage server
+    /// Ask every storage server and gateway, and every server in the connection file
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -23,42 +23,44 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(
         !options.cluster.json,
-        "metrics are in the text format of Prometheus; there is no JSON"
+        "metrics are in the text format of Prometheus, and there is no JSON; leave out --json"
     );
     if options.all {
         return write_line(&of_all(&options.cluster, &options.names)?);
     }
-    let api = options.cluster.api()?;
-    let text = api
-        .text("/metrics")
+    let text = options
+        .cluster
+        .first_listed(|server| server.text("/metrics"))
         .context("asking the cluster for its metrics")?;
     write_line(&select(&text, &options.names))
 }
 
-/// Where a server is, and how to ask it.
-type Question<'a> = (String, Box<dyn FnOnce() -> Result<String> + Send + 'a>);
-
 /// The metrics of each server below a line with its name, `# server4`, or why it does not answer.
 fn of_all(cluster: &Cluster, names: &[String]) -> Result<String> {
-    let mut questions: Vec<Question<'_>> = Vec::new();
-    for (address, api) in cluster.apis()? {
-        let ask = Box::new(move || api.text("/metrics"));
-        questions.push((address.to_string(), ask));
-    }
+    let listed = cluster.listed()?.into_iter();
+    let mut questions: Vec<_> = listed
+        .map(|server| (server.address.to_string(), Ok(server)))
+        .collect();
     // While no metadata server answers, the others still do.
-    let storage =
-        storage_processes(cluster).inspect_err(|error| eprintln!("strongroom: {error:#}"));
-    for process in storage.ok().flatten().unwrap_or_default() {
-        if !process.removed {
-            let name = process.node.to_string();
-            let ask = Box::new(|| DiskServer::at(cluster, process)?.text("/metrics"));
-            questions.push((name, ask));
+    let members = cluster
+        .members()
+        .inspect_err(|error| eprintln!("strongroom: {error:#}"));
+    for member in members.unwrap_or_default() {
+        let is_listed =
+            |at: &HostAddress| questions.iter().any(|(place, _)| *place == at.to_string());
+        // The connection file may name a gateway whose address the cluster does not know.
+        let is_asked = member
+            .address
+            .as_ref()
+            .map_or(!member.disks.is_empty(), |at| !is_listed(at));
+        if is_asked && !member.removed {
+            questions.push((member.node.to_string(), cluster.server_of(&member)));
         }
     }
     // Each is waited for at the same time: some may be away.
     let answers = thread::scope(|scope| {
         let asked = questions.into_iter();
-        let asked = asked.map(|(place, ask)| (place, scope.spawn(ask)));
+        let asked = asked.map(|(place, server)| (place, scope.spawn(|| server?.text("/metrics"))));
         let asked: Vec<_> = asked.collect();
         let answers = asked.into_iter().map(|(place, answer)| {
             let answer = answer.join().expect("asking does not panic");
@@ -66,7 +68,7 @@ fn of_all(cluster: &Cluster, names: &[String]) -> Result<String> {
         });
         answers.collect::<Vec<_>>()
     });
-    // The profile may name a storage server, too.
+    // The connection file may name a storage server, too.
     let mut servers = BTreeMap::new();
     for (place, answer) in answers {
         match answer {
@@ -87,7 +89,7 @@ fn of_all(cluster: &Cluster, names: &[String]) -> Result<String> {
 }
 
 /// The server's name, as its metrics tell it.
-fn server_name(text: &str) -> Option<&str> {
+pub(super) fn server_name(text: &str) -> Option<&str> {
     let info = text
         .lines()
         .find(|line| line.starts_with("strongroom_server_info{"))?;

@@ -1,4 +1,4 @@
-//! The operator's commands. Most connect to a running cluster with the addresses in `profile.toml`. `init` and
+//! The operator's commands. Most connect to a running cluster by a connection file (`client/`). `init` and
 //! `metadata restore` make a cluster, `deploy` makes and changes one from a file, `join` finds one by its token, and
 //! `certificate` works in a data folder.
 

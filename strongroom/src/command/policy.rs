@@ -1,25 +1,26 @@
 //! `strongroom policy check`: the stored statements that can never apply, or whose effect changes with the upgrade.
 //!
-//! A gateway of this build reviews all policies itself. The admin API of an earlier one shows only the policies of users
-//! and groups, so the command then needs a gateway's certificate for the rest, or an access key for buckets.
+//! Metadata servers of an earlier build show operators no policies, and the admin API of its gateways only those of users
+//! and groups. The command then needs a gateway's certificate for the rest, or an access key for buckets.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, is_unknown_route, percent_encode};
-use crate::command::client::cluster::Cluster;
-use crate::command::client::cluster::connect_as;
+use crate::command::client::admin_api::{AdminApi, UnknownRoute};
+use crate::command::client::cluster::{Cluster, is_role_refused};
 use crate::command::client::s3_client::S3Client;
 use crate::command::output::display;
-use crate::role::{block_on, credentials};
+use crate::role::credentials;
 use anyhow::{Context, Result};
+use ca::Role;
 use clap::Subcommand;
-use gateway::{FindingKind, PolicyCheck, PolicyFinding, has_own_policy};
+use client::RemoteMetadata;
+use gateway::{CHANGED_AT_LEVEL, FindingKind, PolicyCheck, PolicyFinding, has_own_policy};
 use reqwest::Method;
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use types::wire::MetadataService;
 use types::wire::accounts::User;
-use types::wire::metadata::{Bucket, BucketSetting};
+use types::wire::metadata::{Bucket, BucketSetting, MetadataError};
 use types::wire::policies::UserGroup;
 use types::wire::usage::BucketUsage;
 
@@ -81,29 +82,33 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
 fn check(cluster: &Cluster, options: &CheckOptions) -> Result<PolicyCheck> {
     if let Some(certificate) = &options.gateway_certificate {
         let key = options.gateway_key.as_ref().unwrap_or(certificate);
-        return block_on(check_as_gateway(cluster, certificate, key));
+        let gateway = credentials(certificate, key, &cluster.connection_file()?.ca)?;
+        return cluster.ask_as(&gateway, check_all);
     }
-    let api = cluster.api()?;
-    match api.post_long("/policies/check", &()) {
-        Err(error) if is_unknown_route(&error) => check_earlier_build(&api, options.s3),
-        answer => answer,
+    let (own, caller) = cluster.caller()?;
+    // Not `ask`, which would turn the refusal of an earlier build into advice.
+    let checked = match cluster.metadata_addresses()?.is_empty() {
+        true => None,
+        false => Some(cluster.ask_as(&own, check_all)),
+    };
+    let is_earlier =
+        |error: &anyhow::Error| caller.role == Role::Operator && is_role_refused(error);
+    match checked {
+        Some(checked) if !checked.as_ref().is_err_and(is_earlier) => checked,
+        _ => cluster.first_answer(|server| check_earlier_build(&server, options.s3)),
     }
 }
 
-/// Reads all policies from the metadata servers, as a gateway does.
-async fn check_as_gateway(
-    cluster: &Cluster,
-    certificate: &Path,
-    key: &Path,
-) -> Result<PolicyCheck> {
-    let profile = cluster.connection_file()?;
-    let servers = connect_as(
-        cluster,
-        &profile,
-        &credentials(certificate, key, &profile.ca)?,
-    )?;
-    let mut check = PolicyCheck::default();
-    check.add_accounts(&servers).await?;
+async fn check_all(servers: &RemoteMetadata) -> Result<PolicyCheck> {
+    let upgraded = match servers.feature_level().await {
+        Err(MetadataError::NoSuchCall) => false,
+        level => level? >= CHANGED_AT_LEVEL,
+    };
+    let mut check = PolicyCheck {
+        upgraded,
+        ..PolicyCheck::default()
+    };
+    check.add_accounts(servers).await?;
     for bucket in servers.buckets().await?.into_iter().filter(has_own_policy) {
         let document = servers.bucket_setting(bucket.id, BucketSetting::Policy);
         check.add_bucket(&bucket, document.await);
@@ -112,12 +117,12 @@ async fn check_as_gateway(
 }
 
 /// Reads what the admin API of an earlier build shows.
-fn check_earlier_build(api: &AdminClient, over_s3: bool) -> Result<PolicyCheck> {
+fn check_earlier_build(api: &AdminApi, over_s3: bool) -> Result<PolicyCheck> {
     let mut check = PolicyCheck::default();
     let users: Vec<User> = api.get("/users")?;
     let groups: Vec<UserGroup> = match api.get("/user-groups") {
         // Builds without groups have no policies, either.
-        Err(error) if is_unknown_route(&error) => return Ok(check),
+        Err(error) if error.is::<UnknownRoute>() => return Ok(check),
         groups => groups?,
     };
     let users = users
@@ -128,7 +133,8 @@ fn check_earlier_build(api: &AdminClient, over_s3: bool) -> Result<PolicyCheck> 
         .map(|group| ("group", group.name, group.tenant));
     let mut attached = BTreeSet::new();
     for (kind, name, tenant) in users.chain(groups) {
-        let policies = api.get(&format!("/policies/{kind}/{}", percent_encode(&name)))?;
+        // Every character of such a name may stand in a path.
+        let policies = api.get(&format!("/policies/{kind}/{name}"))?;
         check.add_held(&format!("{kind} {name}"), tenant, policies, &mut attached);
     }
     let buckets: Vec<BucketUsage> = api.get("/buckets")?;

@@ -1,6 +1,8 @@
 //! Usage and quotas in the output and the arguments of `bucket` and `tenant`.
 
+use super::{write_json, write_line};
 use crate::command::output::display::size;
+use anyhow::Result;
 use serde_json::Value;
 use types::ByteCount;
 use types::size::{GIB, KIB, MIB};
@@ -34,6 +36,14 @@ impl QuotaArgs {
             bytes: self.bytes.unwrap_or(unnamed),
             objects: self.objects.unwrap_or(unnamed),
         }
+    }
+}
+
+/// Prints the quota that a bucket or tenant now has.
+pub(super) fn write_quota(json: bool, holder: &str, quota: &Quota) -> Result<()> {
+    match json {
+        true => write_json(quota),
+        false => write_line(&format!("{holder}: quota {}", quota_text(quota))),
     }
 }
 

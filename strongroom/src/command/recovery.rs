@@ -101,7 +101,10 @@ fn new_key(options: &NewKey, as_json: bool) -> Result<()> {
         );
     }
     if let Some((needed, of)) = options.needed.zip(options.of) {
-        ensure!(needed <= of, "{needed} of {of} shares cannot come together");
+        ensure!(
+            needed <= of,
+            "--needed is {needed}, but --of makes only {of} shares; lower --needed"
+        );
         shares = share_texts(&key, needed, of);
         next = format!(
             "give each share to another person; they are not shown again. Then {needed} of them type theirs into: \

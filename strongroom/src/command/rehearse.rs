@@ -84,7 +84,10 @@ pub(super) fn run(options: &Options) -> Result<()> {
     removed.with_context(|| format!("removing {}", scratch.display()))?;
     report(options.json, &outcome)?;
     let damaged = outcome.rehearsal.damaged;
-    ensure!(damaged == 0, "{damaged} rows of the backup do not open");
+    ensure!(
+        damaged == 0,
+        "{damaged} rows of the backup do not open; try an earlier backup"
+    );
     Ok(())
 }
 

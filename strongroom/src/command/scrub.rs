@@ -1,18 +1,18 @@
 //! `strongroom scrub`: reads and verifies every shard, and shows the progress.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::AdminClient;
 use crate::command::client::cluster::Cluster;
+use crate::command::client::servers::{DiskServers, Member};
 use crate::command::output::display;
 use crate::command::output::progress::{self, ProgressStep, Unit, pace, speed};
 use anyhow::{Context, Result, bail};
-use client::{ScrubReport, UnresponsiveNode};
+use client::{BeginScrubError, ScrubReport, UnresponsiveNode};
 use gateway::ScrubRequest;
 use indicatif::HumanDuration;
 use std::fmt::Write as _;
 use std::time::Duration;
 use types::DiskId;
-use types::wire::scrub::{DiskScrubStatus, ScrubState};
+use types::wire::scrub::{DiskScrubStatus, ScrubError, ScrubState};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -38,35 +38,68 @@ enum Action {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let api = options.cluster.api()?;
     let json = options.cluster.json;
+    let servers = options.cluster.disk_servers()?;
     match options.action {
-        Action::Status => show(&scrub_report(&api)?, json),
+        Action::Status => show(&scrub_report(&servers)?, json),
         Action::Start { disk, wait } => {
-            let request = ScrubRequest { disk };
-            api.begin("/scrub", &request)
-                .context("starting the scrub")?;
-            if wait {
-                return finish(&await_end(&api, disk)?, json);
+            begin(&servers, disk).context("starting the scrub")?;
+            match (wait, json) {
+                (true, _) => finish(&await_end(&servers, disk)?, json),
+                (false, true) => show(&scrub_report(&servers)?, json),
+                (false, false) => write_line(
+                    "the scrub has started; `strongroom scrub status` shows its progress",
+                ),
             }
-            let begun = "the scrub has started; `strongroom scrub status` shows its progress";
-            if json {
-                return show(&scrub_report(&api)?, json);
-            }
-            write_line(begun)
         }
     }
 }
 
-fn scrub_report(api: &AdminClient) -> Result<ScrubReport> {
-    api.get("/scrub")
-        .context("asking for the progress of the scrub")
+fn begin(servers: &DiskServers, disk: Option<DiskId>) -> Result<()> {
+    let is_meant = |member: &Member| disk.is_none_or(|disk| member.disks.contains(&disk));
+    let mut has_begun = false;
+    for (server, member) in &servers.answering {
+        if member.as_ref().is_none_or(is_meant) {
+            server.begin("/scrub", &ScrubRequest { disk })?;
+            has_begun = true;
+        }
+    }
+    let away = servers.away.iter().map(|(member, _)| member);
+    let silent = away.filter(|member| !member.removed && is_meant(member));
+    let silent: Vec<_> = silent.map(|member| member.node).collect();
+    match disk {
+        _ if !silent.is_empty() => Err(BeginScrubError::Silent(silent).into()),
+        Some(disk) if !has_begun => Err(ScrubError::Unknown(disk).into()),
+        _ => Ok(()),
+    }
+}
+
+fn scrub_report(servers: &DiskServers) -> Result<ScrubReport> {
+    let silent = |member: &Member| UnresponsiveNode {
+        node: member.node,
+        disks: member.disks.clone(),
+    };
+    let mut all = ScrubReport::default();
+    for (server, member) in &servers.answering {
+        match (server.get::<ScrubReport>("/scrub"), member) {
+            (report, None) => return report.context("asking for the progress of the scrub"),
+            (Err(_), Some(member)) => all.silent.push(silent(member)),
+            (Ok(report), Some(member)) => all.disks.extend(member.disks.iter().map(|disk| {
+                let found = report.disks.iter().find(|scrub| scrub.disk == *disk);
+                found.map_or_else(|| DiskScrubStatus::unavailable(*disk), Clone::clone)
+            })),
+        }
+    }
+    all.silent
+        .extend(servers.away.iter().map(|(member, _)| silent(member)));
+    all.disks.sort_by_key(|scrub| scrub.disk);
+    Ok(all)
 }
 
 /// Waits until no disk runs a round that an operator asked for.
-fn await_end(api: &AdminClient, disk: Option<DiskId>) -> Result<ScrubReport> {
+fn await_end(servers: &DiskServers, disk: Option<DiskId>) -> Result<ScrubReport> {
     progress::follow_progress(Unit::Bytes, || {
-        let mut report = scrub_report(api)?;
+        let mut report = scrub_report(servers)?;
         if let Some(disk) = disk {
             report.disks.retain(|scrub| scrub.disk == disk);
             report.silent.retain(|node| node.disks.contains(&disk));
@@ -91,10 +124,14 @@ fn finish(report: &ScrubReport, json: bool) -> Result<()> {
     let ScrubReport { disks, silent } = report;
     let found: u64 = disks.iter().map(|scrub| scrub.found).sum();
     if !silent.is_empty() {
-        bail!("some servers do not answer; the state of the scrub on their disks is unknown");
+        bail!(
+            "some servers do not answer; the scrub of their disks is not reported. Start them, then run `strongroom scrub status`"
+        );
     }
     if disks.iter().any(|scrub| scrub.doing == ScrubState::Away) {
-        bail!("some disks do not serve; their scrub continues when they do");
+        bail!(
+            "some disks do not serve; their scrub continues when they serve again. `strongroom disk ls` shows why"
+        );
     }
     if found > 0 {
         bail!(

@@ -1,7 +1,7 @@
 //! `strongroom server`: lists servers, says where they stand, removes them, admits them after a restore, and revokes them.
 
 use super::{write_done, write_json, write_line};
-use crate::command::client::cluster::Cluster;
+use crate::command::client::cluster::{Cluster, is_role_refused};
 use crate::command::client::label_names::names_at;
 use crate::command::output::display::{date, key_scope, table};
 use crate::command::output::json_text::write_json_with_names;
@@ -28,11 +28,11 @@ pub(crate) struct Options {
 enum Action {
     /// List every server that was ever part of the cluster
     Ls,
-    /// Say in which rack a server stands: at most as many disks of a group as may be lost are then in one rack
+    /// Name the rack of a server. No rack then gets more disks of a group than the group can lose
     Rack {
         /// The server, as `server ls` shows it
         node: NodeId,
-        /// The rack, such as a3. Without it, the rack is not known any more
+        /// The rack, such as a3. Leave it out to remove the rack
         rack: Option<String>,
     },
     /// Remove a server and its disks for good, once nothing is stored on them
@@ -47,7 +47,7 @@ enum Action {
         nodes: Vec<NodeId>,
     },
     /// Withdraw the certificate of a lost or captured server at once and for good, and name the objects that cannot be
-    /// read without it. Its disks can go on in other servers
+    /// read without it. Other servers can adopt its disks
     Revoke {
         /// The server, as `server ls` shows it
         node: NodeId,
@@ -64,7 +64,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
             let (servers, names) = cluster.ask(async |servers: &RemoteMetadata| {
                 let all = AdminService::servers(servers).await;
                 let all = all.context("asking for the servers")?;
-                Ok((all, names_at(servers).await?))
+                match names_at(servers).await {
+                    // A monitor sees the numbers of labels.
+                    Err(error) if is_role_refused(&error) => Ok((all, LabelCatalogue::default())),
+                    names => Ok((all, names?)),
+                }
             })?;
             if cluster.json {
                 return write_json_with_names(&servers, &names);
@@ -82,7 +86,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
             })?;
             let text = match &rack {
                 Some(rack) => format!(
-                    "{node} stands in rack {rack}. Data that is stored already is spread by: strongroom rebalance start"
+                    "{node} stands in rack {rack}. To spread the data that is already stored: strongroom rebalance start"
                 ),
                 None => format!("the rack of {node} is not known"),
             };
@@ -219,7 +223,7 @@ fn revocation_text(disks: &[DiskSlots], objects: &[UnreadableObject], dry_run: b
         lines.push(format!("  and {more} more: --json names all"));
     }
     if !dry_run {
-        lines.push("the disks can go on in another server, with all their data:".to_owned());
+        lines.push("another server can adopt the disks, with all their data:".to_owned());
         let adopt = |disk: &DiskSlots| format!("  strongroom disk adopt {} SERVER", disk.disk);
         lines.extend(disks.iter().map(adopt));
         lines.push("or move their slots to other disks, where the data is rebuilt:".to_owned());

@@ -44,7 +44,7 @@ pub(super) fn signer(
     let signer = signature.verify(ca, text.as_bytes(), signed)?;
     ensure!(
         signer.role == Role::Metadata,
-        "it was signed by another server than a metadata server"
+        "its signer is not a metadata server"
     );
     Ok(signer)
 }

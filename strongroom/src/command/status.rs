@@ -1,10 +1,10 @@
-//! `strongroom status`: what a server says of the cluster.
+//! `strongroom status`: whether all data is safe, and the state of the disks.
 
 use super::{write_json, write_line};
-use crate::admin::status::ClusterStatus;
 use crate::admin::withheld_events::WithheldAt;
+use crate::command::client::admin_api::AdminApi;
 use crate::command::client::cluster::Cluster;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use std::process::ExitCode;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -17,16 +17,17 @@ pub(crate) struct Options {
 
 /// The exit code if the cluster answers, but something is missing.
 const INCOMPLETE: u8 = 3;
-/// How long the other processes in the profile may take to report their withheld events.
+/// How long the gateways may take to report their withheld events.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Prints the status. Scripts see from the exit code whether everything serves.
 pub(crate) fn run(options: Options) -> Result<ExitCode> {
-    let api = options.cluster.api()?;
-    let mut status: ClusterStatus = api
-        .get("/status")
-        .context("asking the cluster for its status")?;
-    add_withheld_events(&options.cluster, &mut status.withheld_events)?;
+    let mut status = options.cluster.status()?;
+    let gateways = match status.health {
+        Some(_) => options.cluster.gateways(OTHERS_TIMEOUT)?,
+        None => options.cluster.listed()?,
+    };
+    add_withheld_events(gateways, &mut status.withheld_events);
     if options.cluster.json {
         write_json(&status.json())?;
     } else {
@@ -38,10 +39,10 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
     })
 }
 
-/// Adds the withheld events of every gateway in the profile that answers in time. Each knows only its own.
-fn add_withheld_events(cluster: &Cluster, known: &mut Vec<WithheldAt>) -> Result<()> {
+/// Adds the withheld events of every gateway that answers in time. Each knows only its own.
+fn add_withheld_events(gateways: Vec<AdminApi>, known: &mut Vec<WithheldAt>) {
     let (sender, answers) = mpsc::channel();
-    for (_, api) in cluster.apis()? {
+    for api in gateways {
         let sender = sender.clone();
         // The thread of a silent server ends with the command.
         std::thread::spawn(move || drop(sender.send(api.get::<Vec<WithheldAt>>("/events"))));
@@ -56,5 +57,4 @@ fn add_withheld_events(cluster: &Cluster, known: &mut Vec<WithheldAt>) -> Result
     let place = |withheld: &WithheldAt| (withheld.gateway, withheld.events.target.clone());
     known.sort_by_key(place);
     known.dedup_by_key(|withheld| place(withheld));
-    Ok(())
 }

@@ -72,7 +72,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let output =
         output.unwrap_or_else(|| format!("strongroom-support-{}.tar", now.as_secs()).into());
-    ensure!(!output.exists(), "{} exists", output.display());
+    ensure!(
+        !output.exists(),
+        "{} exists; name another file with --output",
+        output.display()
+    );
     let mut bundle = vec![("about.txt".to_owned(), about(now.as_millis().try_into()?))];
     bundle.extend(answers(&cluster));
     bundle.push(("journal.txt".to_owned(), journal()));
@@ -161,7 +165,7 @@ fn configuration(folder: &Path) -> Result<Vec<(String, String)>> {
     }
     ensure!(
         !found.is_empty(),
-        "{} is not the folder of a server",
+        "{} is not the folder of a server; name the one that `init` or `join` has made",
         folder.display()
     );
     Ok(found)

@@ -3,13 +3,14 @@
 
 use super::quota::{self, QuotaArgs, row};
 use super::{write_json, write_line};
-use crate::command::client::admin_client::AdminClient;
 use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use anyhow::{Context, Result};
+use client::RemoteMetadata;
 use serde_json::{Value, json};
 use types::TenantId;
-use types::wire::usage::{Quota, TenantUsage};
+use types::wire::UsageService;
+use types::wire::usage::{QuotaHolder, TenantUsage};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -37,23 +38,27 @@ enum Action {
     },
 }
 
-/// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
-    let api = cluster.api()?;
-    match action {
-        Action::Ls => list(&api, &cluster).context("listing the tenants"),
-        Action::Stat { tenant } => {
-            stat(&api, &cluster, tenant).with_context(|| format!("reading {tenant}"))
+    let json = cluster.json;
+    cluster.ask(async |servers: &RemoteMetadata| match action {
+        Action::Ls => list(servers, json).await.context("listing the tenants"),
+        Action::Stat { tenant } => stat(servers, json, tenant)
+            .await
+            .with_context(|| format!("reading {tenant}")),
+        Action::Quota { tenant, change } => {
+            let quota = servers.set_quota(QuotaHolder::Tenant(tenant), change.to_change());
+            let quota = quota
+                .await
+                .with_context(|| format!("setting the quota of {tenant}"))?;
+            quota::write_quota(json, &tenant.to_string(), &quota)
         }
-        Action::Quota { tenant, change } => set(&api, &cluster, tenant, &change)
-            .with_context(|| format!("setting the quota of {tenant}")),
-    }
+    })
 }
 
-fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
-    let tenants: Vec<TenantUsage> = api.get("/tenants")?;
-    if cluster.json {
+async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
+    let tenants = servers.tenant_usages().await?;
+    if json {
         return write_json(&tenants.iter().map(to_json).collect::<Vec<_>>());
     }
     let heading = ["TENANT", "BUCKETS", "OBJECTS", "BYTES", "QUOTA"];
@@ -76,11 +81,11 @@ fn to_json(of: &TenantUsage) -> Value {
     quota::with_usage(json!(of), &of.usage, &of.quota)
 }
 
-fn stat(api: &AdminClient, cluster: &Cluster, tenant: TenantId) -> Result<()> {
-    let tenants: Vec<TenantUsage> = api.get("/tenants")?;
+async fn stat(servers: &RemoteMetadata, json: bool, tenant: TenantId) -> Result<()> {
+    let tenants = servers.tenant_usages().await?;
     let of = tenants.iter().find(|of| of.tenant == tenant);
     let of = of.context("there is no such tenant; list them with `strongroom tenant ls`")?;
-    if cluster.json {
+    if json {
         return write_json(&to_json(of));
     }
     let mut rows = vec![
@@ -90,13 +95,4 @@ fn stat(api: &AdminClient, cluster: &Cluster, tenant: TenantId) -> Result<()> {
     rows.extend(quota::usage_rows(&of.usage));
     rows.push(row("quota", &quota::quota_text(&of.quota)));
     write_line(&display::table(&rows))
-}
-
-fn set(api: &AdminClient, cluster: &Cluster, tenant: TenantId, change: &QuotaArgs) -> Result<()> {
-    let path = format!("/tenants/{}/quota", tenant.get());
-    let quota: Quota = api.put_for_answer(&path, &change.to_change())?;
-    if cluster.json {
-        return write_json(&quota);
-    }
-    write_line(&format!("{tenant}: quota {}", quota::quota_text(&quota)))
 }

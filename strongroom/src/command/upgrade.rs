@@ -12,10 +12,12 @@ use super::client::cluster::Cluster;
 use super::deploy::description::{CommandTemplates, ROLES, fill, ports};
 use super::deploy::perform::run_there;
 use super::deploy::read;
+use super::metrics::server_name;
 use super::{health, write_json, write_line};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use types::HostAddress;
@@ -36,7 +38,7 @@ pub(crate) struct Options {
     /// Minutes after which a cluster that is not whole again stops the upgrade
     #[arg(long, value_name = "MINUTES", default_value_t = 10)]
     minutes: u64,
-    /// Raise the feature level at the end. No server can go back to its earlier version then
+    /// Raise the feature level at the end. You cannot roll back afterwards
     #[arg(long)]
     raise: bool,
     /// Only show the order of the restarts
@@ -73,7 +75,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Some(file) => restarts_of_file(file, options.restart.as_deref())?,
         None => {
             let command = options.restart.as_deref().context("--restart is missing")?;
-            restarts_of_cluster(&servers, &cluster.connection_file()?.admin, command)?
+            restarts_of_cluster(&servers, &listed_servers(cluster)?, command)?
         }
     };
     let leader = members.iter().find(|member| member.leader);
@@ -129,8 +131,8 @@ pub(crate) fn run(options: Options) -> Result<()> {
     ))?;
     match next_level(&levels) {
         Some(next) => write_line(&format!(
-            "all metadata servers know feature level {next}, and the cluster has {}. Once no server is to go back: strongroom \
-             metadata raise",
+            "all metadata servers know feature level {next}, and the cluster has {}. When you no longer need to roll back: \
+             strongroom metadata raise",
             levels.level
         )),
         None => Ok(()),
@@ -168,49 +170,42 @@ fn restarts_of_file(file: &Path, command: Option<&str>) -> Result<Vec<Restart>> 
     Ok(restarts)
 }
 
-/// Gateways that joined without an address are in the operator's profile.
+/// The addresses in the connection file, by the name of the server that answers there.
+fn listed_servers(cluster: &Cluster) -> Result<BTreeMap<String, HostAddress>> {
+    let named = cluster.listed()?.into_iter().filter_map(|server| {
+        let metrics = server.text("/metrics").ok()?;
+        Some((server_name(&metrics)?.to_owned(), server.address))
+    });
+    Ok(named.collect())
+}
+
 fn restarts_of_cluster(
     servers: &[ServerInfo],
-    admin: &[HostAddress],
+    listed: &BTreeMap<String, HostAddress>,
     command: &str,
 ) -> Result<Vec<Restart>> {
     let mut restarts = Vec::new();
-    let mut add = |role, address: HostAddress| {
+    for server in servers.iter().filter(|server| !server.removed) {
+        let (node, Some(role)) = (server.node, server.role) else {
+            continue;
+        };
+        let is_gateway = role == ServerRole::Gateway;
+        let recorded = server.address.as_deref().and_then(|at| at.parse().ok());
+        let listed = listed.get(&node.to_string()).filter(|_| is_gateway);
+        let address: HostAddress = listed.cloned().or(recorded).with_context(|| {
+            format!(
+                "the cluster does not know the address of {node}. If it is a gateway, start it and add its admin address \
+                 to `admin` in the connection file. If it is gone: strongroom server rm {node}"
+            )
+        })?;
         let host = address.host();
         restarts.push(Restart {
             role,
-            admin: (role == ServerRole::Gateway).then(|| address.clone()),
+            admin: is_gateway.then(|| address.clone()),
             address,
             shell: "sh -c".to_owned(),
             command: fill(command, &host, &host, role),
         });
-    };
-    let present = servers.iter().filter(|server| !server.removed);
-    let gateways = present
-        .clone()
-        .filter(|server| server.role == Some(ServerRole::Gateway));
-    ensure!(
-        gateways.clone().count() == admin.len(),
-        "the cluster has {} gateways, and `admin` of the profile names {}. Name them all, so that each is restarted and \
-         checked; remove those that are gone with strongroom server rm",
-        gateways.count(),
-        admin.len()
-    );
-    for server in present {
-        let Some(role) = server.role.filter(|role| *role != ServerRole::Gateway) else {
-            continue;
-        };
-        let node = server.node;
-        let address = server
-            .address
-            .as_deref()
-            .and_then(|address| address.parse().ok());
-        let address =
-            address.with_context(|| format!("the cluster does not know the address of {node}"))?;
-        add(role, address);
-    }
-    for gateway in admin {
-        add(ServerRole::Gateway, gateway.clone());
     }
     Ok(restarts)
 }
@@ -241,7 +236,7 @@ impl Restart {
             match self.start_time(cluster) {
                 Ok(now) if now != before => return Ok(()),
                 Ok(_) if began.elapsed() > timeout => bail!(
-                    "the command ended well, but the process still is the one from before: {}",
+                    "the restart command succeeded, but the old process still runs; correct the command: {}",
                     self.command
                 ),
                 Err(error) if began.elapsed() > timeout => {
@@ -258,7 +253,7 @@ impl Restart {
             .admin
             .clone()
             .context("its admin address is not known")?;
-        let metrics = cluster.api_at(admin)?.text("/metrics")?;
+        let metrics = cluster.server_at(admin)?.text("/metrics")?;
         let mut lines = metrics.lines();
         let line = lines.find_map(|line| line.strip_prefix("process_start_time_seconds "));
         Ok(line
@@ -296,7 +291,7 @@ mod tests {
             server(1, ServerRole::Metadata, Some("one:9011")),
             server(2, ServerRole::Metadata, Some("two:9011")),
         ];
-        let gateways = ["gate:9001".parse().unwrap()];
+        let gateways = [("server7".to_owned(), "gate:9001".parse().unwrap())].into();
         let command = "ssh {host} restart {role}";
         let mut restarts = restarts_of_cluster(&servers, &gateways, command).unwrap();
         put_in_order(&mut restarts, Some(&"one:9011".parse().unwrap()));
@@ -308,7 +303,10 @@ mod tests {
             "ssh gate restart gateway",
         ];
         assert_eq!(commands, expected);
-        let forgotten = restarts_of_cluster(&servers, &[], command).unwrap_err();
-        assert!(forgotten.to_string().contains("1 gateways"), "{forgotten}");
+        let forgotten = restarts_of_cluster(&servers, &BTreeMap::new(), command).unwrap_err();
+        assert!(
+            forgotten.to_string().contains("address of server7"),
+            "{forgotten}"
+        );
     }
 }

@@ -3,15 +3,15 @@
 mod group;
 mod policy;
 
-use super::key::user_name;
 use super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, percent_encode};
 use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
+use crate::role::DEFAULT_TENANT;
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
-use serde_json::json;
-use types::wire::accounts::{AccessKeyInfo, User};
+use client::RemoteMetadata;
+use types::wire::AccountService;
+use types::wire::accounts::is_user_name;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -48,31 +48,36 @@ enum Action {
     },
 }
 
-/// Runs the command.
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
-    let api = cluster.api()?;
-    match action {
-        Action::Add { name } => {
-            add(&api, &cluster, &name).with_context(|| format!("adding user {name}"))
-        }
-        Action::Ls => list(&api, &cluster).context("listing the users"),
-        Action::Policy(action) => policy::run(&api, &cluster, action),
-        Action::Group(action) => group::run(&api, &cluster, action),
+    let json = cluster.json;
+    cluster.ask(async |servers: &RemoteMetadata| match action {
+        Action::Add { name } => add(servers, json, &name)
+            .await
+            .with_context(|| format!("adding user {name}")),
+        Action::Ls => list(servers, json).await.context("listing the users"),
+        Action::Policy(action) => policy::run(servers, json, action).await,
+        Action::Group(action) => group::run(servers, json, action).await,
         Action::Rm { name, dry_run } => {
-            let removed = if dry_run {
-                check(&api, &cluster, &name)
-            } else {
-                remove(&api, &cluster, &name)
+            let removed = match dry_run {
+                true => check(servers, json, &name).await,
+                false => remove(servers, json, &name).await,
             };
             removed.with_context(|| format!("removing user {name}"))
         }
+    })
+}
+
+pub(super) fn user_name(text: &str) -> Result<String, String> {
+    match is_user_name(text) {
+        true => Ok(text.to_owned()),
+        false => Err("a user's name has 1 to 64 letters, digits and +=,.@_-".to_owned()),
     }
 }
 
-fn add(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
-    let user: User = api.post("/users", &json!({ "name": name }))?;
-    if cluster.json {
+async fn add(servers: &RemoteMetadata, json: bool, name: &str) -> Result<()> {
+    let user = servers.add_user(name.to_owned(), DEFAULT_TENANT).await?;
+    if json {
         return write_json(&user);
     }
     write_line(&format!(
@@ -81,9 +86,9 @@ fn add(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
     ))
 }
 
-fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
-    let users: Vec<User> = api.get("/users")?;
-    if cluster.json {
+async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
+    let users = servers.users().await?;
+    if json {
         return write_json(&users);
     }
     let mut rows = vec![["NAME", "SINCE", "ID"].map(str::to_owned).to_vec()];
@@ -95,15 +100,15 @@ fn list(api: &AdminClient, cluster: &Cluster) -> Result<()> {
     write_line(&display::table(&rows))
 }
 
-fn remove(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
-    api.delete(&format!("/users/{}", percent_encode(name)))?;
+async fn remove(servers: &RemoteMetadata, json: bool, name: &str) -> Result<()> {
+    servers.remove_user(name.to_owned()).await?;
     let text = format!("removed user {name}");
-    write_done(cluster.json, "removed", name, &text)
+    write_done(json, "removed", name, &text)
 }
 
 /// Checks whether the user could be removed. Buckets are not checked.
-fn check(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
-    let keys: Vec<AccessKeyInfo> = api.get(&format!("/keys?user={}", percent_encode(name)))?;
+async fn check(servers: &RemoteMetadata, json: bool, name: &str) -> Result<()> {
+    let keys = servers.keys(Some(name.to_owned())).await?;
     if !keys.is_empty() {
         let ids: Vec<String> = keys.into_iter().map(|key| key.id).collect();
         bail!(
@@ -113,5 +118,5 @@ fn check(api: &AdminClient, cluster: &Cluster, name: &str) -> Result<()> {
     }
     let text =
         format!("would remove user {name}, unless the user owns buckets; nothing was changed");
-    write_done(cluster.json, "would_remove", name, &text)
+    write_done(json, "would_remove", name, &text)
 }

@@ -52,7 +52,7 @@ const MAX_RUNNING: usize = 4;
 
 /// Runs commands on one cluster.
 pub(super) struct Commands {
-    profile: PathBuf,
+    connection_file: PathBuf,
     running: Semaphore,
 }
 
@@ -67,9 +67,9 @@ pub(super) struct Request {
 }
 
 impl Commands {
-    pub(super) fn new(profile: &Path) -> Self {
+    pub(super) fn new(connection_file: &Path) -> Self {
         Self {
-            profile: profile.to_owned(),
+            connection_file: connection_file.to_owned(),
             running: Semaphore::new(MAX_RUNNING),
         }
     }
@@ -87,7 +87,7 @@ impl Commands {
 
     fn command(&self, request: &Request) -> Command {
         let words: Vec<&str> = request.run.split(' ').collect();
-        let mut command = own_command(&words, &self.profile);
+        let mut command = own_command(&words, &self.connection_file);
         match request.run.as_str() {
             "metrics" => command.arg("--all").args(METRICS),
             _ => command.arg("--json"),

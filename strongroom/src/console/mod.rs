@@ -40,8 +40,11 @@ pub(crate) struct Options {
 
 /// Serves the console until a signal.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(!options.cluster.json, "the console prints no JSON");
-    // A missing profile is an error here, not on every page.
+    ensure!(
+        !options.cluster.json,
+        "the console prints no JSON; leave out --json"
+    );
+    // A missing connection file is an error here, not on every page.
     options.cluster.connection_file()?;
     crate::role::block_on(serve(options))
 }

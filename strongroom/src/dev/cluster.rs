@@ -128,6 +128,7 @@ impl DevCluster {
             role: "dev".to_owned(),
             profile: Mutex::new(settings.profile),
             metadata: Some(Box::new(move || states.status())),
+            metadata_servers: Box::new(BTreeMap::new),
             disks: Some(DiskSources {
                 listed: Arc::clone(&shards),
                 all: None,

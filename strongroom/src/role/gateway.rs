@@ -321,6 +321,7 @@ impl RunningGateway {
             role: Role::Gateway.to_string(),
             profile: Mutex::new(cluster_profile(&table).unwrap_or_else(default_profile)),
             metadata: None,
+            metadata_servers: process.metadata_servers(&servers),
             disks: Some(DiskSources {
                 listed: Arc::clone(&nodes) as _,
                 all: None,

@@ -14,7 +14,7 @@ use super::metadata_settings::{
 use super::process_config::credentials;
 use super::shared_settings::SharedSettings;
 use crate::admin::OPERATORS;
-use crate::admin::report::{HealthEndpoint, ReadyWhen, Report};
+use crate::admin::report::{HealthEndpoint, ReadyWhen, Report, member_addresses};
 use crate::background_task::BackgroundTask;
 use crate::backup::copier::BackupCopier;
 use crate::backup::schedule::BackupSchedule;
@@ -203,6 +203,7 @@ impl RunningMetadataServer {
             role: Role::Metadata.to_string(),
             profile: Mutex::new(self.settings.profile),
             metadata: Some(Box::new(move || vec![states.status().into()])),
+            metadata_servers: member_addresses(Arc::clone(node)),
             disks: None,
             metrics,
             ready: ReadyWhen::Member(Arc::clone(node)),

@@ -4,6 +4,7 @@
 //! counts. Cluster, role and node come from the certificate. So no key can contradict them.
 
 use super::remembered_servers::RememberedServers;
+use crate::admin::report::MetadataServerAddresses;
 use crate::background_task::BackgroundTask;
 use crate::certificates::renewal;
 use crate::metadata_connection::{address_book, connect_metadata};
@@ -248,6 +249,15 @@ impl ProcessConfig {
         )?;
         servers.0.add_remembered(&self.remembered_servers().read());
         Ok(Arc::new(servers))
+    }
+
+    /// The metadata servers as they report themselves, or else as they are configured.
+    pub(super) fn metadata_servers(&self, servers: &RemoteMetadata) -> MetadataServerAddresses {
+        let (configured, members) = (self.metadata.0.clone(), servers.0.member_addresses());
+        Box::new(move || match members.borrow().clone() {
+            members if members.is_empty() => configured.clone(),
+            members => members,
+        })
     }
 
     /// Starts to record which metadata servers there are, for the next start.

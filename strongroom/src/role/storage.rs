@@ -262,6 +262,7 @@ impl RunningStorageServer {
             role: Role::Storage.to_string(),
             profile: Mutex::new(profile),
             metadata: None,
+            metadata_servers: process.metadata_servers(&servers),
             disks: Some(DiskSources {
                 listed: Arc::clone(&own),
                 all: Some(Arc::clone(&storage.operations.all_disks)),

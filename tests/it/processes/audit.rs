@@ -224,8 +224,8 @@ async fn the_audit_says_who_did_what() {
         let keys = report(&cluster, &["--user", "operator 1"]);
         assert!(
             keys.iter()
-                .any(|row| row["caller"].as_str().unwrap().starts_with("gateway")),
-            "a key was added through the gateway: {keys:#?}"
+                .any(|row| row["operation"] == "add_key" && row["caller"] == "operator 1"),
+            "the operator has added a key: {keys:#?}"
         );
 
         let csv = cluster.command(&["audit", "report", "--csv"]).unwrap();

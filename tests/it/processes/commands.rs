@@ -1,11 +1,12 @@
-//! Commands of an operator while parts of the cluster are missing, with a profile that contains a gateway.
+//! Commands of an operator while parts of the cluster are missing, and with the address of any one server.
 
 use super::metadata::client_of;
 use super::{SOON, content};
 use crate::support::{self, make_bucket};
 use serde_json::Value;
 use std::fs;
-use strongroom_tests::{Joined, wait_until};
+use strongroom_tests::roles::Server;
+use strongroom_tests::{Joined, place, wait_until};
 use tokio::task::block_in_place;
 
 /// A command's exit code and its whole output.
@@ -81,6 +82,8 @@ async fn commands_lead_from_a_loss_to_its_repair() {
         let unexplained = metrics.lines().find(|line| !explained(line));
         assert_eq!(unexplained, None);
 
+        any_one_server_is_enough(&mut cluster);
+
         cluster.metadata[0].1.stop().unwrap();
         let (code, text) = run(&cluster, &["status"]);
         assert_eq!(code, Some(3), "{text}");
@@ -89,4 +92,83 @@ async fn commands_lead_from_a_loss_to_its_repair() {
             "{text}"
         );
     });
+}
+
+/// The admin address of a server of any role leads to the whole cluster, also behind an address that is down, and while no
+/// gateway runs. A monitor still only reads.
+fn any_one_server_is_enough(cluster: &mut Joined) {
+    let home = cluster.folder("metadata-0");
+    let [data, monitor] = ["", "monitor.pem"].map(|name| home.join(name).display().to_string());
+    let issue = ["certificate", "--role", "monitor", "--node", "1"];
+    let issue = [&issue[..], &["--data", &data, "--out", &monitor]].concat();
+    cluster.offline(&issue).unwrap();
+    let admin = |server: &Server| format!("\"{}\"", server.address("admin").unwrap());
+    let [metadata, storage, gateway] = [
+        &cluster.metadata[0].1,
+        &cluster.storage[1],
+        &cluster.gateway,
+    ]
+    .map(admin);
+    let file = cluster.folder("one.toml");
+    let ask = |holder: &str, addresses: &str, arguments: &[&str]| {
+        let text = format!(
+            "ca = \"{data}/ca.pem\"\noperator = \"{data}/{holder}.pem\"\nadmin = {addresses}\n"
+        );
+        fs::write(&file, text).unwrap();
+        let arguments = [arguments, &["--json", "--cluster", file.to_str().unwrap()]].concat();
+        let output = place::output(&place::program().unwrap(), &arguments).unwrap();
+        match output.status.success() {
+            true => Ok(serde_json::from_slice::<Value>(&output.stdout).unwrap()),
+            false => Err(String::from_utf8(output.stderr).unwrap()),
+        }
+    };
+    let knows_everything = |addresses: &str| {
+        let ask = |arguments: &[&str]| ask("operator", addresses, arguments).unwrap();
+        let count = |list: &Value| list.as_array().unwrap().len();
+        let status = ask(&["status"]);
+        assert_eq!(count(&status["disks"]), 2, "{addresses}: {status}");
+        assert!(
+            status["health"]["recovery"]["backups"].is_object(),
+            "{status}"
+        );
+        assert_eq!(count(&ask(&["scrub", "status"])["disks"]), 2);
+        assert_eq!(ask(&["bucket", "stat", "kept"])[0]["objects"], 1);
+    };
+
+    knows_everything(&gateway);
+    cluster.gateway.stop().unwrap();
+    knows_everything(&metadata);
+    knows_everything(&format!("[{gateway}, {storage}]"));
+    // The only metadata server that this file names is down.
+    let stale = format!("{storage}\n[metadata]\n9 = {gateway}");
+    ask("operator", &stale, &["user", "add", "ada"]).unwrap();
+    for command in [&["key", "add", "ada"][..], &["policy", "check"], &["check"]] {
+        ask("operator", &storage, command).unwrap();
+    }
+    let down = ask("operator", &gateway, &["user", "ls"]).unwrap_err();
+    assert!(
+        down.contains("no server in") && down.contains(gateway.trim_matches('"')),
+        "{down}"
+    );
+
+    assert_eq!(
+        ask("monitor", &storage, &["status"]).unwrap()["whole"],
+        true
+    );
+    ask("monitor", &storage, &["server", "ls"]).unwrap();
+    for command in [
+        &["user", "ls"][..],
+        &["bucket", "ls"],
+        &["label", "ls"],
+        &["key", "add", "ada"],
+        &["scrub", "start"],
+    ] {
+        let refused = ask("monitor", &storage, command).unwrap_err();
+        assert!(
+            refused.contains("use an operator's certificate"),
+            "{command:?}: {refused}"
+        );
+    }
+    cluster.gateway.start().unwrap();
+    cluster.find_gateway().unwrap();
 }

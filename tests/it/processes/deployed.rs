@@ -96,10 +96,7 @@ fn a_file_makes_a_cluster_and_changes_it() {
     fs::copy(&file, &idle).unwrap();
     let unchanged = ["upgrade", &idle, "--restart", "true", "--minutes", "0"];
     let doubt = hall.refused(&unchanged);
-    assert!(
-        doubt.contains("the process still is the one from before"),
-        "{doubt}"
-    );
+    assert!(doubt.contains("the old process still runs"), "{doubt}");
 
     let leaving = machine(
         &hall,

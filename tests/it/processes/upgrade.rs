@@ -96,6 +96,9 @@ async fn servers_of_two_builds_work_as_one_cluster() {
     block_in_place(|| {
         busy.after(20);
         cluster.commands_become(&newer);
+        cluster.command(&["status"]).unwrap();
+        let checked = cluster.attempt(&["policy", "check"]).unwrap();
+        assert!(checked.stdout.ends_with(b"findings: 0\n"), "{checked:?}");
         let steps = [
             (0, &newer),
             (1, &newer),

@@ -7,6 +7,7 @@ use super::{SOON, content};
 use crate::support::{self, make_bucket};
 use serde_json::Value;
 use std::fs;
+use std::path::Path;
 use strongroom_tests::{Joined, wait_until};
 use tokio::task::block_in_place;
 
@@ -54,9 +55,15 @@ impl Week {
 
     /// The disk of a storage server and that server, as commands accept them.
     fn disk_of(&self, at: usize) -> (String, String) {
-        let disks = self.cluster.storage_command(at, &["disk", "ls", "--json"]);
-        let disks: Value = serde_json::from_slice(&disks.unwrap().stdout).unwrap();
-        let name = |field: &str| disks[0][field].as_str().unwrap().to_owned();
+        let disks = self.json(&["disk", "ls"]);
+        let home = self.cluster.folder(&format!("storage-{at}"));
+        let is_own = |disk: &&Value| {
+            disk["folder"]
+                .as_str()
+                .is_some_and(|folder| Path::new(folder).starts_with(&home))
+        };
+        let disk = disks.as_array().unwrap().iter().find(is_own).unwrap();
+        let name = |field: &str| disk[field].as_str().unwrap().to_owned();
         (name("disk_text"), name("node_text"))
     }
 

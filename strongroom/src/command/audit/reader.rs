@@ -6,7 +6,6 @@
 use super::checkpoints::Checkpoints;
 use crate::command::client::cluster::Cluster;
 use crate::metadata_connection::{MEMBERS, address_book};
-use crate::role::credentials;
 use anyhow::{Context, Result, ensure};
 use ca::{Credentials, Identity, Role};
 use client::RemoteMetadata;
@@ -61,9 +60,8 @@ pub(super) fn read_trails(
     earlier: &Checkpoints,
     mut take: impl FnMut(NodeId, AuditRecord),
 ) -> Result<VerifiedTrails> {
-    let profile = cluster.connection_file()?;
+    let (own, _) = cluster.caller()?;
     cluster.ask(async |servers: &RemoteMetadata| {
-        let own = credentials(&profile.operator, &profile.operator, &profile.ca)?;
         let anchors = servers.trail_anchors().await;
         let anchors = anchors.context("asking for the known ends of the audit trails")?;
         let members = servers.members().await.context("asking for the members")?;

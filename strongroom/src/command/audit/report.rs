@@ -5,7 +5,7 @@ use super::checkpoints::Checkpoints;
 use super::owner_report::ask_gateway;
 use super::reader::read_trails;
 use crate::command::client::cluster::Cluster;
-use crate::command::client::label_names::all_names;
+use crate::command::client::label_names::names_at;
 use crate::command::output::csv_text::csv_line;
 use crate::command::output::display::{size, table};
 use anyhow::{Context, Result, ensure};
@@ -37,7 +37,7 @@ pub(super) struct ReportArgs {
     #[arg(long)]
     reads: bool,
     /// Ask a gateway as the owner of the bucket, with the access key and the endpoint that AWS clients use [default: if
-    /// there is no profile]
+    /// there is no connection file]
     #[arg(long)]
     as_owner: bool,
     /// Print the records as CSV
@@ -69,7 +69,7 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
     print(
         cluster,
         arguments,
-        found.into_rows(&all_names(cluster)?),
+        found.into_rows(&cluster.ask(names_at)?),
         &gaps,
     )?;
     trails.refuse_broken()
@@ -87,7 +87,7 @@ impl ReportArgs {
         let time = |option: &str, text: &Option<String>, into_day_ms| {
             let time = text.as_deref().map(|text| {
                 parse_moment(text, now, into_day_ms).with_context(|| {
-                    format!("{option} {text} is no time such as 2026-12-24 or 30d")
+                    format!("{option} {text} is not a time; write one such as 2026-12-24 or 30d")
                 })
             });
             time.transpose()

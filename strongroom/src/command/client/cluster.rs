@@ -1,25 +1,33 @@
-//! Calls of an operator's commands to the metadata servers of the cluster.
+//! The cluster of a command, and typed calls to its metadata servers.
 
+use super::admin_api::{AdminApi, PROBE_TIMEOUT, first_answer, in_turn};
 use crate::connection_file::ConnectionFile;
 use crate::files;
 use crate::metadata_connection::connect_metadata;
-use crate::role::credentials;
-use anyhow::{Context, Result, ensure};
+use crate::role::{ServerAddresses, block_on, credentials};
+use anyhow::{Context, Result, anyhow, ensure};
 use ca::{CertificateRequest, Credentials, Identity, PeerCertificate, Role};
-use client::{MetadataRouter, RemoteMetadata};
+use client::{MetadataRouter, ROLE_REFUSED, RemoteMetadata};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::convert::Infallible;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
-use types::NodeId;
+use tokio::sync::oneshot;
 use types::wire::EnrolmentService;
+use types::wire::metadata::MetadataError;
+use types::{HostAddress, NodeId};
 
 /// An operator's certificate is renewed when it is valid for less than this.
-pub(in crate::command) const RENEW_BELOW: Duration = Duration::from_secs(30 * 24 * 3600);
+const RENEW_BELOW: Duration = Duration::from_secs(30 * 24 * 3600);
+/// If no metadata server of the connection file has answered by then, its other servers are asked for the present ones.
+const DISCOVER_AFTER: Duration = Duration::from_secs(1);
+
+type MetadataAddresses = BTreeMap<NodeId, HostAddress>;
 
 /// The cluster of a command, and how the answer is printed.
 #[derive(clap::Args)]
 pub(crate) struct Cluster {
-    /// The cluster's profile.toml, as `strongroom dev` writes it into its data folder
+    /// The connection file: the address of any server, and your certificate. `dev` and `init` write one
     #[arg(
         long,
         global = true,
@@ -27,105 +35,199 @@ pub(crate) struct Cluster {
         env = "STRONGROOM_CLUSTER",
         default_value = "strongroom-data/profile.toml"
     )]
-    pub(super) cluster: PathBuf,
+    cluster: PathBuf,
     /// Print the answer as JSON
     #[arg(long, global = true)]
     pub(crate) json: bool,
 }
 
 impl Cluster {
-    /// Connects to the metadata servers, and lets `ask` call them. Then it renews the operator's certificate if that is
-    /// due, and updates the addresses in the profile.
+    pub(crate) fn file(&self) -> &Path {
+        &self.cluster
+    }
+
+    pub(crate) fn connection_file(&self) -> Result<ConnectionFile> {
+        ConnectionFile::read(&self.cluster)
+    }
+
+    /// The certificate that the command shows, and whose it is.
+    pub(in crate::command) fn caller(&self) -> Result<(Credentials, Identity)> {
+        let ConnectionFile { operator, ca, .. } = self.connection_file()?;
+        let own = credentials(&operator, &operator, &ca)?;
+        let identity = Identity::from_certificate(&own.certificate())?;
+        Ok((own, identity))
+    }
+
+    /// The server at an admin address that the operator has written down.
+    pub(in crate::command) fn server_at(&self, address: HostAddress) -> Result<AdminApi> {
+        Ok(AdminApi::new(address, None, self.caller()?.0))
+    }
+
+    /// The servers under `admin` in the connection file.
+    pub(in crate::command) fn listed(&self) -> Result<Vec<AdminApi>> {
+        let addresses = self.connection_file()?.admin.into_iter();
+        addresses.map(|address| self.server_at(address)).collect()
+    }
+
+    /// Lets `ask` call the metadata servers. Then it renews the operator's certificate if that is due, and updates the
+    /// addresses in the connection file.
     pub(in crate::command) fn ask<T>(
         &self,
         ask: impl AsyncFnOnce(&RemoteMetadata) -> Result<T>,
     ) -> Result<T> {
-        crate::role::block_on(async {
-            let (profile, credentials, servers) = connect(self).await?;
-            let answer = ask(&servers).await?;
-            keep_current(self, profile, &credentials, &servers).await;
+        let (own, identity) = self.caller()?;
+        let answer = self.ask_as(&own, async |servers: &RemoteMetadata| {
+            let answer = ask(servers).await?;
+            self.keep_current(&own, servers).await;
             Ok(answer)
+        });
+        answer.map_err(|error| explain(error, identity.role))
+    }
+
+    /// Lets `ask` call the metadata servers with any certificate. Errors stay as they are.
+    pub(in crate::command) fn ask_as<T>(
+        &self,
+        caller: &Credentials,
+        ask: impl AsyncFnOnce(&RemoteMetadata) -> Result<T>,
+    ) -> Result<T> {
+        let addresses = self.metadata_addresses()?;
+        let file = self.cluster.display();
+        ensure!(
+            !addresses.is_empty(),
+            "no server in {file} says where the metadata servers are, which earlier builds cannot; upgrade that server, \
+             or name a metadata server under [metadata]"
+        );
+        let cluster = Identity::from_certificate(&caller.certificate())?.cluster;
+        let (written_in, listed) = (format!("[metadata] of {file}"), self.listed()?);
+        block_on(async {
+            let servers = connect_metadata(caller, cluster, &addresses, &written_in)?;
+            tokio::select! {
+                answer = ask(&servers) => answer,
+                never = discover_late(listed, &servers.0) => match never {},
+            }
         })
     }
+
+    /// The metadata servers in the connection file, or else those that its other servers name.
+    pub(in crate::command) fn metadata_addresses(&self) -> Result<MetadataAddresses> {
+        let file = self.cluster.display();
+        let written = ServerAddresses::try_from(self.connection_file()?.metadata);
+        let written = written.map_err(|error| anyhow!("in [metadata] of {file}: {error}"))?;
+        if !written.0.is_empty() {
+            return Ok(written.0);
+        }
+        discover(self.listed()?).with_context(|| {
+            format!("no server in {file} answers; start one, or correct `admin` in that file")
+        })
+    }
+
+    /// Renews the certificate of somebody whose commands need no metadata server, such as a monitor.
+    pub(super) fn renew_if_due(&self) -> Result<()> {
+        if is_due(&self.caller()?.0) {
+            // It prints its own errors, and there are weeks left.
+            drop(self.ask(async |_: &RemoteMetadata| Ok(())));
+        }
+        Ok(())
+    }
+
+    /// A failure is only printed: the command itself has succeeded.
+    async fn keep_current(&self, own: &Credentials, servers: &RemoteMetadata) {
+        let Ok(file) = self.connection_file() else {
+            return;
+        };
+        if is_due(own)
+            && let Err(error) = renew(&file.operator, servers).await
+        {
+            let operator = file.operator.display();
+            eprintln!("strongroom: {operator} expires soon and was not renewed: {error:#}");
+        }
+        // The metadata servers in the file may be gone when the next command runs.
+        let members = ServerAddresses(servers.0.member_addresses().borrow().clone());
+        let metadata: BTreeMap<String, HostAddress> = members.into();
+        if !metadata.is_empty()
+            && !file.metadata.is_empty()
+            && metadata != file.metadata
+            && let Err(error) = (ConnectionFile { metadata, ..file }).write(&self.cluster)
+        {
+            let file = self.cluster.display();
+            eprintln!("strongroom: the metadata servers in {file} were not updated: {error:#}");
+        }
+    }
 }
 
-/// Connects to the metadata servers in the profile. Returns it, and the operator's certificate, too.
-async fn connect(cluster: &Cluster) -> Result<(ConnectionFile, Credentials, RemoteMetadata)> {
-    let profile = cluster.connection_file()?;
-    let credentials = credentials(&profile.operator, &profile.operator, &profile.ca)?;
-    let servers = connect_as(cluster, &profile, &credentials)?;
-    Ok((profile, credentials, servers))
-}
-
-/// Connects to the metadata servers in the profile with this certificate.
-pub(in crate::command) fn connect_as(
-    cluster: &Cluster,
-    profile: &ConnectionFile,
-    credentials: &Credentials,
-) -> Result<RemoteMetadata> {
-    ensure!(
-        !profile.metadata.is_empty(),
-        "the profile names no metadata servers; this command needs a cluster that was made with `strongroom init`"
-    );
-    let cluster = Identity::from_certificate(&credentials.certificate())?.cluster;
-    let mut addresses = BTreeMap::new();
-    for (id, address) in &profile.metadata {
-        let id: NodeId = id.parse().context("reading the profile")?;
-        addresses.insert(id, address.clone());
-    }
-    let written_in = format!("[metadata] of {}", cluster.file().display());
-    connect_metadata(credentials, cluster, &addresses, &written_in)
-}
-
-/// Renews the operator's certificate if that is due, and updates the profile. A failure is only printed: the command
-/// itself has succeeded.
-async fn keep_current(
-    cluster: &Cluster,
-    profile: ConnectionFile,
-    credentials: &Credentials,
-    servers: &RemoteMetadata,
-) {
-    if let Err(error) = renew_operator(&profile, credentials, servers).await {
-        let operator = profile.operator.display();
-        eprintln!("strongroom: {operator} expires soon and was not renewed: {error:#}");
-    }
-    if let Err(error) = update_profile(cluster, profile, &servers.0) {
-        eprintln!("strongroom: the metadata servers in the profile were not updated: {error:#}");
+/// The metadata servers that one of these servers names. Empty if some answer, but none can say it.
+fn discover(servers: Vec<AdminApi>) -> Result<MetadataAddresses> {
+    let mut any_answers = false;
+    let found = first_answer(in_turn(servers, PROBE_TIMEOUT), |server| {
+        any_answers = true;
+        let named: MetadataAddresses = server.get("/metadata-servers")?;
+        ensure!(!named.is_empty(), "it knows none");
+        Ok(named)
+    });
+    match found {
+        Err(_) if any_answers => Ok(MetadataAddresses::new()),
+        found => found,
     }
 }
 
-/// Renews the operator's certificate. Only commands can do it: no process of the operator runs all the time.
-async fn renew_operator(
-    profile: &ConnectionFile,
-    credentials: &Credentials,
-    servers: &RemoteMetadata,
-) -> Result<()> {
-    let own = PeerCertificate::parse(&credentials.certificate())?;
-    // An auditor's access ends with the certificate.
-    if own.remaining > RENEW_BELOW || own.identity.role == Role::Auditor {
-        return Ok(());
+/// Adds the metadata servers that others name, if the known ones are silent.
+async fn discover_late(listed: Vec<AdminApi>, router: &MetadataRouter) -> Infallible {
+    tokio::time::sleep(DISCOVER_AFTER).await;
+    if router.member_addresses().borrow().is_empty() {
+        let (sender, found) = oneshot::channel();
+        // The runtime would wait for a blocking task of its own before the command ends.
+        std::thread::spawn(move || drop(sender.send(discover(listed))));
+        if let Ok(Ok(found)) = found.await {
+            router.add_remembered(&found);
+        }
     }
+    std::future::pending().await
+}
+
+/// An auditor's access ends with the certificate.
+fn is_due(own: &Credentials) -> bool {
+    PeerCertificate::parse(&own.certificate()).is_ok_and(|own| {
+        own.valid && own.remaining <= RENEW_BELOW && own.identity.role != Role::Auditor
+    })
+}
+
+/// Only commands can renew the certificate: no process of the operator runs all the time.
+async fn renew(file: &Path, servers: &RemoteMetadata) -> Result<()> {
     let request = CertificateRequest::generate()?;
     let signed = servers.renew(request.request, Vec::new()).await?;
-    files::write_pair(&profile.operator, &request.key_pem, &signed)
+    files::write_pair(file, &request.key_pem, &signed)
 }
 
-/// Writes the present metadata servers into the profile: the ones in it may be gone when the next command runs.
-fn update_profile(
-    cluster: &Cluster,
-    profile: ConnectionFile,
-    servers: &MetadataRouter,
-) -> Result<()> {
-    let listed = servers.member_addresses();
-    let metadata: BTreeMap<_, _> = (listed.borrow().iter())
-        .map(|(node, place)| (node.get().to_string(), place.clone()))
-        .collect();
-    if metadata.is_empty() || metadata == profile.metadata {
-        return Ok(());
-    }
-    ConnectionFile {
-        metadata,
-        ..profile
-    }
-    .write(cluster.file())
+/// Whether the metadata servers keep the call from the role of the certificate.
+pub(in crate::command) fn is_role_refused(error: &anyhow::Error) -> bool {
+    let refusal = error.root_cause().downcast_ref::<MetadataError>();
+    matches!(refusal, Some(MetadataError::NotApproved(text)) if text == ROLE_REFUSED)
+}
+
+/// Adds to a refusal of the metadata servers what to do next.
+fn explain(error: anyhow::Error, role: Role) -> anyhow::Error {
+    const EARLIER_BUILD: &str = "the metadata servers run an earlier build, which does not take this command; upgrade \
+                                 them first, or use the program of their build";
+    let advice = match error.root_cause().downcast_ref::<MetadataError>() {
+        None => None,
+        Some(MetadataError::NoSuchCall) => Some(EARLIER_BUILD.to_owned()),
+        Some(_) if is_role_refused(&error) => Some(match role {
+            Role::Operator => EARLIER_BUILD.to_owned(),
+            _ => {
+                format!("{ROLE_REFUSED}: it is for the role {role}; use an operator's certificate")
+            }
+        }),
+        Some(refusal @ MetadataError::Unavailable(_)) => Some(format!(
+            "{refusal}; try again when the metadata servers answer. If the command makes a change, first check whether \
+             it was made"
+        )),
+        Some(refusal) => gateway::explain_refusal(refusal),
+    };
+    let Some(advice) = advice else {
+        return error;
+    };
+    let mut parts: Vec<String> = error.chain().map(ToString::to_string).collect();
+    parts.pop();
+    parts.push(advice);
+    anyhow!(parts.join(": "))
 }

@@ -1,7 +1,5 @@
 //! The names of labels, for commands that show or take a label.
 
-use super::admin_client::AdminClient;
-use super::cluster::Cluster;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use icu_normalizer::ComposingNormalizerBorrowed;
@@ -51,14 +49,10 @@ impl FromStr for LabelArg {
 }
 
 impl LabelArg {
-    /// The label. `names` are asked for only if they are needed.
-    pub(in crate::command) fn resolve(
-        &self,
-        names: impl FnOnce() -> Result<LabelCatalogue>,
-    ) -> Result<Label> {
+    pub(in crate::command) fn resolve(&self, names: &LabelCatalogue) -> Result<Label> {
         match self {
             Self::Label(label) => Ok(label.clone()),
-            Self::Names(text) => Ok(names()?.parse(text)?),
+            Self::Names(text) => Ok(names.parse(text)?),
         }
     }
 
@@ -68,7 +62,7 @@ impl LabelArg {
             Self::Label(_) => LabelCatalogue::default(),
             Self::Names(_) => names_at(servers).await?,
         };
-        self.resolve(|| Ok(names))
+        self.resolve(&names)
     }
 }
 
@@ -83,19 +77,6 @@ pub(crate) fn is_unknown_label(error: &anyhow::Error) -> bool {
     error.downcast_ref::<ParseNamesError>().is_some()
 }
 
-/// The names that a gateway knows. One with a label knows those that its label covers.
-pub(in crate::command) fn names_of(api: &AdminClient) -> Result<LabelCatalogue> {
-    let entries: Vec<LabelEntry> = api
-        .get("/labels")
-        .context("asking for the names of labels")?;
-    Ok(LabelCatalogue::of_checked(entries))
-}
-
-/// The same to show labels: if the server does not know names, numbers are shown.
-pub(in crate::command) fn shown_names(api: &AdminClient) -> LabelCatalogue {
-    names_of(api).unwrap_or_default()
-}
-
 /// The names that metadata servers know: all.
 pub(in crate::command) async fn names_at(servers: &RemoteMetadata) -> Result<LabelCatalogue> {
     match servers.labels().await {
@@ -105,13 +86,5 @@ pub(in crate::command) async fn names_at(servers: &RemoteMetadata) -> Result<Lab
             let entries = entries.context("asking for the names of labels")?;
             Ok(LabelCatalogue::of_checked(entries))
         }
-    }
-}
-
-/// All names: from the metadata servers, or from the `strongroom dev` that runs them.
-pub(in crate::command) fn all_names(cluster: &Cluster) -> Result<LabelCatalogue> {
-    match cluster.connection_file()?.metadata.is_empty() {
-        true => names_of(&cluster.api()?),
-        false => cluster.ask(names_at),
     }
 }

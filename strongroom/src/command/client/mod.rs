@@ -1,9 +1,17 @@
-//! Connections of commands: to an admin API, to the metadata servers, to one storage server, to the S3 endpoint; and
-//! commands that run others.
+//! How commands reach the cluster.
+//!
+//! ```text
+//! connection file --any server names them--> metadata servers --they name them--> storage servers, gateways
+//!                                            cluster.rs: typed calls              servers.rs, admin_api.rs: their state
+//! ```
+//!
+//! Every command goes to the metadata servers, with the operator's own certificate: they must know who asks, for the
+//! audit and for the rules of two operators, and they answer while no gateway runs. Only what a process knows of itself
+//! or of its disks is asked of that process.
 
-pub(crate) mod admin_client;
+pub(crate) mod admin_api;
 pub(crate) mod cluster;
 pub(crate) mod label_names;
 pub(crate) mod own_program;
 pub(crate) mod s3_client;
-pub(crate) mod storage_process;
+pub(crate) mod servers;

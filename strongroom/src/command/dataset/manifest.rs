@@ -36,12 +36,16 @@ pub(super) fn print(client: &S3Client, bucket: &str, version: &str) -> Result<()
         write_line(page)?;
         // The signature is the last line.
         let end = page.lines().rev().nth(1).unwrap_or_default();
-        match ListLine::parse(end).context("the gateway answered no page of a manifest")? {
+        match ListLine::parse(end).context(
+            "the answer of the gateway is not a manifest; check that it runs this version",
+        )? {
             ListLine::End(ListEnd {
                 until: Some(until), ..
             }) => after = until,
             ListLine::End(_) => return Ok(()),
-            _ => bail!("the gateway answered no page of a manifest"),
+            _ => bail!(
+                "the answer of the gateway is not a manifest; check that it runs this version"
+            ),
         }
     }
 }
@@ -113,7 +117,7 @@ fn read(file: impl BufRead, ca: &CertificateDer<'_>) -> Result<VerifiedManifest>
             let (found, end) = next;
             ensure!(
                 verified.is_none() == found.list.after.is_none() && found.list.after == until,
-                "pages are missing before this one, or stand in another order"
+                "pages before this one are missing or out of order"
             );
             until = end;
             verified = Some(match verified.take() {
@@ -145,7 +149,7 @@ impl OpenPage {
                 self.end = Some(end);
             }
             ListLine::Signature(signature) => return Ok(Some(signature)),
-            _ => bail!("lines before this one are missing, or stand in another order"),
+            _ => bail!("lines before this one are missing or out of order"),
         }
         self.text.push_str(line);
         self.text.push('\n');

@@ -190,7 +190,7 @@ fn whole_bucket(source: &Source) -> Result<&str> {
     let bucket = &source.bucket;
     ensure!(
         source.prefix.is_empty(),
-        "this is about whole buckets: write s3://{bucket}"
+        "this command takes a whole bucket; write s3://{bucket}"
     );
     Ok(bucket)
 }

@@ -1,7 +1,6 @@
 //! Asks a running cluster what there is, to compare it with a file.
 
 use super::description::{ClusterDescription, Machine, ports};
-use crate::admin::status::ClusterStatus;
 use crate::command::client::cluster::Cluster;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
@@ -114,11 +113,9 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
     Ok(Some(state))
 }
 
-/// The folder of each disk. Only gateways know it, so there is none before the first one runs.
+/// The folder of each disk whose server answers.
 fn folders(target: &Cluster) -> BTreeMap<DiskId, String> {
-    let status = target
-        .api()
-        .and_then(|api| api.get::<ClusterStatus>("/status"));
+    let status = target.status();
     let disks = status.map(|status| status.disks).unwrap_or_default();
     let disks = disks.into_iter();
     disks

@@ -1,8 +1,8 @@
 //! What `strongroom destroy begin` deletes first. It is found by name, and counted before anybody is asked.
 
-use crate::command::bucket::{all_buckets, data_set_versions};
+use crate::command::bucket::all_buckets;
 use crate::command::client::cluster::Cluster;
-use crate::command::client::label_names::{LabelArg, all_names};
+use crate::command::client::label_names::LabelArg;
 use crate::command::deploy::quoted;
 use crate::command::downtime::exact_duration;
 use crate::command::output::display::{date, size, table};
@@ -11,6 +11,7 @@ use client::RemoteMetadata;
 use serde_json::{Value, json};
 use std::str::FromStr;
 use types::wire::Destructions;
+use types::wire::MetadataService;
 use types::wire::destruction::{DeletionPlan, DestructionTarget, MAX_TARGETS};
 use types::wire::metadata::Bucket;
 use types::{BucketId, BucketName, ObjectKey};
@@ -110,8 +111,7 @@ impl Selection {
         if self.is_empty() {
             return Ok(Vec::new());
         }
-        let api = cluster.api()?;
-        let buckets = all_buckets(&api)?;
+        let buckets = cluster.ask(all_buckets)?;
         let named = || {
             buckets
                 .iter()
@@ -122,21 +122,26 @@ impl Selection {
             whole.push(bucket.find(named())?);
         }
         if let Some(label) = &self.label {
-            let wanted = label.resolve(|| all_names(cluster))?;
+            let wanted =
+                cluster.ask(async |servers: &RemoteMetadata| label.resolve_at(servers).await)?;
             let covered = buckets.iter().filter(|bucket| bucket.label == wanted);
             let before = whole.len();
             whole.extend(covered.map(|bucket| (bucket.id, bucket.name.clone())));
             ensure!(
                 whole.len() > before,
-                "no bucket has exactly the label {label}"
+                "no bucket has exactly the label {label}; `strongroom bucket ls` shows the labels"
             );
         }
         let mut found = Vec::new();
         for version in &self.dataset {
             let sources = buckets.iter().filter(|bucket| is_of(&version.name, bucket));
-            let versions =
-                sources.flat_map(|bucket| data_set_versions(&api, bucket).unwrap_or_default());
-            let (id, name) = version.find(versions.map(|one| (one.id, one.name)))?;
+            let mut versions = Vec::new();
+            for bucket in sources {
+                versions.extend(cluster.ask(async |servers: &RemoteMetadata| {
+                    Ok(servers.datasets(bucket.id).await?)
+                })?);
+            }
+            let (id, name) = version.find(versions.into_iter().map(|one| (one.id, one.name)))?;
             found.push(DestructionTarget::Dataset { id, name });
         }
         for object in &self.object {
@@ -152,7 +157,7 @@ impl Selection {
         found.dedup();
         ensure!(
             found.len() <= MAX_TARGETS,
-            "{} buckets and objects are named; one destruction takes {MAX_TARGETS}",
+            "{} buckets and objects are named; one destruction takes at most {MAX_TARGETS}, so split them up",
             found.len()
         );
         Ok(found)

@@ -4,7 +4,7 @@ mod file;
 
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
-use crate::command::client::label_names::{LabelArg, all_names};
+use crate::command::client::label_names::{LabelArg, names_at};
 use crate::command::output::display::table;
 use crate::command::output::json_text::write_json_with_names;
 use anyhow::{Context, Result};
@@ -48,9 +48,14 @@ enum Action {
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
     match action {
-        Action::Load { file, dry_run } => load(&cluster, &file, dry_run),
+        Action::Load { file, dry_run } => {
+            let new = file::read(&file)?;
+            cluster.ask(async |servers: &RemoteMetadata| {
+                load(servers, cluster.json, &file, &new, dry_run).await
+            })
+        }
         Action::Ls => {
-            let names = all_names(&cluster)?;
+            let names = cluster.ask(names_at)?;
             let entries: Vec<&LabelEntry> = names.entries().collect();
             match (cluster.json, entries.is_empty()) {
                 (true, _) => write_json(&entries),
@@ -61,8 +66,8 @@ pub(crate) fn run(options: Options) -> Result<()> {
             }
         }
         Action::Show { label } => {
-            let names = all_names(&cluster)?;
-            let label = label.resolve(|| Ok(names.clone()))?;
+            let names = cluster.ask(names_at)?;
+            let label = label.resolve(&names)?;
             let entries = entries_of(&names, &label);
             if cluster.json {
                 let shown = json!({ "label": label, "entries": entries });
@@ -107,17 +112,28 @@ fn entry_table(entries: &[&LabelEntry]) -> String {
     table(&rows)
 }
 
-fn load(cluster: &Cluster, path: &Path, dry_run: bool) -> Result<()> {
-    let new = file::read(path)?;
+async fn load(
+    servers: &RemoteMetadata,
+    json: bool,
+    path: &Path,
+    new: &LabelCatalogue,
+    dry_run: bool,
+) -> Result<()> {
     let entries: Vec<LabelEntry> = new.entries().cloned().collect();
-    let present = all_names(cluster)?;
-    let guarded = review(cluster, entries.clone()).context("comparing the names")?;
-    let changes = changes(&present, &new);
+    let present = names_at(servers).await?;
+    let guarded = servers.review_labels(entries.clone()).await;
+    let guarded = guarded.context("comparing the names")?;
+    let changes = changes(&present, new);
     let loaded = match dry_run || changes.is_empty() {
         true => None,
-        false => Some(send(cluster, entries).context("loading the names")?),
+        false => Some(
+            servers
+                .load_labels(entries)
+                .await
+                .context("loading the names")?,
+        ),
     };
-    if cluster.json {
+    if json {
         return write_json(&json!({
             "changes": changes,
             "two_operators": guarded,
@@ -132,9 +148,6 @@ fn load(cluster: &Cluster, path: &Path, dry_run: bool) -> Result<()> {
         (None, true) => "nothing was changed; one operator can load these names".to_owned(),
         (None, false) => "nothing was changed; two operators have to load these names".to_owned(),
         (Some(LabelLoad::Loaded), _) => "the names are loaded".to_owned(),
-        (Some(LabelLoad::Waiting { .. }), _) if cluster.connection_file()?.metadata.is_empty() => {
-            "nothing was changed: this needs two operators, and `strongroom dev` has one".to_owned()
-        }
         (Some(LabelLoad::Waiting { .. }), _) => format!(
             "nothing was changed yet; another operator runs the same with the same names within a day: strongroom \
              label load {}",
@@ -142,22 +155,6 @@ fn load(cluster: &Cluster, path: &Path, dry_run: bool) -> Result<()> {
         ),
     });
     write_line(&lines.join("\n"))
-}
-
-/// Asks the metadata servers, or the `strongroom dev` that runs them.
-fn review(cluster: &Cluster, entries: Vec<LabelEntry>) -> Result<Vec<GuardedChange>> {
-    if cluster.connection_file()?.metadata.is_empty() {
-        return cluster.api()?.post("/labels/review", &entries);
-    }
-    cluster.ask(async |servers: &RemoteMetadata| Ok(servers.review_labels(entries.clone()).await?))
-}
-
-/// As [`review`].
-fn send(cluster: &Cluster, entries: Vec<LabelEntry>) -> Result<LabelLoad> {
-    if cluster.connection_file()?.metadata.is_empty() {
-        return cluster.api()?.post("/labels", &entries);
-    }
-    cluster.ask(async |servers: &RemoteMetadata| Ok(servers.load_labels(entries.clone()).await?))
 }
 
 /// A line for each entry that differs.

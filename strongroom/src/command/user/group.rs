@@ -1,13 +1,13 @@
 //! `strongroom user group`: groups of users.
 
 use super::super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, percent_encode};
-use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
+use crate::role::DEFAULT_TENANT;
 use anyhow::{Context, Result};
 use clap::Subcommand;
-use serde_json::json;
-use types::wire::policies::UserGroup;
+use client::RemoteMetadata;
+use types::wire::AccountService;
+use types::wire::policies::{PolicyChange, UserGroup};
 
 #[derive(Subcommand)]
 pub(crate) enum Action {
@@ -39,46 +39,59 @@ pub(crate) enum Action {
     },
 }
 
-/// Runs the command.
-pub(crate) fn run(api: &AdminClient, cluster: &Cluster, action: Action) -> Result<()> {
+pub(crate) async fn run(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()> {
+    let set_member = |group: &str, user: &str, member| {
+        let (group, user) = (group.to_owned(), user.to_owned());
+        servers.change_policies(PolicyChange::SetMember {
+            group,
+            user,
+            member,
+        })
+    };
     match action {
         Action::Add { name } => {
-            api.begin("/user-groups", &json!({ "name": name }))
+            let add = PolicyChange::AddGroup {
+                name: name.clone(),
+                tenant: DEFAULT_TENANT,
+            };
+            servers
+                .change_policies(add)
+                .await
                 .with_context(|| format!("adding group {name}"))?;
             let next = format!(
                 "added group {name}; give it a policy with `strongroom user policy set --group {name}`"
             );
-            write_done(cluster.json, "added", &name, &next)
+            write_done(json, "added", &name, &next)
         }
-        Action::Ls => list(cluster, api.get("/user-groups")?),
+        Action::Ls => list(json, servers.groups().await.context("listing the groups")?),
         Action::Rm { name } => {
-            api.delete(&format!("/user-groups/{}", percent_encode(&name)))
+            let remove = PolicyChange::RemoveGroup { name: name.clone() };
+            servers
+                .change_policies(remove)
+                .await
                 .with_context(|| format!("removing group {name}"))?;
             let text = format!("removed group {name}");
-            write_done(cluster.json, "removed", &name, &text)
+            write_done(json, "removed", &name, &text)
         }
         Action::Join { group, user } => {
-            api.put(&member(&group, &user), &())
+            set_member(&group, &user, true)
+                .await
                 .with_context(|| format!("adding user {user} to group {group}"))?;
             let text = format!("user {user} is in group {group} now");
-            write_done(cluster.json, "joined", &group, &text)
+            write_done(json, "joined", &group, &text)
         }
         Action::Leave { group, user } => {
-            api.delete(&member(&group, &user))
+            set_member(&group, &user, false)
+                .await
                 .with_context(|| format!("removing user {user} from group {group}"))?;
             let text = format!("user {user} is not in group {group} any more");
-            write_done(cluster.json, "left", &group, &text)
+            write_done(json, "left", &group, &text)
         }
     }
 }
 
-fn member(group: &str, user: &str) -> String {
-    let (group, user) = (percent_encode(group), percent_encode(user));
-    format!("/user-groups/{group}/members/{user}")
-}
-
-fn list(cluster: &Cluster, groups: Vec<UserGroup>) -> Result<()> {
-    if cluster.json {
+fn list(json: bool, groups: Vec<UserGroup>) -> Result<()> {
+    if json {
         return write_json(&groups);
     }
     let mut rows = vec![["NAME", "SINCE", "MEMBERS"].map(str::to_owned).to_vec()];

@@ -1,14 +1,14 @@
 //! `strongroom user policy`: policies of users and groups.
 
 use super::super::{write_done, write_json, write_line};
-use crate::command::client::admin_client::{AdminClient, percent_encode};
-use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use clap::Subcommand;
+use client::RemoteMetadata;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use types::wire::policies::HeldPolicy;
+use types::wire::AccountService;
+use types::wire::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 
 #[derive(clap::Args)]
 pub(crate) struct Holder {
@@ -51,42 +51,55 @@ pub(crate) enum Action {
     },
 }
 
-impl Holder {
-    fn path(&self) -> String {
-        let kind = if self.group { "group" } else { "user" };
-        format!("/policies/{kind}/{}", percent_encode(&self.holder))
-    }
-
-    fn path_of(&self, name: &str) -> String {
-        format!("{}/{}", self.path(), percent_encode(name))
+impl From<Holder> for PolicyHolder {
+    fn from(Holder { holder, group }: Holder) -> Self {
+        match group {
+            true => Self::Group(holder),
+            false => Self::User(holder),
+        }
     }
 }
 
-/// Runs the command.
-pub(crate) fn run(api: &AdminClient, cluster: &Cluster, action: Action) -> Result<()> {
+pub(crate) async fn run(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()> {
+    let set = |holder: Holder, name: &str, document| {
+        let (holder, name) = (holder.into(), name.to_owned());
+        servers.change_policies(PolicyChange::SetPolicy {
+            holder,
+            name,
+            document,
+        })
+    };
+    let held = async |holder: Holder| {
+        let policies = servers.policies(holder.into()).await;
+        policies.context("listing the policies")
+    };
     match action {
         Action::Set { holder, name, file } => {
             let document = read(&file)?;
-            api.put(&holder.path_of(&name), &document)
-                .with_context(|| format!("setting policy {name}"))?;
-            done(cluster, "set", &name)
+            let setting = || format!("setting policy {name}");
+            gateway::check_user_policy(&document).with_context(setting)?;
+            set(holder, &name, Some(document))
+                .await
+                .with_context(setting)?;
+            done(json, "set", &name)
         }
         Action::Get { holder, name } => {
-            let policies: Vec<HeldPolicy> = api.get(&holder.path())?;
+            let policies = held(holder).await?;
             let found = policies.into_iter().find(|policy| policy.name == name);
             let found = found.with_context(|| {
                 format!("there is no policy {name}: list them with `strongroom user policy ls`")
             })?;
-            match cluster.json {
+            match json {
                 true => write_json(&found),
                 false => write_line(found.document.trim_end()),
             }
         }
-        Action::Ls { holder } => list(cluster, api.get(&holder.path())?),
+        Action::Ls { holder } => list(json, held(holder).await?),
         Action::Rm { holder, name } => {
-            api.delete(&holder.path_of(&name))
+            set(holder, &name, None)
+                .await
                 .with_context(|| format!("removing policy {name}"))?;
-            done(cluster, "removed", &name)
+            done(json, "removed", &name)
         }
     }
 }
@@ -103,12 +116,12 @@ fn read(file: &Path) -> Result<String> {
     crate::files::read_text(file)
 }
 
-fn done(cluster: &Cluster, what: &str, name: &str) -> Result<()> {
-    write_done(cluster.json, what, name, &format!("{what} policy {name}"))
+fn done(json: bool, what: &str, name: &str) -> Result<()> {
+    write_done(json, what, name, &format!("{what} policy {name}"))
 }
 
-fn list(cluster: &Cluster, policies: Vec<HeldPolicy>) -> Result<()> {
-    if cluster.json {
+fn list(json: bool, policies: Vec<HeldPolicy>) -> Result<()> {
+    if json {
         return write_json(&policies);
     }
     let mut rows = vec![
