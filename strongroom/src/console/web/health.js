@@ -38,9 +38,9 @@ export function domains(disks) {
 export function safety(status) {
   const { health, disks } = status
   if (!health) {
-    const text = disks.length
+    const text = disks.some((disk) => disk.state_text === 'serving')
       ? 'the metadata servers do not answer'
-      : 'this server knows no disks: let `admin` in the profile name a gateway'
+      : 'no disk serves'
     return { level: 'bad', title: 'It is not known whether your data is safe', text: `The state is unknown: ${text}.` }
   }
   const { tolerates } = health
@@ -219,10 +219,13 @@ export function certificates(operators, servers) {
   return [...last.values()].sort((a, b) => a.ends - b.ends)
 }
 
-/** When the newest backup of the metadata was written; 0: never; undefined: unknown. */
-export function lastBackup(servers) {
-  const times = (servers ?? []).flatMap((server) => server.all('strongroom_metadata_backup_timestamp_seconds'))
-  return times.length ? 1000 * Math.max(...times.map(({ value }) => value)) : undefined
+/** When the newest backup of the metadata was written; 0: never; undefined: no metadata server answers. */
+export function lastBackup(status, servers) {
+  const metrics = (servers ?? []).flatMap((server) => server.all('strongroom_metadata_backup_timestamp_seconds'))
+  const times = metrics.map(({ value }) => 1000 * value)
+  const ofLeader = status?.health?.recovery?.backups
+  if (ofLeader) times.push(ofLeader.newest?.written ?? 0)
+  return times.length ? Math.max(...times) : undefined
 }
 
 function bucketFindings(buckets) {
@@ -302,7 +305,7 @@ export function findings({ status, slots, scrubs, members, level, servers, liste
       })
     }
   }
-  const backup = lastBackup(servers)
+  const backup = lastBackup(status, servers)
   if (backup !== undefined && backup < Date.now() - BACKUP_DAYS * DAY) {
     const title = backup
       ? `The last backup of the metadata is from ${date(backup)}`

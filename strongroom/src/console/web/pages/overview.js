@@ -85,7 +85,7 @@ function needs(findings, { status, slots }) {
 }
 
 /** A line for each kind of work: what it is, how it stands. */
-function upkeep({ slots, scrubs, servers, operators, members }) {
+function upkeep({ status, slots, scrubs, servers, operators, members }) {
   const lines = []
   const line = (level, name, text, page = 'work') =>
     lines.push(h('li', {}, icon(level), h('a', { href: `#/${page}` }, name), h('span', {}, text)))
@@ -111,15 +111,13 @@ function upkeep({ slots, scrubs, servers, operators, members }) {
       found ? `${plural(found, 'damaged or missing shard')} found in the current rounds` : text,
     )
   }
-  const backup = lastBackup(servers)
+  const backup = lastBackup(status.value, servers)
   if (backup !== undefined) {
     line(
       Date.now() - backup < 7 * 86400e3 ? 'good' : 'warn',
       'Backups',
       backup ? `the newest was written ${relative(backup)}` : 'there is none',
     )
-  } else if (servers) {
-    line('info', 'Backups', 'not known: no metadata server is asked', 'work')
   }
   const [first] = certificates(operators.value, servers)
   if (first) {

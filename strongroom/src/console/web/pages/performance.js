@@ -53,7 +53,7 @@ export function performance({ metrics, servers }) {
   return [
     heading('Performance', 'Since the console was opened, up to an hour. Prometheus keeps more.'),
     problem(metrics, 'The metrics'),
-    gateways?.length === 0 && h('p', { class: 'unknown' }, 'No gateway answers at the addresses in the profile.'),
+    gateways?.length === 0 && h('p', { class: 'unknown' }, 'No gateway answers.'),
     h(
       'div',
       { class: 'columns' },

@@ -83,7 +83,7 @@ function processes(metrics, servers, listed) {
       h(
         'p',
         { class: 'quiet' },
-        `Not asked, since the profile does not name their admin addresses: ${others.map((server) => server.node_text).join(', ')}.`,
+        `Not asked, since the connection file does not name their admin addresses: ${others.map((server) => server.node_text).join(', ')}.`,
       ),
   ]
 }

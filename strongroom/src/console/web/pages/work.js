@@ -141,17 +141,17 @@ function scrubs(answer) {
   )
 }
 
-function backups(metrics, servers) {
-  const last = lastBackup(servers)
+function backups(status, servers) {
+  const last = lastBackup(status.value, servers)
   const text =
     last === undefined
-      ? 'Not known: the profile names no admin address of a metadata server. Add them after those of the gateways, and the console asks them, too.'
+      ? 'Backups are shown again when the metadata servers answer.'
       : last
         ? `The newest backup of the metadata was written ${relative(last)}.`
-        : 'No metadata server has a backup.'
+        : 'The metadata server that leads has no backup.'
   return section(
     'Backups',
-    problem(metrics, 'Backups') || [h('p', {}, text), command(`strongroom metadata backup ${date(Date.now())}`)],
+    problem(status, 'Backups') || [h('p', {}, text), command(`strongroom metadata backup ${date(Date.now())}`)],
   )
 }
 
@@ -160,5 +160,5 @@ export const work = (state) => [
   repairs(state.status),
   moves(state.slots),
   scrubs(state.scrubs),
-  backups(state.metrics, state.servers),
+  backups(state.status, state.servers),
 ]
