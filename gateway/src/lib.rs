@@ -45,9 +45,9 @@ mod xml;
 pub use admin::health::{DrainSignal, HealthServer};
 pub use admin::policy_check::{CHANGED_AT_LEVEL, PolicyCheck, PolicyFinding, has_own_policy};
 pub use admin::{
-    AddedNode, AdminApi, AdminError, AdminOperations, CheckRequest, GroupCount, IssuedKey,
-    MetricsRecorder, NO_METADATA_SERVERS, RemoveOrphansRequest, ReplaceRequest, ReplacementDisk,
-    ScrubRequest, StatusReporter, check_user_policy, explain_refusal, metric_help,
+    AddedNode, AdminApi, AdminError, AdminOperations, CheckRequest, ClusterSetup, GroupCount,
+    IssuedKey, MetricsRecorder, RemoveOrphansRequest, ReplaceRequest, ReplacementDisk,
+    ScrubRequest, SetupFuture, StatusReporter, check_user_policy, explain_refusal, metric_help,
 };
 pub use auth::authenticator::Authenticator;
 pub use auth::identity_keys::{IdentityProvider, IdentityProviderError};

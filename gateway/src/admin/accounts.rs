@@ -8,12 +8,14 @@
 //! POST   /keys               {"user", "label"?} -> AccessKeyInfo with "secret", which is shown only here
 //! PUT    /keys/ID/state      "Active" or "Disabled"
 //! DELETE /keys/ID            permanently
+//! GET    /labels             [LabelEntry], as far as the label of this gateway covers them
 //! ```
 //!
 //! Bodies are JSON of at most 16 KiB, with the types of `types::wire::accounts`. A refusal is an [`AdminError`], which
 //! says what to do. Responses must not be cached, and are not logged. The log contains the ids of users and keys, not
 //! names.
 
+use crate::auth::label_names;
 use axum::extract::rejection::{JsonRejection, QueryRejection};
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{HeaderValue, StatusCode, header};
@@ -22,6 +24,7 @@ use axum::routing::{delete, get, put};
 use axum::{Router, middleware};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use types::label_catalogue::LabelEntry;
 use types::wire::AccountService;
 use types::wire::accounts::{
     AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, NewAccessKey, User,
@@ -87,6 +90,7 @@ pub(super) fn router(accounts: Arc<dyn AccountService>, tenant: TenantId) -> Rou
         .route("/keys", get(keys).post(add_key))
         .route("/keys/{id}", delete(remove_key))
         .route("/keys/{id}/state", put(set_state))
+        .route("/labels", get(labels))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(middleware::map_response(forbid_caching))
         .with_state(AccountsState { accounts, tenant })
@@ -98,10 +102,19 @@ pub(super) async fn forbid_caching(mut response: Response) -> Response {
     response
 }
 
+pub(super) fn conflict(error: &str, message: String) -> Response {
+    let error = error.to_owned();
+    (StatusCode::CONFLICT, Json(AdminError { error, message })).into_response()
+}
+
 pub(super) type AdminResult<T> = Result<T, AdminFailure>;
 
 async fn users(State(shared): State<AccountsState>) -> AdminResult<Json<Vec<User>>> {
     Ok(Json(shared.accounts.users().await?))
+}
+
+async fn labels(State(shared): State<AccountsState>) -> AdminResult<Json<Vec<LabelEntry>>> {
+    Ok(Json(label_names::read(&*shared.accounts).await?))
 }
 
 async fn add_user(

@@ -9,20 +9,21 @@
 //! GET /metadata-servers   {ID: ADDRESS}: where the metadata servers listen
 //! /users, /keys                               users and access keys (see `accounts`)
 //! /kms-keys                                   named keys (see `named_keys`)
-//! /labels                                     names of labels (see `labels`)
+//! /labels                                     names of labels (see `accounts`, `cluster_setup`)
 //! /policies, /user-groups                     policies, groups of users (see `policies`, `policy_check`)
 //! /buckets, /tenants                          usage and quotas (see `usage`)
 //! /buckets/ID/datasets                        data set versions of a bucket (see `datasets`)
-//! /disks, /check, /scrub, /nodes, /groups     operations (see `operations`)
+//! /disks, /check, /scrub                      operations on disks (see `operations`)
+//! /nodes, /groups                             of `strongroom dev` (see `cluster_setup`)
 //! ```
 //!
 //! The API is served only over mutual TLS. The process implements [`StatusReporter`] and [`AdminOperations`]. A
 //! monitor's certificate can read the state of the process, and nothing else.
 
 mod accounts;
+mod cluster_setup;
 mod datasets;
 pub(crate) mod health;
-mod labels;
 mod metric_descriptions;
 mod named_keys;
 mod operations;
@@ -51,10 +52,11 @@ use types::wire::{AccountService, UsageService};
 use types::{HostAddress, NodeId, TenantId};
 
 pub use accounts::{AdminError, IssuedKey, explain_refusal};
+pub use cluster_setup::{AddedNode, ClusterSetup, GroupCount, SetupFuture};
 pub use metric_descriptions::metric_help;
 pub use operations::{
-    AddedNode, AdminOperations, CheckRequest, GroupCount, NO_METADATA_SERVERS,
-    RemoveOrphansRequest, ReplaceRequest, ReplacementDisk, ScrubRequest,
+    AdminOperations, CheckRequest, RemoveOrphansRequest, ReplaceRequest, ReplacementDisk,
+    ScrubRequest,
 };
 pub use policies::check_user_policy;
 
@@ -168,14 +170,12 @@ pub(crate) fn router(
     client: Arc<Client>,
     tenant: TenantId,
 ) -> AdminRoutes {
-    let labels = labels::router(Arc::clone(&accounts), Arc::clone(&operations), tenant);
     let AdminRoutes {
         operators,
         monitors,
     } = router_without_accounts(report, operations);
     AdminRoutes {
         operators: operators
-            .merge(labels)
             .merge(named_keys::router(Arc::clone(&accounts), tenant))
             .merge(accounts::router(Arc::clone(&accounts), tenant))
             .merge(policy_check::router(
@@ -196,7 +196,10 @@ pub(crate) fn router_without_accounts(
 ) -> AdminRoutes {
     let reads = status_router(report).merge(operations::progress_router(Arc::clone(&operations)));
     AdminRoutes {
-        operators: reads.clone().merge(operations::router(operations)),
+        operators: reads
+            .clone()
+            .merge(cluster_setup::router(operations.setup()))
+            .merge(operations::router(operations)),
         monitors: reads
             .fallback(refuse_change)
             .method_not_allowed_fallback(refuse_change),

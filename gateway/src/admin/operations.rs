@@ -1,4 +1,4 @@
-//! The admin API for operations on disks, server processes and groups.
+//! The admin API for operations on disks.
 //!
 //! ```text
 //! POST /disks/ID/replace    {"lost"} -> {"disk"}: makes the empty folder of a lost disk a new disk in its place
@@ -7,13 +7,12 @@
 //! GET  /check               progress and findings of the check
 //! POST /scrub               {"disk"}: begins to read and verify every shard of one or all disks, as fast as possible
 //! GET  /scrub               progress and findings of the scrub, for each disk
-//! POST /nodes               -> {"node"}: a new id for a server process, never used again
-//! POST /groups              -> {"groups"}: lays out the groups over the admitted disks, once
 //! ```
 //!
-//! Only the process that runs the metadata servers adds nodes and groups, and changes the names of labels (`labels`). A refusal is an [`AdminError`].
+//! A refusal is an [`AdminError`](super::AdminError).
 
-use super::accounts::AdminError;
+use super::accounts::conflict;
+use super::cluster_setup::ClusterSetup;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::rejection::JsonRejection;
@@ -24,9 +23,7 @@ use axum::routing::{get, post};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use types::label_catalogue::LabelEntry;
-use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
-use types::{DiskId, NodeId};
+use types::DiskId;
 
 /// The longest body of a request.
 const MAX_BODY_BYTES: usize = 16 << 10;
@@ -72,20 +69,6 @@ pub struct ReplacementDisk {
     pub disk: DiskId,
 }
 
-/// The id of a new server process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AddedNode {
-    /// The id.
-    pub node: NodeId,
-}
-
-/// The number of groups.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GroupCount {
-    /// The number.
-    pub groups: usize,
-}
-
 /// The operations that an operator can request. An error is a message for people. A process implements the operations
 /// for which it has the parts; for the others, the default refers the operator to another process.
 pub trait AdminOperations: Send + Sync + 'static {
@@ -121,34 +104,12 @@ pub trait AdminOperations: Send + Sync + 'static {
     fn scrub_progress(&self) -> BoxFuture<'_, serde_json::Value> {
         Box::pin(std::future::ready(serde_json::Value::Null))
     }
-    /// Allocates an id for a server process.
-    fn add_node(&self) -> BoxFuture<'_, Result<NodeId, String>> {
-        refuse_here(NO_METADATA_SERVERS)
-    }
-    /// Lays out the groups over the admitted disks, unless that was done before. Returns the number of groups.
-    fn create_groups(&self) -> BoxFuture<'_, Result<usize, String>> {
-        refuse_here(NO_METADATA_SERVERS)
-    }
-    /// What would need two operators if these entries replaced the names of labels.
-    fn review_labels(
-        &self,
-        _entries: Vec<LabelEntry>,
-    ) -> BoxFuture<'_, Result<Vec<GuardedChange>, String>> {
-        refuse_here(NO_METADATA_SERVERS)
-    }
-    /// Replaces the names of labels, or asks for that as one of two operators.
-    fn load_labels(&self, _entries: Vec<LabelEntry>) -> BoxFuture<'_, Result<LabelLoad, String>> {
-        refuse_here(NO_METADATA_SERVERS)
-    }
-    /// Gives a bucket another label, or asks for that as one of two operators.
-    fn relabel(&self, _change: Relabel) -> BoxFuture<'_, Result<Relabelled, String>> {
-        refuse_here(NO_METADATA_SERVERS)
+    /// The way to the metadata servers, if they are in this process.
+    fn setup(&self) -> Option<Arc<dyn ClusterSetup>> {
+        None
     }
 }
 
-/// The refusal of a process without metadata servers.
-pub const NO_METADATA_SERVERS: &str =
-    "this process does not run the metadata servers; send the command to the process that does";
 const NO_DISKS: &str = "this process has no disks; send the command to the admin address of the storage server with the disk";
 const INTERRUPTED: &str =
     "the replacement was interrupted; see the log of the server, then run the command again";
@@ -165,8 +126,6 @@ pub(super) fn router(operations: Arc<dyn AdminOperations>) -> Router {
         .route("/disks/{id}/collect", post(collect))
         .route("/check", post(begin_check))
         .route("/scrub", post(begin_scrub))
-        .route("/nodes", post(add_node))
-        .route("/groups", post(create_groups))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(operations)
 }
@@ -247,32 +206,4 @@ async fn begin_scrub(
 
 async fn scrub(State(operations): Shared) -> Json<serde_json::Value> {
     Json(operations.scrub_progress().await)
-}
-
-async fn add_node(State(operations): Shared) -> Response {
-    match operations.add_node().await {
-        Ok(node) => {
-            tracing::info!(%node, "a server process got an id");
-            Json(AddedNode { node }).into_response()
-        }
-        Err(why) => conflict("NotAdded", why),
-    }
-}
-
-async fn create_groups(State(operations): Shared) -> Response {
-    match operations.create_groups().await {
-        Ok(groups) => {
-            tracing::info!(groups, "the groups were laid out");
-            Json(GroupCount { groups }).into_response()
-        }
-        Err(why) => conflict("NotLaidOut", why),
-    }
-}
-
-pub(super) fn conflict(error: &str, message: String) -> Response {
-    let refusal = AdminError {
-        error: error.to_owned(),
-        message,
-    };
-    (StatusCode::CONFLICT, Json(refusal)).into_response()
 }

@@ -6,17 +6,13 @@ use anyhow::{Context, Result, bail};
 use client::{ScrubReport, StorageNodes};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use gateway::{
-    CheckRequest, NO_METADATA_SERVERS, RemoveOrphansRequest, ReplaceRequest, ScrubRequest,
-};
+use gateway::{CheckRequest, ClusterSetup, RemoveOrphansRequest, ReplaceRequest, ScrubRequest};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use storage_node::Node;
 use storage_node::upkeep::UpkeepWorker;
-use types::label_catalogue::LabelEntry;
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
 use types::wire::metadata::MetadataError;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::{ScrubService, ShardStore, UpkeepService};
@@ -40,23 +36,6 @@ pub(crate) struct DiskOperations {
     pub(crate) setup: Option<Arc<dyn ClusterSetup>>,
     /// The check that runs, or ran last.
     pub(crate) check: Mutex<Option<DiskCheck>>,
-}
-
-/// What an operator of `strongroom dev` asks of the metadata servers, which are in the same process.
-pub(crate) trait ClusterSetup: Send + Sync {
-    /// Allocates an id for a server.
-    fn add_node(&self) -> BoxFuture<'_, Result<NodeId>>;
-
-    /// Lays out the groups, and counts them.
-    fn create_groups(&self) -> BoxFuture<'_, Result<usize>>;
-
-    /// What would need two operators if these entries replaced the names of labels.
-    fn review_labels(&self, entries: Vec<LabelEntry>) -> BoxFuture<'_, Result<Vec<GuardedChange>>>;
-
-    /// Replaces the names of labels, or asks for that as the only operator.
-    fn load_labels(&self, entries: Vec<LabelEntry>) -> BoxFuture<'_, Result<LabelLoad>>;
-    /// Gives a bucket another label.
-    fn relabel(&self, change: Relabel) -> BoxFuture<'_, Result<Relabelled>>;
 }
 
 impl DiskOperations {
@@ -190,15 +169,6 @@ impl gateway::AdminOperations for DiskOperations {
         .boxed()
     }
 
-    fn add_node(&self) -> BoxFuture<'_, Result<NodeId, String>> {
-        async move {
-            let setup = self.setup.as_ref().ok_or(NO_METADATA_SERVERS)?;
-            let added = setup.add_node().await;
-            added.map_err(|error| format!("{error:#}"))
-        }
-        .boxed()
-    }
-
     fn scrub_progress(&self) -> BoxFuture<'_, serde_json::Value> {
         async move {
             let report = ScrubReport {
@@ -210,43 +180,8 @@ impl gateway::AdminOperations for DiskOperations {
         .boxed()
     }
 
-    fn create_groups(&self) -> BoxFuture<'_, Result<usize, String>> {
-        async move {
-            let setup = self.setup.as_ref().ok_or(NO_METADATA_SERVERS)?;
-            let created = setup.create_groups().await;
-            created.map_err(|error| format!("{error:#}"))
-        }
-        .boxed()
-    }
-
-    fn review_labels(
-        &self,
-        entries: Vec<LabelEntry>,
-    ) -> BoxFuture<'_, Result<Vec<GuardedChange>, String>> {
-        async move {
-            let setup = self.setup.as_ref().ok_or(NO_METADATA_SERVERS)?;
-            let reviewed = setup.review_labels(entries).await;
-            reviewed.map_err(|error| format!("{error:#}"))
-        }
-        .boxed()
-    }
-
-    fn load_labels(&self, entries: Vec<LabelEntry>) -> BoxFuture<'_, Result<LabelLoad, String>> {
-        async move {
-            let setup = self.setup.as_ref().ok_or(NO_METADATA_SERVERS)?;
-            let loaded = setup.load_labels(entries).await;
-            loaded.map_err(|error| format!("{error:#}"))
-        }
-        .boxed()
-    }
-
-    fn relabel(&self, change: Relabel) -> BoxFuture<'_, Result<Relabelled, String>> {
-        async move {
-            let setup = self.setup.as_ref().ok_or(NO_METADATA_SERVERS)?;
-            let relabelled = setup.relabel(change).await;
-            relabelled.map_err(|error| format!("{error:#}"))
-        }
-        .boxed()
+    fn setup(&self) -> Option<Arc<dyn ClusterSetup>> {
+        self.setup.clone()
     }
 
     fn check_progress(&self) -> serde_json::Value {

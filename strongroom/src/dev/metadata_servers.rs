@@ -5,7 +5,6 @@
 //! `DIR/metadata.toml` names for other processes. An address book in memory has the ports, since nothing that Raft
 //! stores names a port.
 
-use crate::admin::disk_operations::ClusterSetup;
 use crate::admin::status::MetadataStatus;
 use crate::dev::authority::DevAuthority;
 use crate::dev::cluster::DEV_NODE;
@@ -18,7 +17,7 @@ use anyhow::{Context, Result, bail};
 use ca::{Credentials, Role};
 use client::{MetadataRouter, RemoteMetadata};
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use gateway::{ClusterSetup, SetupFuture};
 use metadata::raft::{self, NodeConfig};
 use metadata::replica_supervisor::ReplicaState;
 use metadata::server_secrets::ServerSecrets;
@@ -216,11 +215,11 @@ impl MetadataServers {
 }
 
 impl ClusterSetup for MetadataServers {
-    fn add_node(&self) -> BoxFuture<'_, Result<NodeId>> {
+    fn add_node(&self) -> SetupFuture<'_, NodeId> {
         async { Ok(self.leader().await?.admit_node().await?) }.boxed()
     }
 
-    fn create_groups(&self) -> BoxFuture<'_, Result<usize>> {
+    fn create_groups(&self) -> SetupFuture<'_, usize> {
         async {
             let leader = self.leader().await?;
             let profile = leader.fitting_profile().await?;
@@ -232,11 +231,11 @@ impl ClusterSetup for MetadataServers {
         .boxed()
     }
 
-    fn review_labels(&self, entries: Vec<LabelEntry>) -> BoxFuture<'_, Result<Vec<GuardedChange>>> {
+    fn review_labels(&self, entries: Vec<LabelEntry>) -> SetupFuture<'_, Vec<GuardedChange>> {
         async { Ok(self.leader().await?.review_labels(entries).await?) }.boxed()
     }
 
-    fn load_labels(&self, entries: Vec<LabelEntry>) -> BoxFuture<'_, Result<LabelLoad>> {
+    fn load_labels(&self, entries: Vec<LabelEntry>) -> SetupFuture<'_, LabelLoad> {
         async {
             let leader = self.leader().await?;
             Ok(leader.load_labels(DEV_OPERATOR, entries).await?)
@@ -244,7 +243,7 @@ impl ClusterSetup for MetadataServers {
         .boxed()
     }
 
-    fn relabel(&self, change: Relabel) -> BoxFuture<'_, Result<Relabelled>> {
+    fn relabel(&self, change: Relabel) -> SetupFuture<'_, Relabelled> {
         async { Ok(self.leader().await?.relabel(DEV_OPERATOR, change).await?) }.boxed()
     }
 }

@@ -1,11 +1,12 @@
 //! The storage part of a process: its disks, their upkeep, and what an operator may do to them. It opens no socket, and
 //! is the same in `strongroom storage` and `strongroom dev`.
 
-use crate::admin::disk_operations::{ClusterSetup, DiskOperations};
+use crate::admin::disk_operations::DiskOperations;
 use crate::disks::discovery::StorageIdentity;
 use crate::disks::folders::DiskFolders;
 use anyhow::{Result, bail};
 use disk::EngineChoice;
+use gateway::ClusterSetup;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use storage_node::upkeep::{BackgroundShardStore, UpkeepConfig, UpkeepWorker};
