@@ -13,15 +13,17 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_gateway::{
-    AdminConfig, AdminOperations, CheckRequest, Limits, RemoveOrphansRequest, ReplaceRequest,
-    ScrubRequest, StatusReporter, TlsEndpoint,
+    AdminConfig, AdminOperations, CheckRequest, ClusterSetup, Limits, RemoveOrphansRequest,
+    ReplaceRequest, ScrubRequest, SetupFuture, StatusReporter, TlsEndpoint,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
+use types::label_catalogue::LabelEntry;
 use types::size::ByteCount;
 use types::wire::accounts::AccessKeyState;
+use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
 use types::wire::{AccountService, UsageService};
 use types::{DiskId, NodeId, TenantId};
 
@@ -369,9 +371,31 @@ impl AdminOperations for Quiet {
     fn scrub_progress(&self) -> BoxFuture<'_, serde_json::Value> {
         Box::pin(async { serde_json::json!([{ "disk": 4 }]) })
     }
-    fn add_node(&self) -> BoxFuture<'_, Result<NodeId, String>> {
+    fn setup(&self) -> Option<Arc<dyn ClusterSetup>> {
+        Some(Arc::new(Quiet))
+    }
+}
+
+impl ClusterSetup for Quiet {
+    fn add_node(&self) -> SetupFuture<'_, NodeId> {
         Box::pin(async { Ok(NodeId::new(12)) })
     }
+    fn create_groups(&self) -> SetupFuture<'_, usize> {
+        refused()
+    }
+    fn review_labels(&self, _: Vec<LabelEntry>) -> SetupFuture<'_, Vec<GuardedChange>> {
+        refused()
+    }
+    fn load_labels(&self, _: Vec<LabelEntry>) -> SetupFuture<'_, LabelLoad> {
+        refused()
+    }
+    fn relabel(&self, _: Relabel) -> SetupFuture<'_, Relabelled> {
+        refused()
+    }
+}
+
+fn refused<T: 'static>() -> SetupFuture<'static, T> {
+    Box::pin(async { Err("there is no leader".into()) })
 }
 
 /// An authority, and one certificate of it for `localhost`, used by both sides.

@@ -6,7 +6,7 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use std::fmt;
 use std::str::FromStr;
 use types::label::ParseLabelError;
-use types::label_catalogue::{LabelEntry, ParseNamesError};
+use types::label_catalogue::ParseNamesError;
 use types::wire::LabelNames;
 use types::wire::metadata::MetadataError;
 use types::{Label, LabelCatalogue};
