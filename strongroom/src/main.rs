@@ -27,6 +27,8 @@ mod background_task;
 mod backup;
 mod certificates;
 mod command;
+#[cfg(test)]
+mod command_reference;
 mod connection_file;
 mod console;
 mod date;
@@ -121,7 +123,7 @@ enum Command {
     Bucket(command::bucket::Options),
     /// Show which cryptography this program uses
     Crypto(command::crypto::Options),
-    /// Destroy what was deleted, for good, as one of two operators
+    /// Destroy deleted data permanently; takes two operators
     Destroy(command::destroy::Options),
     /// Show whether the metadata could be restored; make and confirm the keys that are kept for it
     Recovery(command::recovery::Options),
@@ -129,7 +131,7 @@ enum Command {
     RootKey(command::root_key::Options),
     /// Give a metadata server that starts your share of its root key
     Unseal(command::root_key::UnsealOptions),
-    /// Gather what somebody needs who helps from outside
+    /// Collect state and logs for outside support, without secrets
     Support(command::support::Options),
     /// Name, list, compare and remove versions of data sets; with an access key, as S3 clients have it
     Dataset(command::dataset::Options),
