@@ -20,8 +20,8 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{BasicNode, ChangeMembers, RaftMetrics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::NodeId;
 use types::wire::admin::{AddMemberProgress, MetadataMember};
+use types::{HostAddress, NodeId};
 
 /// A learner votes once it lacks at most this many entries: a second of a busy cluster.
 const MAX_LAG_TO_VOTE: u64 = 1000;
@@ -135,6 +135,28 @@ impl RaftNode {
             }
             let voter = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
             self.change(voter, false).await
+        })
+    }
+
+    /// Records where members listen now. A wrong address cannot lead to another member, since TLS checks who answers.
+    ///
+    /// # Errors
+    /// When this server does not lead, or another change is under way.
+    pub fn set_addresses(
+        &self,
+        addresses: BTreeMap<NodeId, HostAddress>,
+    ) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move {
+            let (members, _) = current_members(&self.raft);
+            let moved: BTreeMap<u64, BasicNode> = addresses
+                .into_iter()
+                .map(|(node, address)| (node.get(), BasicNode::new(address)))
+                .filter(|(id, node)| members.get(id).is_some_and(|known| *known != node.addr))
+                .collect();
+            if moved.is_empty() {
+                return Ok(());
+            }
+            self.change(ChangeMembers::SetNodes(moved), true).await
         })
     }
 
