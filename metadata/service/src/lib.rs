@@ -57,7 +57,7 @@ pub use objects::tags::{MAX_BUCKET_TAG_BYTES, MAX_TAGS};
 pub use objects::write::{MAX_ATTRIBUTES, MAX_LABEL_IDS, MAX_OWNER, MAX_SEALED};
 pub use registrar::bootstrap::BootstrapError;
 pub use registrar::{Registrar, RegistrarConfig};
-pub use server::{MetadataServer, ServerConfig};
+pub use server::{MetadataServer, Pace, ServerConfig};
 
 pub use metadata_raft as raft;
 pub use metadata_raft::replicated_log::{self, LogError, ReplicatedLog, RowRead};

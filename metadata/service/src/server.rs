@@ -50,6 +50,24 @@ pub struct ServerConfig {
     /// Number of issued blobs and changed objects after which old bucket keys are replaced. Earlier feature levels
     /// sealed values directly under them, which is safe 2^32 times.
     pub worn_after: u64,
+    /// How soon replaced keys go.
+    pub pace: Pace,
+}
+
+/// How fast the leader replaces and destroys keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Pace {
+    /// A replaced bucket key is accepted until every upload that may use it has expired.
+    #[default]
+    Normal,
+    /// For trying the product: the leader looks for work every second, and accepts a replaced bucket key only for
+    /// [`Self::TRIAL_OLD_KEYS_LAST`]. The commit of a slower upload is refused, and its client sends it again.
+    Trial,
+}
+
+impl Pace {
+    /// In cluster time.
+    pub const TRIAL_OLD_KEYS_LAST: Duration = Duration::from_secs(15);
 }
 
 impl ServerConfig {
@@ -61,6 +79,7 @@ impl ServerConfig {
             wraps_last: Duration::from_secs(6 * 3600),
             reclaim_after: Duration::from_secs(600),
             worn_after: 1 << 28,
+            pace: Pace::Normal,
         }
     }
 }

@@ -7,7 +7,7 @@
 use super::destruction_targets::TargetSearch;
 use super::key_rotation::KeyRotationState;
 use crate::named_keys::DueRemovals;
-use crate::server::{MetadataServer, lock};
+use crate::server::{MetadataServer, Pace, lock};
 use bytes::Bytes;
 use metadata_state::command::{Command, Proposal, Tick};
 use metadata_state::feature_level;
@@ -70,7 +70,10 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
             },
             _ = stopped.wait_for(|stop| *stop) => return,
         }
-        intervals = (intervals + 1) % TICKS_PER_ROUND;
+        intervals = match server.config.pace {
+            Pace::Normal => (intervals + 1) % TICKS_PER_ROUND,
+            Pace::Trial => 1,
+        };
         tokio::select! {
             round = server.rekey_round(&mut rekeying, intervals == 1) => if let Err(error) = round {
                 tracing::debug!(%error, "replacing old keys failed, and will be tried again");

@@ -15,7 +15,7 @@
 //! far a walk was, and starts it again. While deletions are held after a restore, no key is destroyed.
 
 use crate::keyring::Resealer;
-use crate::server::{MetadataServer, lock, report_damaged};
+use crate::server::{MetadataServer, Pace, lock, report_damaged};
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand, ResealRows, ResealedRow};
 use metadata_state::feature_level;
@@ -162,7 +162,10 @@ impl MetadataServer {
 
     async fn begin_due(&self, rekeying: &mut KeyRotationState) -> Result<(), MetadataError> {
         let walked = rekeying.walked.clone();
-        let wraps_ms = millis(self.config.wraps_last);
+        let wraps_ms = millis(match self.config.pace {
+            Pace::Normal => self.config.wraps_last,
+            Pace::Trial => Pace::TRIAL_OLD_KEYS_LAST,
+        });
         let due = self
             .read(move |store| due_steps(store, &walked, wraps_ms))
             .await?;
