@@ -28,6 +28,8 @@ pub struct ClientConfig {
     pub shard_timeout: Duration,
     /// How long a written chunk waits for its last shards before they are recorded as missing.
     pub late_shard_grace: Duration,
+    /// How long issued data keys are kept ready for uploads. They expire by another clock than this one.
+    pub issued_keys_last: Duration,
     /// The implementation of the ciphers.
     pub provider: Arc<dyn Provider>,
     /// Where chunks are sealed.
@@ -86,6 +88,7 @@ impl ClientConfig {
             metadata_timeout: Duration::from_secs(10),
             shard_timeout: Duration::from_secs(10),
             late_shard_grace: Duration::from_millis(200),
+            issued_keys_last: Duration::from_secs(120),
             provider: seal::provider::default(),
             sealing: SealingMode::OnThreads,
             random: RandomSource::system(),

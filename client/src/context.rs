@@ -52,7 +52,7 @@ impl ClientContext {
         let lookups = LookupBatcher::new(Arc::clone(&metadata));
         let metadata = MetadataCaller::new(metadata, config.metadata_timeout);
         Self {
-            sessions: SessionManager::new(metadata.clone(), config.node),
+            sessions: SessionManager::new(metadata.clone(), config.node, config.issued_keys_last),
             groups: PlacementCache::new(metadata.clone()),
             budget: BufferBudget::new(config.memory, config.memory_timeout),
             speed: ReadLatency::default(),

@@ -56,6 +56,7 @@ struct RequestNumbers {
 /// Opens sessions, and keeps the live one.
 pub(crate) struct SessionManager {
     pub(crate) metadata: MetadataCaller,
+    pub(crate) issued_keys_last: Duration,
     gateway: NodeId,
     current: Mutex<Option<Arc<Session>>>,
     opening: tokio::sync::Mutex<()>,
@@ -114,9 +115,14 @@ impl Drop for RequestNumberGuard<'_> {
 }
 
 impl SessionManager {
-    pub(crate) fn new(metadata: MetadataCaller, gateway: NodeId) -> Self {
+    pub(crate) fn new(
+        metadata: MetadataCaller,
+        gateway: NodeId,
+        issued_keys_last: Duration,
+    ) -> Self {
         Self {
             metadata,
+            issued_keys_last,
             gateway,
             current: Mutex::default(),
             opening: tokio::sync::Mutex::default(),

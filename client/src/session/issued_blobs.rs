@@ -17,8 +17,6 @@ use types::wire::metadata::{IssuedBlob, MetadataError};
 const BATCH_SIZE: u32 = 64;
 /// With this few left, more are fetched in the background.
 const LOW_WATERMARK: usize = 24;
-/// Older blobs are not used, because their wraps expire, by another clock than this one.
-const MAX_AGE: Duration = Duration::from_secs(120);
 
 /// The blobs issued under one session.
 #[derive(Debug, Default)]
@@ -33,11 +31,11 @@ struct BucketBlobs {
 }
 
 impl BucketBlobs {
-    fn take(&self) -> Option<(IssuedBlob, usize)> {
+    fn take(&self, max_age: Duration) -> Option<(IssuedBlob, usize)> {
         let mut blobs = lock(&self.blobs);
         while blobs
             .front()
-            .is_some_and(|(since, _)| since.elapsed() >= MAX_AGE)
+            .is_some_and(|(since, _)| since.elapsed() >= max_age)
         {
             blobs.pop_front();
         }
@@ -75,7 +73,7 @@ impl IssuedBlobPool {
     ) -> Result<IssuedBlob, MetadataError> {
         let stock = Arc::clone(lock(&self.buckets).entry(bucket).or_default());
         loop {
-            if let Some((blob, left)) = stock.take() {
+            if let Some((blob, left)) = stock.take(sessions.issued_keys_last) {
                 if left == LOW_WATERMARK {
                     sessions.restock.notify_one();
                 }
@@ -103,7 +101,7 @@ impl IssuedBlobPool {
             let mut buckets = lock(&self.buckets);
             buckets.retain(|_, stock| {
                 let mut blobs = lock(&stock.blobs);
-                blobs.retain(|(since, _)| since.elapsed() < MAX_AGE);
+                blobs.retain(|(since, _)| since.elapsed() < sessions.issued_keys_last);
                 !blobs.is_empty() || Arc::strong_count(stock) > 1
             });
             buckets
