@@ -61,7 +61,7 @@ pub use error::{
 pub use nodes::{BeginScrubError, RemoteStorageNode, ScrubReport, StorageNodes, UnresponsiveNode};
 pub use read::download::{Download, ObjectBody, ObjectHead};
 pub use read::many::{LocatedRange, ReadMemory, WantedRange};
-pub use session::metadata_router::{MetadataRouter, ROLE_REFUSED, RemoteMetadata};
+pub use session::metadata_router::{LocalMetadata, MetadataRouter, ROLE_REFUSED, RemoteMetadata};
 pub use task::OwnedTask;
 pub use write::commit::StoredObject;
 pub use write::multipart::NewMultipartUpload;

@@ -1,7 +1,7 @@
 //! The addresses that a process listens on. A host name is looked up once, at the start.
 
 use anyhow::{Context, Result};
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use types::HostAddress;
 
 /// The IP address of the configuration key `key`. A name that has several gives one that other machines reach, if there
@@ -36,15 +36,13 @@ pub(crate) async fn optional_listen_address(
     }
 }
 
-/// Reads an address of the command line, and looks up its name.
-pub(crate) fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
-    let address: HostAddress = text.parse().map_err(|error| format!("{error}"))?;
-    let found = match &address {
-        HostAddress::Ip(address) => return Ok(*address),
-        HostAddress::Name { name, port } => (name.as_str(), *port).to_socket_addrs(),
-    };
-    let found = found.map_err(|error| format!("the host name cannot be looked up: {error}"))?;
-    first("the address", &address, found.collect()).map_err(|error| error.to_string())
+/// An address to connect to: the loopback one if the server listens on every interface.
+pub(crate) fn connectable(address: SocketAddr) -> SocketAddr {
+    match address {
+        SocketAddr::V4(v4) if v4.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, v4.port()).into(),
+        SocketAddr::V6(v6) if v6.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, v6.port()).into(),
+        other => other,
+    }
 }
 
 fn first(key: &str, address: &HostAddress, mut found: Vec<SocketAddr>) -> Result<SocketAddr> {

@@ -5,7 +5,7 @@
 //! console/       the cluster in a browser; runs commands
 //! command/       the operator's commands; client/ calls servers, output/ prints
 //! dev/           all servers in one process
-//! role/          one server as a process: metadata, storage, gateway; and the parts that `dev` shares with them
+//! role/          one server as a process: metadata, storage, gateway; `dev` starts them, too
 //! backup/        backups of the metadata: their schedule, copies in S3, and the keys that open them
 //! admin/         what a server reports, and what an operator may do to its disks
 //! disks/         which disk is in which folder

@@ -17,30 +17,49 @@
 //! operator.pem, profile.toml   of the first server: certificate and connection file of the first operator
 //! certificates/      certificates of operators and monitors that were made here, until the cluster knows them
 //! ```
+//!
+//! The folder of `strongroom dev` counts as that of its first metadata server. It has the authority's certificate, the
+//! root key and the profile at the top, the operator's certificate in `tls/`, and the other files in `metadata-0/`.
 
-use crate::files::{self, FileAccess};
-use anyhow::{Context, Result, bail};
+use crate::files::{self, FileAccess, FolderLock};
+use anyhow::{Context, Result, bail, ensure};
 use metadata::server_secrets::{AuthorityKey, KeyFiles, ServerSecrets};
 use std::fs;
 use std::path::{Path, PathBuf};
 use types::wire::admin::ServerRole;
 
 /// The folder of one server.
-pub(crate) struct ServerFolder(PathBuf);
+#[derive(Clone)]
+pub(crate) struct ServerFolder {
+    top: PathBuf,
+    /// The same as `top`, except in the folder of `strongroom dev`.
+    own: PathBuf,
+}
 
 impl ServerFolder {
     /// The server in this folder.
     pub(crate) fn at(folder: &Path) -> Result<Self> {
         let absolute = std::path::absolute(folder);
-        absolute
-            .map(Self)
-            .with_context(|| format!("finding {}", folder.display()))
+        let top = absolute.with_context(|| format!("finding {}", folder.display()))?;
+        let first = top.join("metadata-0");
+        let is_dev = first.is_dir() && top.join("cluster.toml").is_file();
+        let own = if is_dev { first } else { top.clone() };
+        Ok(Self { top, own })
+    }
+
+    pub(crate) fn is_dev(&self) -> bool {
+        self.top != self.own
+    }
+
+    /// Reserves the files of the server for this process.
+    pub(crate) fn lock(&self) -> Result<FolderLock> {
+        files::lock(&self.own)
     }
 
     /// Makes the folder, which must not hold another server.
     pub(crate) fn make(folder: &Path) -> Result<Self> {
         let home = Self::at(folder)?;
-        files::make_folder(&home.0)?;
+        files::make_folder(&home.top)?;
         for role in [
             ServerRole::Metadata,
             ServerRole::Storage,
@@ -49,7 +68,7 @@ impl ServerFolder {
             if home.config(role).exists() {
                 bail!(
                     "{} holds a server already: {}",
-                    home.0.display(),
+                    home.top.display(),
                     home.config(role).display()
                 );
             }
@@ -58,28 +77,31 @@ impl ServerFolder {
     }
 
     pub(crate) fn folder(&self) -> &Path {
-        &self.0
+        &self.top
     }
 
     pub(crate) fn ca(&self) -> PathBuf {
-        self.0.join("ca.pem")
+        self.top.join("ca.pem")
     }
 
     pub(crate) fn certificate(&self) -> PathBuf {
-        self.0.join("server.pem")
+        self.own.join("server.pem")
     }
 
     pub(crate) fn operator(&self) -> PathBuf {
-        self.0.join("operator.pem")
+        match self.is_dev() {
+            true => self.top.join("tls/operator.pem"),
+            false => self.top.join("operator.pem"),
+        }
     }
 
     pub(crate) fn connection_file(&self) -> PathBuf {
-        self.0.join("profile.toml")
+        self.top.join("profile.toml")
     }
 
     /// A role's configuration.
     pub(crate) fn config(&self, role: ServerRole) -> PathBuf {
-        self.0.join(match role {
+        self.own.join(match role {
             ServerRole::Metadata => "metadata.toml",
             ServerRole::Storage => "storage.toml",
             ServerRole::Gateway => "gateway.toml",
@@ -87,14 +109,14 @@ impl ServerFolder {
     }
 
     pub(crate) fn keys(&self) -> KeyFiles {
-        KeyFiles::new(self.0.join("root.key"), self.0.join("slot"))
+        KeyFiles::new(self.top.join("root.key"), self.own.join("slot"))
     }
 
     /// The key of the cluster's authority, among the keys of this folder.
     pub(crate) fn authority_key<'a>(&self, secrets: &'a ServerSecrets) -> Result<&'a AuthorityKey> {
         secrets.authority.as_ref().with_context(|| {
             format!(
-                "{} does not hold the authority's key; it was not made by `strongroom init` or `strongroom join`",
+                "{} does not hold the authority's key; name the folder that `strongroom init` or `join` made, or start `strongroom dev` once with this version",
                 self.keys().slot.display()
             )
         })
@@ -102,7 +124,7 @@ impl ServerFolder {
 
     /// Who keeps the root key, if it is not in `root.key`.
     pub(crate) fn outside_root(&self) -> PathBuf {
-        self.0.join("root.toml")
+        self.top.join("root.toml")
     }
 
     /// What takes the place of `root.key` or `root.toml` when the root key changes.
@@ -111,42 +133,47 @@ impl ServerFolder {
     }
 
     pub(crate) fn next_outside_root(&self) -> PathBuf {
-        self.0.join("next.toml")
+        self.top.join("next.toml")
     }
 
     /// Where a server that starts takes shares of its root key.
     pub(crate) fn unseal_socket(&self) -> PathBuf {
-        self.0.join("unseal.sock")
+        self.top.join("unseal.sock")
     }
 
     pub(crate) fn log(&self) -> PathBuf {
-        self.0.join("log")
+        self.own.join("log")
     }
 
     pub(crate) fn audit(&self) -> PathBuf {
-        self.0.join("audit")
+        self.own.join("audit")
     }
 
     pub(crate) fn row_store(&self) -> PathBuf {
-        self.0.join("sled")
+        self.own.join("sled")
     }
 
     pub(crate) fn backups(&self) -> PathBuf {
-        self.0.join("backups")
+        self.own.join("backups")
     }
 
     /// Certificates that were made here, and that the cluster does not know yet.
     pub(crate) fn certificates(&self) -> PathBuf {
-        self.0.join("certificates")
+        self.own.join("certificates")
     }
 
     pub(crate) fn begun_marker(&self) -> PathBuf {
-        self.0.join("begun")
+        self.own.join("begun")
     }
 
     /// Moves a stopped metadata server into a new subfolder, and returns that. Its backups and the operator's own files
     /// stay. `None`: there is no server.
     pub(crate) fn set_aside(&self, subfolder: &str) -> Result<Option<PathBuf>> {
+        ensure!(
+            !self.is_dev(),
+            "{} is the folder of `strongroom dev`; restore into another folder",
+            self.top.display()
+        );
         // The configuration goes first: without it, nothing starts the rest.
         let parts = [
             self.config(ServerRole::Metadata),
@@ -175,23 +202,23 @@ impl ServerFolder {
         {
             bail!(
                 "{} holds another server than a metadata server",
-                self.0.display()
+                self.top.display()
             );
         }
-        let Ok(_lock) = files::lock(&self.0) else {
+        let Ok(_lock) = files::lock(&self.top) else {
             bail!(
                 "{} is in use, or cannot be written: stop its metadata server",
-                self.0.display()
+                self.top.display()
             );
         };
-        let aside = self.0.join(subfolder);
+        let aside = self.top.join(subfolder);
         fs::create_dir(&aside).with_context(|| format!("making {}", aside.display()))?;
         files::make_folder(&aside)?;
         for part in parts {
-            let moved = fs::rename(part, aside.join(part.strip_prefix(&self.0)?));
+            let moved = fs::rename(part, aside.join(part.strip_prefix(&self.top)?));
             moved.with_context(|| format!("moving {}", part.display()))?;
         }
-        for folder in [&aside, &self.0] {
+        for folder in [&aside, &self.top] {
             fs::File::open(folder)?.sync_all()?;
         }
         Ok(Some(aside))
@@ -199,7 +226,7 @@ impl ServerFolder {
 
     /// The key of a server while it joins.
     pub(crate) fn joining_key(&self) -> PathBuf {
-        self.0.join("joining.key")
+        self.top.join("joining.key")
     }
 
     /// Writes the certificate of the authority, and key and certificate of the server.

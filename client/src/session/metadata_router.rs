@@ -15,11 +15,12 @@
 
 use crate::retry::{AttemptError, RetryPolicy, retry};
 use crate::session::server_directory::ServerDirectory;
+use bytes::Bytes;
 use ca::Credentials;
 use futures::future::BoxFuture;
-use rpc::{AddressBook, AddressResolver, CallError};
+use rpc::{AddressBook, AddressResolver, CallError, StatusCode};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use types::wire::calls::{Call, RemoteServices, RetrySafety, Transport, response_error};
@@ -40,6 +41,17 @@ pub type RemoteMetadata = RemoteServices<MetadataRouter>;
 /// The way to the metadata servers of a cluster.
 pub struct MetadataRouter {
     servers: Arc<ServerDirectory>,
+    local: OnceLock<Box<dyn LocalMetadata>>,
+}
+
+/// Metadata servers in this process, which are called without a socket.
+pub trait LocalMetadata: Send + Sync + 'static {
+    /// The answer of a server. `None`: the call has to go over the network.
+    fn call<'a>(
+        &'a self,
+        server: NodeId,
+        call: &'a Call,
+    ) -> Option<BoxFuture<'a, (StatusCode, Bytes)>>;
 }
 
 impl MetadataRouter {
@@ -54,7 +66,14 @@ impl MetadataRouter {
         addresses: &Arc<dyn AddressResolver>,
     ) -> Result<Self, rustls::Error> {
         let servers = ServerDirectory::start(credentials, cluster, servers, addresses)?;
-        Ok(Self { servers })
+        let local = OnceLock::new();
+        Ok(Self { servers, local })
+    }
+
+    /// From now on, calls these servers directly. They still say over the network who leads.
+    pub fn call_locally(&self, servers: impl LocalMetadata) {
+        let is_first = self.local.set(Box::new(servers)).is_ok();
+        assert!(is_first, "a process has one set of metadata servers");
     }
 
     /// Asks the members of an earlier run of this process as well, until a server reports the present ones. All
@@ -92,9 +111,18 @@ impl MetadataRouter {
             let text = "the leader is none of the known servers".to_owned();
             return Err(AttemptError::NotExecuted(text));
         };
-        let body = rpc::full_body(call.body.clone());
+        let local = self.local.get().zip(channel.peer().node);
+        let answered = async {
+            match local.and_then(|(local, server)| local.call(server, call)) {
+                Some(answer) => Ok(answer.await),
+                None => {
+                    let body = rpc::full_body(call.body.clone());
+                    channel.call(call.path, body).await
+                }
+            }
+        };
         let (status, answer) = tokio::select! {
-            answered = channel.call(call.path, body) => answered.map_err(attempt_error)?,
+            answered = answered => answered.map_err(attempt_error)?,
             _ = self.servers.leader_after(term) => {
                 let text = format!("another server leads since {} was called", channel.peer());
                 return Err(AttemptError::OutcomeUnknown(text));
@@ -106,7 +134,7 @@ impl MetadataRouter {
                 Some(error @ (MetadataError::Unavailable(_) | MetadataError::SessionExpired)) => {
                     Err(error)
                 }
-                _ => Ok(answer.to_vec()),
+                _ => Ok(answer.into()),
             }),
             403 if answer == ROLE_REFUSED => {
                 Ok(Err(MetadataError::NotApproved(ROLE_REFUSED.to_owned())))

@@ -38,6 +38,7 @@ use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{NODES, NodeRow};
 use readmission::ReadmissionGate;
+use rpc::{AddressBook, AddressResolver};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -67,6 +68,8 @@ pub struct RegistrarConfig {
     pub shared_settings: Zeroizing<String>,
     /// The folder for backups.
     pub backups: PathBuf,
+    /// The storage server in this process, if there is one. It has not joined, so its row has no address.
+    pub local_storage: AddressBook,
 }
 
 /// The calls of operators and of joining servers.
@@ -160,11 +163,39 @@ impl Registrar {
         let servers = read_servers(&self.node().applied_rows()).unwrap_or_default();
         let nodes = servers
             .into_iter()
+            .map(|server| self.with_local_address(server))
             .filter(|server| server.role == Some(ServerRole::Storage))
             .filter(|server| !server.removed && !server.held);
         nodes
             .filter_map(|server| Some((server.node.get(), server.address?)))
             .collect()
+    }
+
+    /// The address of a storage server in this process.
+    fn local_address(&self, node: NodeId) -> Option<String> {
+        let address = self.config.as_ref()?.local_storage.resolve(node)?;
+        Some(address.to_string())
+    }
+
+    fn with_local_address(&self, server: ServerInfo) -> ServerInfo {
+        match self.local_address(server.node) {
+            None => server,
+            address => ServerInfo {
+                role: Some(ServerRole::Storage),
+                address,
+                ..server
+            },
+        }
+    }
+
+    /// Refuses to remove the server that is this process in every role.
+    fn refuse_own_process(&self, node: NodeId) -> Result<(), MetadataError> {
+        if self.local_address(node).is_none() {
+            return Ok(());
+        }
+        Err(MetadataError::MembersUnchanged(format!(
+            "{node} is the process `strongroom dev` itself, with its gateway and its disks; it cannot be removed"
+        )))
     }
 
     /// Whether a server is locked out since a restore.

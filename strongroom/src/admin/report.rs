@@ -52,6 +52,7 @@ pub(crate) struct Report {
     pub(crate) encryption: Option<&'static str>,
     /// None in a process without notification targets.
     pub(crate) events: Option<EventStatus>,
+    pub(crate) trial: bool,
 }
 
 /// Where the state of the disks comes from.
@@ -95,6 +96,7 @@ impl Report {
             encryption: self.encryption.map(str::to_owned),
             refused: None,
             withheld_events: self.withheld(),
+            trial: self.trial,
         };
         let Some(sources) = &self.disks else {
             return status;
@@ -408,6 +410,7 @@ mod tests {
             drain: DrainSignal::default(),
             encryption: None,
             events: None,
+            trial: false,
         }
     }
 

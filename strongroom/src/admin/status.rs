@@ -37,6 +37,9 @@ pub(crate) struct ClusterStatus {
     /// The events that may not be sent to their targets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) withheld_events: Vec<WithheldAt>,
+    /// Whether the cluster was made by `strongroom dev --trial`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) trial: bool,
 }
 
 /// The work of the upkeep since the process started.
@@ -262,6 +265,12 @@ impl ClusterStatus {
 impl fmt::Display for ClusterStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "cluster  {}  profile {}", self.cluster, self.profile)?;
+        if self.trial {
+            writeln!(
+                f,
+                "trial    only for trying: both operators are in its folder, and waiting times are short"
+            )?;
+        }
         if let Some(library) = &self.encryption {
             writeln!(f, "crypto   AES-256-GCM by {library}")?;
         }
@@ -360,6 +369,7 @@ mod tests {
             encryption: None,
             refused: None,
             withheld_events: Vec::new(),
+            trial: false,
         };
         let changed = |change: &dyn Fn(&mut ClusterStatus)| {
             let mut changed = status();

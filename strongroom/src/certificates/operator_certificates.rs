@@ -9,7 +9,7 @@
 //! worth nothing.
 
 use crate::background_task::BackgroundTask;
-use crate::files;
+use crate::files::{self, FileAccess};
 use crate::metadata_connection::{MEMBERS, connect_metadata};
 use crate::server_folder::ServerFolder;
 use anyhow::Result;
@@ -29,6 +29,17 @@ use types::wire::certificates::KeyDigest;
 use types::wire::metadata::MetadataError;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Leaves a new certificate where the server that owns the folder finds and reports it.
+pub(crate) fn leave_for_report(home: &ServerFolder, certificate_pem: &str) -> Result<()> {
+    let certificate = certificate_pem.as_bytes();
+    let holder = PeerCertificate::parse(&CertificateDer::from_pem_slice(certificate)?)?;
+    let (role, number) = (holder.identity.role, holder.number());
+    let name = format!("{role}-{number}-{}.pem", holder.key);
+    files::make_folder(&home.certificates())?;
+    let file = home.certificates().join(name);
+    files::write(&file, certificate, FileAccess::Public)
+}
 
 /// Starts to report.
 ///
@@ -61,12 +72,14 @@ struct MadeCertificates {
 
 impl MadeCertificates {
     async fn report_until_stopped(mut self, node: Weak<raft::RaftNode>) {
-        let mut servers = None;
+        let (mut servers, mut connected_to) = (None, 0);
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let Some(node) = node.upgrade() else { return };
-            if servers.is_none() {
-                servers = self.connect(&node);
+            // Members may have moved to other addresses.
+            let (membership, _) = node.membership();
+            if servers.is_none() || membership != connected_to {
+                (servers, connected_to) = (self.connect(&node), membership);
             }
             drop(node);
             // Below feature level 7 the cluster records no certificates.

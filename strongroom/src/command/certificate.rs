@@ -7,18 +7,15 @@
 //! server was removed.
 
 use super::write_line;
-use crate::dev::authority::DevAuthority;
-use crate::dev::settings::ClusterSettings;
-use crate::files::{self, FileAccess};
+use crate::certificates::operator_certificates::leave_for_report;
+use crate::files;
 use crate::role::metadata::load_authority;
 use crate::root_key::{self, Patience};
 use crate::server_folder::ServerFolder;
-use anyhow::{Context, Result, bail};
-use ca::{CertificateAndKey, Identity, PeerCertificate, Role};
+use anyhow::{Result, ensure};
+use ca::{CertificateAndKey, Identity, Role};
 use clap::ValueEnum;
 use metadata::server_secrets::ServerSecrets;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use std::path::PathBuf;
 use types::NodeId;
 
@@ -61,74 +58,53 @@ enum IssuedRole {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let node = options.node;
-    let (role, pem) = match options.role {
-        IssuedRole::Storage => (
-            Role::Storage,
-            server_certificate(&options, Role::Storage, node)?,
-        ),
-        IssuedRole::Gateway => (
-            Role::Gateway,
-            server_certificate(&options, Role::Gateway, node)?,
-        ),
-        IssuedRole::Operator => (
-            Role::Operator,
-            person_certificate(&options, Role::Operator)?,
-        ),
-        IssuedRole::Monitor => (Role::Monitor, person_certificate(&options, Role::Monitor)?),
-        IssuedRole::Auditor => (Role::Auditor, person_certificate(&options, Role::Auditor)?),
+    let role = match options.role {
+        IssuedRole::Storage => Role::Storage,
+        IssuedRole::Gateway => Role::Gateway,
+        IssuedRole::Operator => Role::Operator,
+        IssuedRole::Monitor => Role::Monitor,
+        IssuedRole::Auditor => Role::Auditor,
     };
-    files::write(&options.out, pem.as_bytes(), FileAccess::Private)?;
-    let (out, node) = (options.out.display(), node.number());
+    let home = ServerFolder::at(&options.data)?;
+    let issued = issue(&home, role, options.node, options.days, &options.name)?;
+    leave_for_report(&home, &issued.certificate_pem)?;
+    files::write_pair(&options.out, &issued.key_pem, &issued.certificate_pem)?;
+    let (out, node) = (options.out.display(), options.node.number());
     write_line(&format!(
         "{out} has the key and the certificate of {role} {node}"
     ))
 }
 
-fn server_certificate(options: &Options, role: Role, node: NodeId) -> Result<String> {
-    let data = &options.data;
-    let settings = ClusterSettings::load(data)?;
-    if !data.join("ca.pem").exists() {
-        bail!(
-            "{} has no ca.pem; start `strongroom dev` once",
-            data.display()
-        );
-    }
-    let authority = DevAuthority::load(data, settings.cluster)?;
-    let pem = authority.server_pem(role, node, &options.name);
-    pem.context("making the certificate")
-}
-
-fn person_certificate(options: &Options, role: Role) -> Result<String> {
-    let home = ServerFolder::at(&options.data)?;
-    let issued = issue(&home, role, options.node, options.days)?;
-    // The server that owns this folder finds the certificate there and reports it.
-    let made = home.certificates();
-    files::make_folder(&made)?;
-    let own = CertificateDer::from_pem_slice(issued.certificate_pem.as_bytes())?;
-    let name = format!(
-        "{role}-{}-{}.pem",
-        options.node.number(),
-        PeerCertificate::parse(&own)?.key
+/// `days` count for a person, `names` for a server.
+fn issue(
+    home: &ServerFolder,
+    role: Role,
+    number: NodeId,
+    days: u32,
+    names: &[String],
+) -> Result<CertificateAndKey> {
+    let is_server = matches!(role, Role::Storage | Role::Gateway);
+    ensure!(
+        home.is_dev() || !is_server,
+        "{} is not the folder of `strongroom dev`; servers of other clusters join with `strongroom token create`",
+        home.folder().display()
     );
-    let certificate = issued.certificate_pem.as_bytes();
-    files::write(&made.join(name), certificate, FileAccess::Public)?;
-    Ok(format!("{}{}", issued.key_pem, issued.certificate_pem))
-}
-
-/// Issues the certificate of an operator, a monitor or an auditor.
-fn issue(home: &ServerFolder, role: Role, number: NodeId, days: u32) -> Result<CertificateAndKey> {
     let keys = crate::role::block_on(root_key::open(home, Patience::Command))?;
     let provider = seal::provider::default();
     let owner = ServerSecrets::owner(&keys.slot)?;
     let secrets = ServerSecrets::open(&keys, &*provider, owner.cluster, owner.node)?;
     let holder = Identity::server(owner.cluster, role, number);
-    Ok(load_authority(home, &secrets)?.client_files(&holder, days)?)
+    let authority = load_authority(home, &secrets)?;
+    Ok(match is_server {
+        true => authority.server_files(&holder, names)?,
+        false => authority.client_files(&holder, days)?,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::files::FileAccess;
     use crate::role::credentials;
     use crate::role::metadata::write_server_secrets;
     use metadata::server_secrets::AuthorityKey;
@@ -156,7 +132,7 @@ mod tests {
         write_server_secrets(&home, &server, slot).unwrap();
 
         let out = folder.path().join("second.pem");
-        let made = issue(&home, Role::Operator, NodeId::new(2), 90).unwrap();
+        let made = issue(&home, Role::Operator, NodeId::new(2), 90, &[]).unwrap();
         files::write_pair(&out, &made.key_pem, &made.certificate_pem).unwrap();
         let held = credentials(&out, &out, &home.ca()).unwrap();
         let holder = Identity::from_certificate(&held.certificate()).unwrap();

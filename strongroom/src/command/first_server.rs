@@ -35,7 +35,7 @@ pub(super) struct Options {
         env = "STRONGROOM_ADMIN",
         default_value = "127.0.0.1:9001"
     )]
-    admin: HostAddress,
+    pub(super) admin: HostAddress,
     /// Address of `/healthz` and `/readyz` for everybody, over http [default: none]
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_HEALTH")]
     health: Option<HostAddress>,

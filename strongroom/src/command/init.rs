@@ -4,15 +4,12 @@
 //! and the ring key are only in the server's `slot`, encrypted under its root key.
 
 use super::first_server::{self, FirstServer};
-use crate::role::metadata::{RunningMetadataServer, write_server_secrets};
-use crate::role::metadata_settings::{LogSizes, MetadataArgs};
+use crate::role::metadata::{RunningMetadataServer, SharedProcess, write_server_secrets};
+use crate::role::metadata_settings::{MetadataArgs, MetadataSettings};
 use crate::role::random_cluster_id;
-use crate::role::shared_settings::SharedSettings;
-use crate::server_folder::ServerFolder;
 use anyhow::{Result, ensure};
 use ca::Authority;
 use metadata::server_secrets::{AuthorityKey, ServerSecrets};
-use metadata::{AuditConfig, AuditMode};
 use std::path::Path;
 use types::wire::admin::ServerSettings;
 use types::{NodeId, Profile};
@@ -79,19 +76,14 @@ async fn initialize_raft(
     settings: ServerSettings,
     key: &[u8],
 ) -> Result<()> {
-    let running = RunningMetadataServer::start(
-        ServerFolder::at(folder)?,
-        &first.listen,
-        settings,
-        &SharedSettings::default(),
-        LogSizes::default(),
-        None,
-        AuditConfig {
-            mode: AuditMode::Off,
-            keep_days: None,
-        },
-    )
-    .await?;
+    let keys = MetadataArgs {
+        data: Some(folder.to_owned()),
+        listen: Some(first.listen.clone()),
+        admin: Some(first.admin.clone()),
+        ..MetadataArgs::from_settings(settings)
+    };
+    let config = MetadataSettings::read(None, keys)?;
+    let running = RunningMetadataServer::open(&config, SharedProcess::default()).await?;
     let replica = &running.replica;
     replica.begin_alone(first.address()).await?;
     replica.node().leader().await?;

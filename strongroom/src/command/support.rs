@@ -7,12 +7,14 @@ use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
 use crate::command::client::own_program::own_command;
 use crate::files::{self, FileAccess};
+use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, thread};
+use types::wire::admin::ServerRole;
 use types::wire::metadata::WallTime;
 
 /// Files of the bundle, and the commands that fill them.
@@ -158,8 +160,14 @@ fn journal() -> String {
 fn configuration(folder: &Path) -> Result<Vec<(String, String)>> {
     let mut found = Vec::new();
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
-    for role in ["metadata", "storage", "gateway"] {
-        if let Ok(text) = fs::read_to_string(folder.join(format!("{role}.toml"))) {
+    let home = ServerFolder::at(folder)?;
+    for role in [
+        ServerRole::Metadata,
+        ServerRole::Storage,
+        ServerRole::Gateway,
+    ] {
+        if let Ok(text) = fs::read_to_string(home.config(role)) {
+            let role = ca::Role::from(role);
             found.push((format!("{name}/{role}.toml"), hosts_only(&text)));
         }
     }

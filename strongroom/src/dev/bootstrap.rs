@@ -3,37 +3,47 @@
 //! The first start stamps and admits the disks, and lays out the groups. Any step may be interrupted, and the next
 //! start does it again. Once there are groups, no disk is stamped here.
 
-use crate::dev::cluster::DEV_NODE;
 use crate::dev::metadata_servers::{ELECTION_TIMEOUT, MetadataServers, POLL_INTERVAL};
-use crate::dev::root_user;
-use crate::dev::settings::ClusterSettings;
-use crate::disks::discovery::{StorageIdentity, describe_new_disk, read_or_stamp};
-use crate::disks::folders::{self, ensure_no_shards};
-use anyhow::{Context, Result, bail};
-use metadata::BootstrapError;
-use metadata::MetadataServer;
-use std::path::{Path, PathBuf};
+use crate::dev::root_user::ensure_root_user;
+use crate::dev::settings::{ClusterSettings, DEV_NODE};
+use crate::disks::discovery::{StorageIdentity, admit_empty_folders};
+use crate::disks::folders;
+use anyhow::{Context, Result};
+use metadata::{BootstrapError, Replica};
+use std::path::Path;
 use tokio::time::Instant;
-use types::placement::{Disk, GroupTable};
 use types::wire::metadata::MetadataError;
-use types::wire::upkeep::MAX_TASKS;
-use types::wire::{MetadataService, UpkeepService};
+use types::wire::{AccountService, AdminService, MetadataService};
 
-/// Returns the groups that there are afterwards. If the leader changes meanwhile, it begins again with the new one;
-/// each step finds what was done before.
+/// If the leader changes meanwhile, this begins again with the new one; each step finds what was done before.
 pub(super) async fn bootstrap(
     data: &Path,
     settings: &ClusterSettings,
     servers: &MetadataServers,
-) -> Result<GroupTable> {
+    accounts: &dyn AccountService,
+) -> Result<()> {
     let deadline = Instant::now() + ELECTION_TIMEOUT;
     loop {
-        let leader = servers.leader().await?;
-        match bootstrap_on_leader(&leader, data, settings).await {
+        // A server that has joined leads, so the first start is long over.
+        let Some(leader) = servers.leader().await? else {
+            return Ok(());
+        };
+        let steps = async {
+            let leader = &leader.replica;
+            // Servers that have joined may run another build.
+            if servers.are_all_members_local(leader) {
+                let raised = leader.server().raise_level().await;
+                raised.context("raising the feature level")?;
+            }
+            let published = servers.publish_addresses(leader).await;
+            published.context("recording the addresses of the metadata servers")?;
+            make_groups(leader, data, settings).await?;
+            let root = ensure_root_user(&data.join("credentials"), accounts, leader.server()).await;
+            root.context("making user root")
+        };
+        match steps.await {
             Err(error)
-                if servers.can_change_leader()
-                    && is_retryable(&error)
-                    && Instant::now() < deadline =>
+                if settings.metadata > 1 && is_retryable(&error) && Instant::now() < deadline =>
             {
                 tracing::warn!("the leader has changed; continuing with the new one: {error:#}");
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -43,32 +53,30 @@ pub(super) async fn bootstrap(
     }
 }
 
-async fn bootstrap_on_leader(
-    metadata: &MetadataServer,
-    data: &Path,
-    settings: &ClusterSettings,
-) -> Result<GroupTable> {
-    // All servers are in this process, so all run this build.
-    let raised = metadata.raise_level().await;
-    raised.context("raising the feature level")?;
-    root_user::ensure_root_user(&data.join("credentials"), metadata)
-        .await
-        .context("making user root")?;
-    let table = group_table(metadata).await?;
+async fn make_groups(leader: &Replica, data: &Path, settings: &ClusterSettings) -> Result<()> {
+    let metadata = &**leader.server();
+    // The ids of the metadata servers. The first is also that of the gateway and of the storage server.
+    for _ in leader.registrar().servers().await?.len()..settings.metadata.into() {
+        let admitted = metadata.admit_node().await;
+        admitted.context("admitting this server")?;
+    }
+    if settings.disks == 0 {
+        // The operator runs `strongroom group create` once all disks are there.
+        return Ok(());
+    }
+    let table = metadata.group_table(0).await?.unwrap_or_default();
     if table.groups.is_empty() {
+        let owner = StorageIdentity {
+            cluster: settings.cluster,
+            node: DEV_NODE,
+        };
         let folders = folders::disk_paths(data, settings.disks);
-        admit_disks(&folders, settings, metadata, &table).await?;
-        if settings.disks == 0 {
-            // The operator runs `strongroom group create` once all disks are there.
-            return Ok(table);
-        }
+        let admitted = admit_empty_folders(&folders, owner, metadata).await;
+        admitted.context("making the disks of a new cluster")?;
     }
     // Also if there are groups: an interrupted start may have left some of this undone.
-    metadata
-        .create_groups(settings.profile)
-        .await
-        .context("laying out the groups")?;
-    group_table(metadata).await
+    let created = metadata.create_groups(settings.profile).await;
+    created.context("laying out the groups")
 }
 
 /// Whether another leader may succeed.
@@ -80,60 +88,6 @@ fn is_retryable(error: &anyhow::Error) -> bool {
             bootstrap,
             Some(BootstrapError::Service(MetadataError::Unavailable(_)))
         )
-}
-
-async fn group_table(metadata: &MetadataServer) -> Result<GroupTable> {
-    let table = metadata
-        .group_table(0)
-        .await
-        .context("reading the group table")?;
-    Ok(table.unwrap_or_default())
-}
-
-/// Stamps and admits every folder of a cluster that has no groups yet, and so no data.
-async fn admit_disks(
-    folders: &[PathBuf],
-    settings: &ClusterSettings,
-    metadata: &MetadataServer,
-    table: &GroupTable,
-) -> Result<()> {
-    // Ids for the metadata servers, of which the first is also this process's. After an interrupted start this issues
-    // further ids, which nobody uses.
-    for _ in 0..settings.metadata {
-        let admitted = metadata.admit_node().await;
-        admitted.context("admitting this server")?;
-    }
-    let owner = StorageIdentity {
-        cluster: settings.cluster,
-        node: DEV_NODE,
-    };
-    let (mut found, mut notes) = (0, Vec::new());
-    for folder in folders {
-        let context = || format!("admitting {}", folder.display());
-        let id = read_or_stamp(folder, owner, table, metadata)
-            .await
-            .with_context(context)?;
-        ensure_no_shards(folder).with_context(context)?;
-        found += usize::from(table.disks.iter().any(|disk| disk.id == id));
-        let disk = Disk {
-            id,
-            node: DEV_NODE,
-            class: settings.profile.class(),
-        };
-        metadata.admit_disk(disk).await.with_context(context)?;
-        notes.push(describe_new_disk(folder, id).await.with_context(context)?);
-    }
-    for notes in notes.chunks(MAX_TASKS as usize) {
-        metadata.note_disks(notes.to_vec()).await?;
-    }
-    if found < table.disks.len() {
-        bail!(
-            "the first start was interrupted, and {} of the disks that it admitted are gone; \
-             nothing was stored yet: remove the data folder and start again",
-            table.disks.len() - found
-        );
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -1,237 +1,216 @@
-//! A whole cluster in one process: the parts of the servers, wired by function calls. Three metadata servers are called
-//! over sockets.
+//! Starts the three roles in one process.
 //!
-//! The parts start from the bottom up: metadata servers, which know the disks that there should be; disks; gateway. So
-//! nobody is served by half a cluster. They stop in the opposite order.
+//! They start from the bottom up: metadata servers, which know the disks that there should be; storage server; gateway.
+//! So nobody is served by half a cluster. They stop in the opposite order.
 
-use crate::admin::OPERATORS;
-use crate::admin::report::{DiskSources, ReadyWhen, Report};
-use crate::certificates::s3_certificate::CertificateFiles;
 use crate::connection_file::ConnectionFile;
-use crate::dev::authority::DevAuthority;
+use crate::dev::admin_routes::AdminRoutes;
 use crate::dev::bootstrap::bootstrap;
-use crate::dev::metadata_servers::MetadataServers;
-use crate::dev::settings::ClusterSettings;
-use crate::disks::discovery::StorageIdentity;
+use crate::dev::certificates::{Issuer, gateway_names};
+use crate::dev::metadata_servers::{LocalCalls, MetadataServers};
+use crate::dev::options::Options;
+use crate::dev::settings::{ClusterSettings, DEV_NODE, FixedFlags};
 use crate::disks::folders::{self, DiskFolders};
-use crate::disks::mounts;
-use crate::files;
+use crate::files::{self, FolderLock};
+use crate::listen_address::connectable;
 use crate::role::event_targets::dev_webhooks;
-use crate::role::gateway_part::{GatewayPart, GatewayPartConfig, S3Tls};
-use crate::role::storage_part::{StoragePart, StoragePartConfig, upkeep_config};
+use crate::role::gateway::{self, GatewaySettings, LocalServers, RunningGateway};
+use crate::role::metadata_settings::MetadataArgs;
+use crate::role::process_config::{CommonArgs, ProcessConfig, wait_for_group_table};
+use crate::role::storage::{RunningStorageServer, StorageSettings};
+use crate::server_folder::ServerFolder;
+use ::gateway::MetricsRecorder;
 use anyhow::{Context, Result};
-use gateway::{
-    DrainSignal, GatewayAddresses, IdentityProvider, Limits, MetricsRecorder, SharingConfig,
-    TlsEndpoint,
-};
-use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use ca::{PeerCertificate, Role};
+use client::RemoteMetadata;
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
-use types::wire::ShardStore;
-use types::{ByteCount, NodeId, Profile};
+use std::sync::Arc;
+use storage_node::upkeep::UpkeepConfig;
 
-/// The process is server 1 in every role.
-pub(crate) const DEV_NODE: NodeId = NodeId::new(1);
-
-/// The options of `strongroom dev`.
-pub(crate) struct DevConfig {
-    pub(crate) data: PathBuf,
-    pub(crate) s3: SocketAddr,
-    pub(crate) s3_tls: SocketAddr,
-    /// The operator's own certificate for S3, instead of one of the cluster's authority.
-    pub(crate) certificate: Option<CertificateFiles>,
-    /// The domains of virtual-host requests.
-    pub(crate) domains: Vec<String>,
-    pub(crate) region: Option<String>,
-    pub(crate) signature_v2: bool,
-    pub(crate) signature_v2_forms: bool,
-    pub(crate) identity_providers: Vec<IdentityProvider>,
-    pub(crate) sharing: SharingConfig,
-    /// Targets of event notifications, each as `NAME=ADDRESS`.
-    pub(crate) webhooks: Vec<String>,
-    /// Their labels, each as `NAME=LABEL`.
-    pub(crate) webhook_labels: Vec<String>,
-    pub(crate) admin: SocketAddr,
-    pub(crate) disks: Option<u16>,
-    pub(crate) profile: Option<Profile>,
-    pub(crate) metadata: Option<u16>,
-    /// The address of the first of three metadata servers.
-    pub(crate) metadata_listen: Option<SocketAddr>,
-    /// Memory for data that may be read again.
-    pub(crate) read_cache: ByteCount,
+pub(super) struct DevCluster {
+    data: PathBuf,
+    gateway: RunningGateway,
+    storage: RunningStorageServer,
+    metadata: Arc<MetadataServers>,
+    /// The last field, so that it is dropped last: then another process may use the folder.
+    _lock: FolderLock,
 }
 
-/// A running cluster.
-pub(crate) struct DevCluster {
-    data: PathBuf,
-    gateway: GatewayPart,
-    storage: StoragePart,
+/// What the other roles start on.
+struct Foundation {
+    home: ServerFolder,
+    settings: ClusterSettings,
     metadata: Arc<MetadataServers>,
-    drain: DrainSignal,
-    /// The last field, so that it is dropped last: then another process may use the folder.
-    _lock: files::FolderLock,
+    renew_before_days: Option<u32>,
 }
 
 impl DevCluster {
     /// Starts the cluster in the data folder, or makes a new one there.
-    pub(crate) async fn start(config: DevConfig) -> Result<Self> {
+    pub(super) async fn start(options: Options) -> Result<Self> {
         // Before anything is counted: counters that exist earlier are never shown.
-        let metrics = MetricsRecorder::install();
-        files::make_folder(&config.data)?;
-        let data = config
-            .data
-            .canonicalize()
-            .context("finding the data folder")?;
+        MetricsRecorder::install();
+        let keys = &options.keys;
+        let data = keys.data.as_ref().expect("it has a default");
+        files::make_folder(data)?;
+        let data = data.canonicalize().context("finding the data folder")?;
         let lock = files::lock(&data)?;
-        let settings =
-            ClusterSettings::load_or_make(&data, config.disks, config.profile, config.metadata)?;
-        let authority = DevAuthority::load_or_make(&data, settings.cluster)?;
-        let events = dev_webhooks(&config.webhooks, &config.webhook_labels, &data)?;
-        let mut names = local_names(config.s3_tls);
-        for domain in &config.domains {
-            names.extend([domain.clone(), format!("*.{domain}")]);
-        }
-        let s3_tls = S3Tls::new(config.s3_tls, config.certificate, || {
-            authority.open_tls(&names)
+        let fixed = FixedFlags {
+            disks: options.disks,
+            profile: keys.profile,
+            metadata: options.metadata,
+            trial: options.trial,
+        };
+        let settings = ClusterSettings::load_or_make(&data, fixed)?;
+        let upkeep = options.upkeep.config(&settings.upkeep())?;
+        let events = dev_webhooks(&options.webhook, &options.webhook_label, &data)?;
+        let domains = options.gateway.s3_domain.as_deref().unwrap_or_default();
+        let names = gateway_names([&options.gateway.s3_tls, &keys.admin], domains).await?;
+
+        let shared = metadata_keys(keys, &settings);
+        let metadata = Arc::new(MetadataServers::start(&data, &settings, &shared).await?);
+        let base = Foundation {
+            home: ServerFolder::at(&data)?,
+            settings,
+            metadata: Arc::clone(&metadata),
+            renew_before_days: keys.renew_before_days,
+        };
+        let mut gateway = GatewaySettings::new(gateway::Options {
+            config: None,
+            common: CommonArgs {
+                health: keys.health.clone(),
+                ..base.common_keys(Role::Gateway, &names)?
+            },
+            admin: keys.admin.clone(),
+            keys: options.gateway,
         })?;
+        gateway.events = events;
+        let operators = base.operators()?;
+        let servers = base.connect(&gateway.process)?;
+        bootstrap(&data, &settings, &metadata, &*servers).await?;
 
-        let metadata =
-            MetadataServers::start(&data, &settings, &authority, config.metadata_listen).await?;
-        let table = bootstrap(&data, &settings, &metadata).await?;
-        let clients = metadata.clients();
-
-        let paths = folders::disk_paths(&data, settings.disks);
-        mounts::warn_of_shared_devices(&paths);
-        let folders = DiskFolders::load(&data, &paths, &table)?;
-        let storage = StoragePartConfig {
-            identity: StorageIdentity {
-                cluster: settings.cluster,
-                node: DEV_NODE,
-            },
-            disks: folders.expected(),
-            folders,
-            class: settings.profile.class(),
-            upkeep: upkeep_config(settings.look_through_seconds, settings.scrub_days),
-            setup: Some(Arc::clone(&metadata) as _),
+        let storage = base.start_storage(upkeep).await?;
+        let local = LocalServers {
+            storage: &storage.storage,
+            has_disks: settings.disks > 0,
+            metadata: Box::new(move || metadata.status()),
+            pace: settings.pace(),
         };
-        let storage = StoragePart::start(storage, &table, &clients.upkeep, |own| own).await;
-
-        // Without disks there is no S3: gateways are processes of their own, too.
-        let has_disks = settings.disks > 0;
-        let shards = Arc::clone(&storage.node) as Arc<dyn ShardStore>;
-        let drain = DrainSignal::default();
-        let states = Arc::clone(&metadata);
-        let report = Arc::new(Report {
-            cluster: settings.cluster,
-            node: DEV_NODE,
-            role: "dev".to_owned(),
-            profile: Mutex::new(settings.profile),
-            metadata: Some(Box::new(move || states.status())),
-            metadata_servers: Box::new(BTreeMap::new),
-            disks: Some(DiskSources {
-                listed: Arc::clone(&shards),
-                all: None,
-                keeper: Some(Arc::clone(&storage.keeper)),
-                upkeep: Arc::clone(&clients.upkeep),
-                usages: Some(Arc::clone(&clients.usages)),
-            }),
-            metrics,
-            ready: match has_disks {
-                true => ReadyWhen::MostGroupsReadable,
-                false => ReadyWhen::MetadataAnswers,
-            },
-            drain: drain.clone(),
-            encryption: has_disks.then(|| seal::provider::fastest().name()),
-            events: events.as_ref().map(|events| events.status.clone()),
-        });
-        let operators = authority
-            .gateway_credentials(&local_names(config.admin))?
-            .mutual_tls_server(OPERATORS)?;
-        let gateway = GatewayPartConfig {
-            node: DEV_NODE,
-            s3: has_disks.then_some(config.s3),
-            behind_tls_proxy: false,
-            s3_tls: has_disks.then_some(s3_tls),
-            admin: TlsEndpoint::mutual(config.admin, operators),
-            region: config.region,
-            sharing: config.sharing,
-            domains: config.domains,
-            signature_v2: config.signature_v2,
-            signature_v2_forms: config.signature_v2_forms,
-            identity_providers: config.identity_providers,
-            events,
-            limits: Limits::default(),
-            read_cache: config.read_cache,
-        };
-        let operations = Arc::clone(&storage.operations) as _;
-        let gateway = GatewayPart::start(gateway, clients, shards, report, operations).await?;
-        let cluster = Self {
+        let gateway = RunningGateway::start(gateway, servers, Some(local)).await?;
+        let admin = gateway.part.gateway.addresses().admin;
+        base.write_profiles(operators, admin.expect("a gateway has an admin address"))?;
+        Ok(Self {
             data,
             gateway,
             storage,
-            metadata,
-            drain,
+            metadata: base.metadata,
             _lock: lock,
-        };
-        let profile = ConnectionFile {
-            admin: vec![connectable(cluster.admin_address()).into()],
-            ca: cluster.data.join("ca.pem"),
-            operator: authority.operator_file().to_owned(),
-            metadata: BTreeMap::new(),
-        };
-        profile.write(&cluster.data.join("profile.toml"))?;
-        Ok(cluster)
+        })
     }
 
     /// Its endpoints and its folder, as `strongroom dev` prints them.
-    pub(crate) fn endpoints(&self) -> Vec<(&'static str, String)> {
-        let GatewayAddresses { s3, s3_tls, .. } = self.gateway.gateway.addresses();
-        let s3 = s3.map(|address| ("s3", format!("http://{address}")));
-        let s3_tls = s3_tls.map(|address| ("s3-tls", format!("https://{address}")));
-        let always = [
-            ("admin", format!("https://{}", self.admin_address())),
-            ("data", self.data.display().to_string()),
-        ];
-        s3.into_iter().chain(s3_tls).chain(always).collect()
+    pub(super) fn endpoints(&self) -> Vec<(&'static str, String)> {
+        let mut all = self.gateway.endpoints();
+        all.push(("data", self.data.display().to_string()));
+        all
     }
 
-    fn admin_address(&self) -> SocketAddr {
-        let addresses = self.gateway.gateway.addresses();
-        addresses.admin.expect("an admin address is configured")
-    }
-
-    /// Returns the reason if a part stops for good by itself. Then the process ends.
-    pub(crate) async fn failed(&self) -> String {
+    /// Returns the reason if a role stops for good by itself. Then the process ends.
+    pub(super) async fn failed(&self) -> String {
         self.metadata.failed().await
     }
 
-    /// Takes no new requests, finishes those under way, then stops every part.
-    pub(crate) async fn stop(self) {
-        self.drain.begin();
+    /// Takes no new requests, finishes those under way, then stops every role.
+    pub(super) async fn stop(self) {
         self.gateway.stop().await;
         self.storage.stop().await;
         self.metadata.stop().await;
     }
 }
 
-/// The names under which clients on this machine may reach an address.
-fn local_names(address: SocketAddr) -> Vec<String> {
-    let mut names = ["localhost", "127.0.0.1", "::1"]
-        .map(str::to_owned)
-        .to_vec();
-    let ip = address.ip();
-    if !ip.is_unspecified() && !ip.is_loopback() {
-        names.push(ip.to_string());
+impl Foundation {
+    fn issue<T>(&self, issue: impl FnOnce(Issuer<'_>) -> Result<T>) -> Result<T> {
+        issue(Issuer {
+            authority: self.metadata.any()?.authority(),
+            cluster: self.settings.cluster,
+            home: &self.home,
+        })
     }
-    names
+
+    /// What `join` would write into the configuration of a role.
+    fn common_keys(&self, role: Role, names: &[String]) -> Result<CommonArgs> {
+        Ok(CommonArgs {
+            certificate: Some(self.issue(|issuer| issuer.server(role, names))?),
+            ca: Some(self.home.ca()),
+            renew_before_days: self.renew_before_days,
+            metadata: Some(self.metadata.addresses()),
+            ..CommonArgs::default()
+        })
+    }
+
+    fn connect(&self, process: &ProcessConfig) -> Result<Arc<RemoteMetadata>> {
+        let servers = process.connect_metadata()?;
+        servers.0.call_locally(LocalCalls {
+            servers: Arc::clone(&self.metadata),
+            caller: Arc::new(PeerCertificate::parse(&process.credentials.certificate())?),
+        });
+        Ok(servers)
+    }
+
+    async fn start_storage(&self, upkeep: UpkeepConfig) -> Result<RunningStorageServer> {
+        let keys = self.common_keys(Role::Storage, &[])?;
+        let process = keys.process(Role::Storage)?;
+        let servers = self.connect(&process)?;
+        let mut table = wait_for_group_table(&servers).await;
+        table.disks.retain(|disk| disk.node == DEV_NODE);
+        let data = self.home.folder();
+        let disks = folders::disk_paths(data, self.settings.disks);
+        // Whoever reaches the metadata servers reaches the disks.
+        let ip = connectable(self.metadata.any()?.replica.address()).ip();
+        let config = StorageSettings {
+            process,
+            listen: SocketAddr::new(ip, 0).into(),
+            admin: None,
+            folders: Some(DiskFolders::load(data, &disks, &table)?),
+            disks,
+            upkeep,
+            setup: Some(Arc::new(AdminRoutes {
+                servers: Arc::clone(&self.metadata),
+                cluster: self.settings.cluster,
+                home: self.home.clone(),
+            })),
+        };
+        let storage = RunningStorageServer::start(config, servers).await?;
+        (self.metadata.process.storage).set(DEV_NODE, storage.shards.address());
+        Ok(storage)
+    }
+
+    /// The certificates of the operators: one, and in a trial two.
+    fn operators(&self) -> Result<Vec<PathBuf>> {
+        let numbers = 1..=1 + u64::from(self.settings.trial);
+        self.issue(|issuer| numbers.map(|number| issuer.operator(number)).collect())
+    }
+
+    fn write_profiles(&self, operators: Vec<PathBuf>, admin: SocketAddr) -> Result<()> {
+        for (name, operator) in ["profile.toml", "profile-2.toml"].iter().zip(operators) {
+            let profile = ConnectionFile {
+                admin: vec![connectable(admin).into()],
+                ca: self.home.ca(),
+                operator,
+                metadata: self.metadata.addresses().into(),
+            };
+            profile.write(&self.home.folder().join(name))?;
+        }
+        Ok(())
+    }
 }
 
-/// An address to connect to: the loopback one if the server listens on every interface.
-fn connectable(address: SocketAddr) -> SocketAddr {
-    match address {
-        SocketAddr::V4(v4) if v4.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, v4.port()).into(),
-        SocketAddr::V6(v6) if v6.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, v6.port()).into(),
-        other => other,
-    }
+/// The keys of every metadata server: the flags, and for the rest what `cluster.toml` says.
+fn metadata_keys(flags: &MetadataArgs, settings: &ClusterSettings) -> MetadataArgs {
+    flags.clone().or(MetadataArgs {
+        profile: Some(settings.profile),
+        abandoned_after_seconds: Some(24 * 3600 * u64::from(settings.abandoned_uploads_days)),
+        reclaim_after_seconds: Some(settings.reclaim_after_seconds.into()),
+        ..MetadataArgs::default()
+    })
 }

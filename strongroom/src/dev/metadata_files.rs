@@ -1,116 +1,123 @@
-//! The folders of the metadata servers of `strongroom dev`: their keys and logs.
+//! Makes the folders of the metadata servers of `strongroom dev`, as `init` and `join` make those of other clusters.
 //!
-//! ```text
-//! DIR/metadata-N/slot        the keys of each, made together before Raft first starts on any
-//! DIR/metadata-N/log, sled   its log and snapshots; its cache
-//! DIR/metadata.begun         of three: every log was there, so a missing one was lost
-//! ```
+//! A folder is complete once it has `server.pem`. A folder of an earlier build lacks it, and is completed in the same
+//! way: its `slot` gets the authority's key, and its server a certificate that stays.
 
 use crate::dev::settings::ClusterSettings;
-use crate::files;
-use anyhow::{Context, Result, bail};
-use disk::{Disk, EngineChoice};
-use futures::FutureExt;
+use crate::files::{self, FileAccess};
+use crate::root_key::{self, Patience};
+use crate::server_folder::ServerFolder;
+use anyhow::{Context, Result, ensure};
+use ca::{Authority, CertificateAndKey, Identity, Role};
+use disk::EngineChoice;
 use metadata::raft;
-use metadata::replica_supervisor::StartReplica;
-use metadata::server_secrets::{KeyFiles, LogHistory, ServerSecrets};
-use metadata::{Replica, ReplicaConfig, ReplicaError};
+use metadata::server_secrets::{
+    AuthorityKey, LogHistory, SecretsError, SecretsOwner, ServerSecrets,
+};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
 use types::NodeId;
+use zeroize::Zeroizing;
 
-/// Exists once three servers have run. From then on a missing log was lost.
+/// Exists once the servers have run. From then on a missing log was lost.
 pub(super) fn begun_marker(data: &Path) -> PathBuf {
     data.join("metadata.begun")
 }
 
-/// The files of one server.
-pub(super) struct ServerFiles {
-    pub(super) id: NodeId,
-    pub(super) folder: PathBuf,
-    had_log: bool,
-    /// Opened already, for the first start.
-    log: Arc<Mutex<Option<Arc<dyn Disk>>>>,
-}
-
-impl ServerFiles {
-    pub(super) async fn open(data: &Path, id: NodeId) -> Result<Self> {
-        let folder = data.join(format!("metadata-{}", id.get() - 1));
-        files::make_folder(&folder)?;
-        files::make_folder(&folder.join("log"))?;
-        let log = open_log(&folder).context("opening the log's folder")?;
-        Ok(Self {
-            id,
-            had_log: raft::log_exists(&*log).await?,
-            folder,
-            log: Arc::new(Mutex::new(Some(log))),
-        })
-    }
-
-    pub(super) fn log(&self) -> std::io::Result<Arc<dyn Disk>> {
-        take_log(&self.folder, &self.log)
-    }
-
-    /// Starts the server, again each time that it is called.
-    pub(super) fn start_function(&self, config: ReplicaConfig) -> StartReplica {
-        let (folder, log) = (self.folder.clone(), Arc::clone(&self.log));
-        Box::new(move || {
-            let (config, log) = (config.clone(), take_log(&folder, &log));
-            async move { Replica::start(config, log.map_err(ReplicaError::Disk)?).await }.boxed()
-        })
-    }
-}
-
-fn open_log(folder: &Path) -> std::io::Result<Arc<dyn Disk>> {
-    disk::open(&folder.join("log"), EngineChoice::Auto)
-}
-
-fn take_log(
-    folder: &Path,
-    opened: &Mutex<Option<Arc<dyn Disk>>>,
-) -> std::io::Result<Arc<dyn Disk>> {
-    let opened = opened.lock().unwrap_or_else(PoisonError::into_inner).take();
-    opened.map_or_else(|| open_log(folder), Ok)
-}
-
-/// Opens or makes the keys of every server; all have the same ring keys. They are made together, before any log. So
-/// once there is a log, no `slot` may be missing, and once `metadata.begun` exists, no log.
-pub(super) fn open_secrets(
+/// Returns the complete folder of each server. Keys are made before any log. So once there is a log, no `slot` may be
+/// missing.
+pub(super) async fn prepare(
     data: &Path,
     settings: &ClusterSettings,
-    members: &[ServerFiles],
-) -> Result<Vec<ServerSecrets>> {
-    let provider = seal::provider::default();
-    let any_log = members.iter().any(|member| member.had_log);
-    let history = if any_log || begun_marker(data).exists() {
-        LogHistory::Exists
-    } else {
-        LogHistory::Empty
-    };
-    let mut all: Vec<ServerSecrets> = Vec::new();
-    for member in members {
-        let keys = KeyFiles::new(data.join("root.key"), member.folder.join("slot"));
-        let (provider, cluster, id) = (&*provider, settings.cluster, member.id);
-        let secrets = match all.first() {
-            None => ServerSecrets::open_or_create(&keys, provider, cluster, id, history),
+) -> Result<Vec<(NodeId, ServerFolder)>> {
+    let has_begun = begun_marker(data).exists();
+    let (mut homes, mut history) = (Vec::new(), LogHistory::Empty);
+    for index in 0..u64::from(settings.metadata) {
+        let folder = data.join(format!("metadata-{index}"));
+        files::make_folder(&folder)?;
+        let home = ServerFolder::at(if index == 0 { data } else { &folder })?;
+        files::make_folder(&home.log())?;
+        let log = disk::open(&home.log(), EngineChoice::Threads);
+        let has_log = raft::log_exists(&*log.context("opening the log's folder")?).await?;
+        ensure!(
+            has_log || !has_begun,
+            "the log in {} is gone: a metadata server that has lost its log must not vote again; restore the log",
+            folder.display()
+        );
+        if has_log {
+            history = LogHistory::Exists;
+            let path = home.keys().slot;
+            ensure!(path.exists(), SecretsError::SlotMissing { path });
+        }
+        homes.push((NodeId::new(index + 1), home));
+    }
+    if homes.iter().any(|(_, home)| !home.certificate().exists()) {
+        complete(data, settings, &homes, history).await?;
+    }
+    Ok(homes)
+}
+
+async fn complete(
+    data: &Path,
+    settings: &ClusterSettings,
+    homes: &[(NodeId, ServerFolder)],
+    history: LogHistory,
+) -> Result<()> {
+    let written = load_or_make_authority(data)?;
+    let authority = Authority::load(&written).context("reading the authority's files")?;
+    let (provider, cluster) = (&*seal::provider::default(), settings.cluster);
+    let mut first: Option<ServerSecrets> = None;
+    for (node, home) in homes {
+        let node = *node;
+        if first.is_some() {
+            inherit_root_key(data, home)?;
+        }
+        let keys = root_key::open(home, Patience::Server).await?;
+        let secrets = match &first {
+            None => ServerSecrets::open_or_create(&keys, provider, cluster, node, history),
             Some(first) => {
-                ServerSecrets::open_or_join(&keys, provider, cluster, id, history, &first.rings)
+                ServerSecrets::open_or_join(&keys, provider, cluster, node, history, &first.rings)
             }
         };
-        let secrets = secrets.with_context(|| format!("starting {}", member.folder.display()))?;
-        if all
-            .first()
-            .is_some_and(|first| first.rings != secrets.rings)
-        {
-            bail!("{} holds other keys than metadata-0", keys.slot.display());
+        let mut secrets = secrets.with_context(|| format!("opening {}", keys.slot.display()))?;
+        if !home.certificate().exists() {
+            secrets.authority = Some(AuthorityKey::new(authority.key()));
+            secrets.reseal(&keys, provider, SecretsOwner { cluster, node })?;
+            let holder = Identity::server(cluster, Role::Metadata, node);
+            let own = authority.server_files(&holder, &[])?;
+            home.write_certificates(&written.certificate_pem, &own.key_pem, &own.certificate_pem)?;
         }
-        if begun_marker(data).exists() && !member.had_log {
-            bail!(
-                "the log in {} is gone: a metadata server that has lost its log must not vote again; restore the log",
-                member.folder.display()
-            );
-        }
-        all.push(secrets);
+        first.get_or_insert(secrets);
     }
-    Ok(all)
+    Ok(())
+}
+
+/// The three servers of an earlier build shared `DIR/root.key`. Each needs its own file, since a destruction replaces it.
+fn inherit_root_key(data: &Path, home: &ServerFolder) -> Result<()> {
+    let keys = home.keys();
+    if home.certificate().exists() || !keys.slot.exists() || keys.root.exists() {
+        return Ok(());
+    }
+    let shared = fs::read(data.join("root.key")).map(Zeroizing::new);
+    let shared = shared.context("reading root.key")?;
+    files::write(&keys.root, &shared, FileAccess::Private)
+}
+
+fn load_or_make_authority(data: &Path) -> Result<CertificateAndKey> {
+    let (certificate, key) = (data.join("ca.pem"), data.join("tls/ca-key.pem"));
+    // The certificate is written last: without it, the key was never used.
+    if !certificate.exists() {
+        let made = Authority::generate()?;
+        files::make_folder(&data.join("tls"))?;
+        files::write(&key, made.key_pem.as_bytes(), FileAccess::Private)?;
+        let public = made.certificate_pem.as_bytes();
+        files::write(&certificate, public, FileAccess::Public)?;
+    }
+    let text = |path: &Path| {
+        fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))
+    };
+    Ok(CertificateAndKey {
+        certificate_pem: text(&certificate)?,
+        key_pem: text(&key)?,
+    })
 }

@@ -1,194 +1,196 @@
-//! The metadata servers of `strongroom dev`: one, called by functions, or three, called over sockets and mutual TLS.
+//! The metadata servers of `strongroom dev`: one or three.
 //!
 //! If a single server stops for good, the process ends. One of three is started again while the others continue. Each
-//! of three listens on a port of its own: a free one, or with `--metadata-listen` a fixed one, which
-//! `DIR/metadata.toml` names for other processes. An address book in memory has the ports, since nothing that Raft
-//! stores names a port.
+//! listens on a port of its own, for operators and for each other: a free one, or with `--metadata-listen` a fixed one,
+//! which `DIR/metadata.toml` names for other processes.
 
 use crate::admin::status::MetadataStatus;
-use crate::dev::authority::DevAuthority;
-use crate::dev::cluster::DEV_NODE;
-use crate::dev::metadata_files::{ServerFiles, begun_marker, open_secrets};
+use crate::dev::metadata_files::{begun_marker, prepare};
 use crate::dev::settings::ClusterSettings;
 use crate::files::{self, FileAccess};
-use crate::role::gateway_part::MetadataClients;
-use crate::role::metadata_settings::server_config;
-use anyhow::{Context, Result, bail};
-use ca::{Credentials, Role};
-use client::{MetadataRouter, RemoteMetadata};
+use crate::listen_address::{connectable, optional_listen_address};
+use crate::role::ServerAddresses;
+use crate::role::metadata::{RunningMetadataServer, SharedProcess};
+use crate::role::metadata_settings::{MetadataArgs, MetadataSettings};
+use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
+use ca::PeerCertificate;
+use client::LocalMetadata;
 use futures::FutureExt;
-use gateway::{ClusterSetup, SetupFuture};
-use metadata::raft::{self, NodeConfig};
-use metadata::replica_supervisor::ReplicaState;
-use metadata::server_secrets::ServerSecrets;
-use metadata::store::SledConfig;
-use metadata::{Keyring, MetadataServer, OpenOutcome, ReplicaConfig, ReplicaSupervisor, Store};
-use rpc::{AddressBook, AddressResolver};
+use futures::future::{BoxFuture, join_all};
+use http_body_util::BodyExt;
+use metadata::replica_supervisor::{ReplicaState, StartReplica};
+use metadata::{Replica, ReplicaSupervisor};
+use rpc::{AddressResolver, StatusCode};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use types::NodeId;
-use types::label_catalogue::LabelEntry;
-use types::wire::MetadataService;
-use types::wire::calls::RemoteServices;
-use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
+use types::wire::admin::ServerRole;
+use types::wire::calls::Call;
+use types::wire::enrolment_calls;
+use types::wire::metadata::MetadataError;
 
 /// How long the election of a leader may take at start. It takes a few seconds, and longer on a busy machine.
-pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(super) const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a start waits for all servers to know each other's addresses.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The number of the only operator.
-const DEV_OPERATOR: u64 = 1;
+type Supervisor = ReplicaSupervisor<RunningMetadataServer>;
 
-/// The metadata servers.
-pub(crate) enum MetadataServers {
-    One(Arc<MetadataServer>, Arc<raft::RaftNode>),
-    Three {
-        servers: Vec<(NodeId, Arc<ReplicaSupervisor>)>,
-        /// The gateway's connection.
-        gateway: Arc<RemoteMetadata>,
-        /// The storage server's connection: only a storage server may ask about its disks.
-        storage: Arc<RemoteMetadata>,
-    },
+pub(super) struct MetadataServers {
+    servers: BTreeMap<NodeId, Arc<Supervisor>>,
+    pub(super) process: SharedProcess,
 }
 
 impl MetadataServers {
-    /// Starts as many servers as the settings say.
-    pub(crate) async fn start(
+    /// Starts as many servers as the settings say. Each has `keys`, with its own folder and address.
+    pub(super) async fn start(
         data: &Path,
         settings: &ClusterSettings,
-        authority: &DevAuthority,
-        listen: Option<SocketAddr>,
-    ) -> Result<Arc<Self>> {
-        let ids: Vec<NodeId> = (1..=u64::from(settings.metadata))
-            .map(NodeId::new)
-            .collect();
-        let mut members = Vec::new();
-        for id in &ids {
-            members.push(ServerFiles::open(data, *id).await?);
-        }
-        let secrets = open_secrets(data, settings, &members)?;
-        if let [member] = &members[..] {
-            if listen.is_some() {
-                bail!(
-                    "--metadata-listen needs --metadata 3: a single metadata server has no address"
-                );
-            }
-            let secrets = secrets.into_iter().next().expect("keys for each server");
-            let own = authority.credentials(Role::Metadata, member.id)?;
-            return start_single(member, settings, secrets, own).await;
-        }
-        let book = AddressBook::default();
-        let addresses: Arc<dyn AddressResolver> = Arc::new(book.clone());
-        let listen = listen_addresses(listen, &ids)?;
-        let mut servers = Vec::new();
-        for ((member, secrets), listen) in members.iter().zip(secrets).zip(&listen) {
-            let config = ReplicaConfig {
-                raft: NodeConfig::new(member.id),
-                service: server_config(settings.server_settings()),
-                cluster: settings.cluster,
-                credentials: authority.credentials(Role::Metadata, member.id)?,
-                addresses: Arc::clone(&addresses),
-                book: book.clone(),
-                listen: *listen,
-                store: member.folder.join("sled"),
-                cache: SledConfig::default(),
-                secrets,
-                provider: seal::provider::default(),
-                registrar_config: None,
-            };
-            let supervised =
-                ReplicaSupervisor::start(member.id, member.start_function(config)).await;
-            let supervised = Arc::new(supervised);
-            #[cfg(debug_assertions)]
-            hook::watch(&member.folder, &supervised);
-            servers.push((member.id, supervised));
-        }
-        initialize_once(data, &ids, &servers).await?;
-        write_addresses(data, &ids, &listen)?;
-        let connect = |role| -> Result<Arc<RemoteMetadata>> {
-            let own = authority.credentials(role, DEV_NODE)?;
-            let router = MetadataRouter::start(&own, settings.cluster, &ids, &addresses)?;
-            Ok(Arc::new(RemoteServices(router)))
-        };
-        Ok(Arc::new(Self::Three {
-            servers,
-            gateway: connect(Role::Gateway)?,
-            storage: connect(Role::Storage)?,
-        }))
-    }
-
-    /// The services, as the gateway and the storage part call them.
-    pub(crate) fn clients(&self) -> MetadataClients {
-        match self {
-            Self::One(server, _) => MetadataClients::new(server),
-            Self::Three {
-                gateway, storage, ..
-            } => MetadataClients {
-                upkeep: Arc::clone(storage) as _,
-                ..MetadataClients::new(gateway)
+        keys: &MetadataArgs,
+    ) -> Result<Self> {
+        let first = optional_listen_address("--metadata-listen", keys.listen.as_ref()).await?;
+        let homes = prepare(data, settings).await?;
+        let ids: Vec<NodeId> = homes.iter().map(|(id, _)| *id).collect();
+        let listen = listen_addresses(first, &ids)?;
+        let mut all = Self {
+            servers: BTreeMap::new(),
+            process: SharedProcess {
+                pace: settings.pace(),
+                ..SharedProcess::default()
             },
-        }
-    }
-
-    /// Whether another server can become the leader.
-    pub(crate) fn can_change_leader(&self) -> bool {
-        matches!(self, Self::Three { .. })
-    }
-
-    /// Waits for a leader, and returns it.
-    pub(crate) async fn leader(&self) -> Result<Arc<MetadataServer>> {
-        let servers = match self {
-            Self::One(server, _) => return Ok(Arc::clone(server)),
-            Self::Three { servers, .. } => servers,
         };
+        for ((id, home), listen) in homes.into_iter().zip(&listen) {
+            let keys = MetadataArgs {
+                data: Some(home.folder().to_owned()),
+                listen: Some((*listen).into()),
+                ..keys.clone()
+            };
+            // For `metadata rehearse`, `metadata restore --keys` and `support bundle`.
+            let text = toml::to_string(&keys)?;
+            let text =
+                format!("# strongroom dev writes this at each start, from its flags.\n{text}");
+            let config = home.config(ServerRole::Metadata);
+            files::write(&config, text.as_bytes(), FileAccess::Public)?;
+            let start = start_function(id, keys, all.process.clone());
+            let server = Arc::new(Supervisor::start(id, start).await);
+            #[cfg(debug_assertions)]
+            if ids.len() > 1 {
+                hook::watch(&data.join(format!("metadata-{}", id.get() - 1)), &server);
+            }
+            all.servers.insert(id, server);
+        }
+        all.initialize_once(data).await?;
+        write_addresses(data, &ids, &listen)?;
+        Ok(all)
+    }
+
+    /// Initialises Raft, once in the life of the cluster. All servers must run for that, and most of them later.
+    async fn initialize_once(&self, data: &Path) -> Result<()> {
+        let marker = begun_marker(data);
+        let tolerated = if marker.exists() {
+            self.servers.len() / 2
+        } else {
+            0
+        };
+        let mut stopped = self.status().into_iter().filter_map(|one| one.stopped);
+        if let Some(why) = stopped.nth(tolerated) {
+            bail!("a metadata server does not start: {why}");
+        }
+        if marker.exists() {
+            return Ok(());
+        }
+        let voters = self.addresses().0.into_iter();
+        let voters = voters.map(|(id, address)| (id, address.to_string()));
+        self.any()?.replica.node().initialize(voters).await?;
+        files::write(&marker, b"", FileAccess::Public)
+    }
+
+    /// Where the servers listen that have run in this process.
+    pub(super) fn addresses(&self) -> ServerAddresses {
+        let address = |id: &NodeId| Some((*id, self.process.metadata.resolve(*id)?));
+        ServerAddresses(self.servers.keys().filter_map(address).collect())
+    }
+
+    /// Puts the addresses into the log, from which commands and tokens have them.
+    pub(super) async fn publish_addresses(&self, leader: &Replica) -> Result<(), MetadataError> {
+        let set = leader.node().set_addresses(self.addresses().0).await;
+        set.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
+        // A command would write what a follower still reports into the profile.
+        let is_told = |server: Arc<RunningMetadataServer>| {
+            let (own, (_, members)) = (server.replica.node(), leader.node().membership());
+            !members.contains_key(&own.id().get()) || own.membership().1 == members
+        };
+        let deadline = Instant::now() + PUBLISH_TIMEOUT;
+        while !self.running().all(is_told) && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    pub(super) fn are_all_members_local(&self, leader: &Replica) -> bool {
+        let mut members = leader.node().members().into_iter();
+        members.all(|member| self.servers.contains_key(&member.node))
+    }
+
+    fn running(&self) -> impl Iterator<Item = Arc<RunningMetadataServer>> {
+        self.servers.values().filter_map(|server| server.running())
+    }
+
+    pub(super) fn any(&self) -> Result<Arc<RunningMetadataServer>> {
+        self.running().next().context("no metadata server runs")
+    }
+
+    /// Waits for a leader, and returns it. `None`: it is in another process.
+    pub(super) async fn leader(&self) -> Result<Option<Arc<RunningMetadataServer>>> {
         let deadline = Instant::now() + ELECTION_TIMEOUT;
         loop {
-            for (id, server) in servers {
-                if let Some(replica) = server.running()
-                    && replica.node().leadership().leader == Some(*id)
-                {
-                    return Ok(Arc::clone(replica.server()));
+            for server in self.running() {
+                match server.replica.node().leadership().leader {
+                    Some(id) if id == server.replica.node().id() => return Ok(Some(server)),
+                    Some(id) if !self.servers.contains_key(&id) => return Ok(None),
+                    _ => {}
                 }
             }
-            if Instant::now() > deadline {
-                let servers: Vec<String> = self.status().iter().map(ToString::to_string).collect();
-                bail!("the metadata servers have no leader: {servers:?}");
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            let states = || Vec::from_iter(self.status().iter().map(ToString::to_string));
+            ensure!(
+                Instant::now() < deadline,
+                "the metadata servers have no leader: {:?}",
+                states()
+            );
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Returns the reason if the servers stop for good.
-    pub(crate) async fn failed(&self) -> String {
-        match self {
-            Self::One(_, node) => node.stopped().await,
-            Self::Three { .. } => std::future::pending().await,
+    /// Returns the reason if a single server stops for good.
+    pub(super) async fn failed(&self) -> String {
+        if self.servers.len() > 1 {
+            return std::future::pending().await;
+        }
+        match self.any() {
+            Ok(server) => server.replica.node().stopped().await,
+            Err(error) => error.to_string(),
         }
     }
 
-    /// The state of each server.
-    pub(crate) fn status(&self) -> Vec<MetadataStatus> {
-        let mut all: Vec<MetadataStatus> = match self {
-            Self::One(_, node) => vec![node.status().into()],
-            Self::Three { servers, .. } => servers
-                .iter()
-                .map(|(id, server)| match server.state() {
-                    ReplicaState::Running(replica) => replica.node().status().into(),
-                    ReplicaState::Stopped(why) => MetadataStatus {
-                        node: id.get(),
-                        leader: false,
-                        term: 0,
-                        applied: 0,
-                        lag: 0,
-                        stopped: Some(why),
-                    },
-                })
-                .collect(),
+    pub(super) fn status(&self) -> Vec<MetadataStatus> {
+        let state = |(id, server): (&NodeId, &Arc<Supervisor>)| match server.state() {
+            ReplicaState::Running(server) => server.replica.node().status().into(),
+            ReplicaState::Stopped(why) => MetadataStatus {
+                node: id.get(),
+                leader: false,
+                term: 0,
+                applied: 0,
+                lag: 0,
+                stopped: Some(why),
+            },
         };
+        let mut all: Vec<MetadataStatus> = self.servers.iter().map(state).collect();
         let latest = all.iter().map(|server| server.term).max();
         let most = all.iter().map(|server| server.applied).max().unwrap_or(0);
         for server in all.iter_mut().filter(|server| server.stopped.is_none()) {
@@ -199,52 +201,55 @@ impl MetadataServers {
         all
     }
 
-    /// Stops all servers.
-    pub(crate) async fn stop(&self) {
-        match self {
-            Self::One(server, node) => {
-                server.shutdown().await;
-                node.shutdown().await;
-            }
-            Self::Three { servers, .. } => {
-                let stopped = servers.iter().map(|(_, server)| server.stop());
-                futures::future::join_all(stopped).await;
-            }
-        }
+    pub(super) async fn stop(&self) {
+        join_all(self.servers.values().map(|server| server.stop())).await;
     }
 }
 
-impl ClusterSetup for MetadataServers {
-    fn add_node(&self) -> SetupFuture<'_, NodeId> {
-        async { Ok(self.leader().await?.admit_node().await?) }.boxed()
-    }
-
-    fn create_groups(&self) -> SetupFuture<'_, usize> {
-        async {
-            let leader = self.leader().await?;
-            let profile = leader.fitting_profile().await?;
-            leader.create_groups(profile).await?;
-            let groups = leader.group_table(0).await?.unwrap_or_default().groups;
-            let groups = groups.iter().filter(|group| group.profile == profile);
-            Ok(groups.count())
+/// Starts a server, again each time that it is called. The server keeps the port that it got first.
+fn start_function(
+    id: NodeId,
+    keys: MetadataArgs,
+    process: SharedProcess,
+) -> StartReplica<RunningMetadataServer, anyhow::Error> {
+    Box::new(move || {
+        let (keys, process) = (keys.clone(), process.clone());
+        async move {
+            let mut config = MetadataSettings::read(None, keys)?;
+            if let (0, Some(before)) = (config.listen.port(), process.metadata.resolve(id)) {
+                config.listen = before;
+            }
+            let running = RunningMetadataServer::start(config, process.clone()).await?;
+            (process.metadata).set(id, connectable(running.replica.address()));
+            Ok(running)
         }
         .boxed()
-    }
+    })
+}
 
-    fn review_labels(&self, entries: Vec<LabelEntry>) -> SetupFuture<'_, Vec<GuardedChange>> {
-        async { Ok(self.leader().await?.review_labels(entries).await?) }.boxed()
-    }
+/// The way of the gateway or the storage server to the metadata servers in its process.
+pub(super) struct LocalCalls {
+    pub(super) servers: Arc<MetadataServers>,
+    pub(super) caller: Arc<PeerCertificate>,
+}
 
-    fn load_labels(&self, entries: Vec<LabelEntry>) -> SetupFuture<'_, LabelLoad> {
-        async {
-            let leader = self.leader().await?;
-            Ok(leader.load_labels(DEV_OPERATOR, entries).await?)
+impl LocalMetadata for LocalCalls {
+    fn call<'a>(
+        &'a self,
+        server: NodeId,
+        call: &'a Call,
+    ) -> Option<BoxFuture<'a, (StatusCode, Bytes)>> {
+        // These calls depend on the certificate that the caller has now, which may be a renewed one.
+        if call.path.starts_with(enrolment_calls::PREFIX) {
+            return None;
         }
-        .boxed()
-    }
-
-    fn relabel(&self, change: Relabel) -> SetupFuture<'_, Relabelled> {
-        async { Ok(self.leader().await?.relabel(DEV_OPERATOR, change).await?) }.boxed()
+        let server = self.servers.servers.get(&server)?.running()?;
+        Some(Box::pin(async move {
+            let answer = server.replica.answer(&self.caller, call.path, &call.body);
+            let (head, body) = answer.await.into_parts();
+            let Ok(body) = body.collect().await;
+            (head.status, body.to_bytes())
+        }))
     }
 }
 
@@ -279,72 +284,16 @@ fn write_addresses(data: &Path, ids: &[NodeId], listen: &[SocketAddr]) -> Result
     files::write(&file, text.as_bytes(), FileAccess::Public)
 }
 
-async fn start_single(
-    member: &ServerFiles,
-    settings: &ClusterSettings,
-    secrets: ServerSecrets,
-    own: Credentials,
-) -> Result<Arc<MetadataServers>> {
-    let provider = seal::provider::default();
-    let (store, opened) = Store::open(&member.folder.join("sled")).context("opening the cache")?;
-    if let OpenOutcome::Rebuilt { reason } = &opened {
-        tracing::warn!("the metadata cache is rebuilt from snapshot and log: {reason}");
-    }
-    let network = raft::Network::new();
-    let node = raft::RaftNode::start(
-        NodeConfig::new(member.id),
-        Arc::new(store),
-        member.log()?,
-        Arc::clone(&provider),
-        secrets.storage,
-        &network,
-    );
-    let node = Arc::new(node.await.context("starting metadata-0")?);
-    node.initialize([(member.id, "in-process".to_owned())])
-        .await?;
-    node.leader().await?;
-    let keys = Keyring::new(provider, secrets.rings);
-    let config = server_config(settings.server_settings());
-    let server = MetadataServer::start(Arc::clone(&node), keys, config);
-    server.sign_with(own);
-    Ok(Arc::new(MetadataServers::One(server, node)))
-}
-
-/// Initialises Raft, once in the life of the cluster, when all three servers run for the first time.
-async fn initialize_once(
-    data: &Path,
-    ids: &[NodeId],
-    servers: &[(NodeId, Arc<ReplicaSupervisor>)],
-) -> Result<()> {
-    let begun = begun_marker(data);
-    if begun.exists() {
-        return Ok(());
-    }
-    let mut first = None;
-    for (id, server) in servers {
-        match server.state() {
-            ReplicaState::Running(replica) => first = first.or(Some(replica)),
-            ReplicaState::Stopped(why) => {
-                bail!("{id} must run at the first start of the cluster: {why}")
-            }
-        }
-    }
-    let first = first.context("there are servers")?;
-    first.begin(ids).await?;
-    files::write(&begun, b"", FileAccess::Public)
-}
-
 /// For tests, and only in debug builds: a server is away while there is a file `away` in its folder.
 #[cfg(debug_assertions)]
 mod hook {
-    use metadata::ReplicaSupervisor;
+    use super::Supervisor;
     use std::path::Path;
     use std::sync::{Arc, Weak};
     use std::time::Duration;
 
-    pub(super) fn watch(folder: &Path, server: &Arc<ReplicaSupervisor>) {
-        let (away, server): (_, Weak<ReplicaSupervisor>) =
-            (folder.join("away"), Arc::downgrade(server));
+    pub(super) fn watch(folder: &Path, server: &Arc<Supervisor>) {
+        let (away, server): (_, Weak<Supervisor>) = (folder.join("away"), Arc::downgrade(server));
         tokio::spawn(async move {
             while let Some(server) = server.upgrade() {
                 server.set_away(away.exists());

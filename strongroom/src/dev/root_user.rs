@@ -17,8 +17,12 @@ use zeroize::Zeroizing;
 
 const ROOT_USER: &str = "root";
 
-/// Makes `root` and its key, unless there are other users or keys.
-pub(crate) async fn ensure_root_user(credentials: &Path, metadata: &MetadataServer) -> Result<()> {
+/// Makes `root` and its key, unless there are other users or keys. The calls of `metadata` are in the audit.
+pub(super) async fn ensure_root_user(
+    credentials: &Path,
+    metadata: &dyn AccountService,
+    leader: &MetadataServer,
+) -> Result<()> {
     let users = metadata.users().await?;
     let Some(root) = find_or_make_root(users, metadata).await? else {
         return Ok(());
@@ -28,7 +32,7 @@ pub(crate) async fn ensure_root_user(credentials: &Path, metadata: &MetadataServ
     }
     let (id, secret) = load_or_make(credentials)?;
     // Before there were users, a bucket was owned by the key that made it.
-    metadata.change_owner(id.clone(), root.id).await?;
+    leader.change_owner(id.clone(), root.id).await?;
     let added = metadata.add_key(NewAccessKey {
         user: root.name,
         label: Label::default(),
@@ -42,7 +46,10 @@ pub(crate) async fn ensure_root_user(credentials: &Path, metadata: &MetadataServ
 }
 
 /// Returns `root` if it is the only user, and makes it if there is none.
-async fn find_or_make_root(users: Vec<User>, metadata: &MetadataServer) -> Result<Option<User>> {
+async fn find_or_make_root(
+    users: Vec<User>,
+    metadata: &dyn AccountService,
+) -> Result<Option<User>> {
     match users.as_slice() {
         [] => Ok(Some(
             metadata

@@ -3,276 +3,246 @@
 
 use crate::files::{self, FileAccess};
 use crate::role::random_cluster_id;
-use crate::role::storage_part::{
-    check_scrub_days, check_seconds, default_look_through_seconds, default_scrub_days,
-};
-use anyhow::{Context, Result, bail};
+use crate::role::storage_part::{LOOK_THROUGH_SECONDS, SCRUB_DAYS, UpkeepArgs, check_seconds};
+use anyhow::{Context, Result, ensure};
+use metadata::Pace;
 use metadata::fallback_profile::closest_profile_for_server;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+use std::fmt::Display;
 use std::fs;
 use std::path::Path;
-use types::wire::admin::ServerSettings;
-use types::{ClusterId, Profile};
+use types::{ClusterId, NodeId, Profile};
+
+/// The process is server 1 in every role.
+pub(super) const DEV_NODE: NodeId = NodeId::new(1);
 
 const DEFAULT_DISKS: u16 = 6;
 const DEFAULT_PROFILE: &str = "4+2";
+const TRIAL_RECLAIM_SECONDS: u32 = 10;
 
-/// A cluster's identity and shape.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ClusterSettings {
-    /// Stamped on every disk.
-    pub(crate) cluster: ClusterId,
-    /// Number of folders that are disks. 0: the disks are in storage servers.
-    pub(crate) disks: u16,
-    /// How buckets are coded.
-    pub(crate) profile: Profile,
-    /// Number of metadata servers: one or three.
-    pub(crate) metadata: u16,
-    /// Days after which unfinished multipart uploads expire, while the cluster runs. Can be changed.
-    pub(crate) abandoned_uploads_days: u32,
-    /// Seconds after which deleted data leaves the disks, while the cluster runs. Can be changed.
-    pub(crate) reclaim_after_seconds: u32,
-    /// Seconds between two comparisons of a disk with the metadata. Can be changed.
-    pub(crate) look_through_seconds: u32,
-    /// Days in which every shard is read and verified once; 0: only when an operator asks. Can be changed.
-    pub(crate) scrub_days: u32,
+/// The flags that only the first start may choose.
+#[derive(Clone, Copy, Default)]
+pub(super) struct FixedFlags {
+    pub(super) disks: Option<u16>,
+    pub(super) profile: Option<Profile>,
+    pub(super) metadata: Option<u16>,
+    pub(super) trial: bool,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ClusterFile {
-    cluster: String,
-    disks: u16,
-    profile: String,
-    #[serde(default = "default_metadata")]
-    metadata: u16,
-    #[serde(default = "default_abandoned_uploads_days")]
-    abandoned_uploads_days: u32,
-    #[serde(default = "default_reclaim_after_seconds")]
-    reclaim_after_seconds: u32,
-    #[serde(default = "default_look_through_seconds")]
-    look_through_seconds: u32,
-    #[serde(default = "default_scrub_days")]
-    scrub_days: u32,
-}
-
-/// The first clusters had one, and no such key.
-fn default_metadata() -> u16 {
-    1
-}
-
-/// As object stores commonly advise.
-fn default_abandoned_uploads_days() -> u32 {
-    7
-}
-
-/// Ten minutes: readers look up their object again well before that.
-fn default_reclaim_after_seconds() -> u32 {
-    600
+pub(super) struct ClusterSettings {
+    #[serde(serialize_with = "as_text", deserialize_with = "cluster_id")]
+    pub(super) cluster: ClusterId,
+    /// Number of folders that are disks. 0: the disks are in storage servers.
+    pub(super) disks: u16,
+    #[serde(serialize_with = "as_text", deserialize_with = "profile")]
+    pub(super) profile: Profile,
+    /// Number of metadata servers: one or three. The first clusters had one, and no such key.
+    #[serde(default = "number::<u16, 1>")]
+    pub(super) metadata: u16,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) trial: bool,
+    #[serde(default = "number::<u32, 7>")]
+    pub(super) abandoned_uploads_days: u32,
+    #[serde(default = "number::<u32, 600>")]
+    pub(super) reclaim_after_seconds: u32,
+    look_through_seconds: Option<u32>,
+    scrub_days: Option<u32>,
 }
 
 impl ClusterSettings {
     /// Reads the settings of a data folder, or makes them. Flags that contradict existing settings are refused.
-    pub(crate) fn load_or_make(
-        data: &Path,
-        disks: Option<u16>,
-        profile: Option<Profile>,
-        metadata: Option<u16>,
-    ) -> Result<Self> {
+    pub(super) fn load_or_make(data: &Path, flags: FixedFlags) -> Result<Self> {
         let path = data.join("cluster.toml");
         if !path.exists() {
-            return Self::make(&path, disks, profile, metadata);
+            let made = Self::make(flags)?;
+            let text = toml::to_string(&made)?;
+            return files::write(&path, text.as_bytes(), FileAccess::Public).map(|()| made);
         }
-        let settings = Self::load(data)?;
-        if disks.is_some_and(|disks| disks != settings.disks) {
-            bail!(
-                "this cluster has {} disks; --disks cannot change that",
-                settings.disks
-            );
-        }
-        if profile.is_some_and(|profile| profile != settings.profile) {
-            bail!(
-                "this cluster has the profile {}; --profile cannot change that",
-                settings.profile
-            );
-        }
-        if metadata.is_some_and(|metadata| metadata != settings.metadata) {
-            bail!(
-                "this cluster has {} metadata servers; --metadata cannot change that",
-                settings.metadata
-            );
-        }
+        let read = || Self::check(toml::from_str(&fs::read_to_string(&path)?)?);
+        let settings = read().with_context(|| format!("in {}", path.display()))?;
+        let Self {
+            disks,
+            profile,
+            metadata,
+            ..
+        } = settings;
+        ensure!(
+            flags.disks.is_none_or(|flag| flag == disks),
+            "this cluster has {disks} disks; --disks cannot change that"
+        );
+        ensure!(
+            flags.profile.is_none_or(|flag| flag == profile),
+            "this cluster has the profile {profile}; --profile cannot change that"
+        );
+        ensure!(
+            flags.metadata.is_none_or(|flag| flag == metadata),
+            "this cluster has {metadata} metadata servers; --metadata cannot change that"
+        );
+        ensure!(
+            settings.trial || !flags.trial,
+            "{} was made without --trial, and may hold data that matters; name a new folder with --data",
+            data.display()
+        );
         Ok(settings)
     }
 
-    /// Reads the settings of a data folder.
-    pub(crate) fn load(data: &Path) -> Result<Self> {
-        let path = data.join("cluster.toml");
-        let text =
-            fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
-        Self::parse(&text).with_context(|| format!("in {}", path.display()))
-    }
-
-    fn make(
-        path: &Path,
-        disks: Option<u16>,
-        profile: Option<Profile>,
-        metadata: Option<u16>,
-    ) -> Result<Self> {
-        let disks = disks.unwrap_or(DEFAULT_DISKS);
+    fn make(flags: FixedFlags) -> Result<Self> {
+        let disks = flags.disks.unwrap_or(DEFAULT_DISKS);
         let default = DEFAULT_PROFILE.parse()?;
         let fitting = closest_profile_for_server(disks.into(), default).unwrap_or(default);
-        let settings = Self {
+        Self::check(Self {
             cluster: random_cluster_id()?,
             disks,
-            profile: profile.unwrap_or(fitting),
-            metadata: metadata.unwrap_or_else(default_metadata),
-            abandoned_uploads_days: default_abandoned_uploads_days(),
-            reclaim_after_seconds: default_reclaim_after_seconds(),
-            look_through_seconds: default_look_through_seconds(),
-            scrub_days: default_scrub_days(),
-        };
-        settings.check()?;
-        let raw = ClusterFile {
-            cluster: settings.cluster.to_string(),
-            disks: settings.disks,
-            profile: settings.profile.to_string(),
-            metadata: settings.metadata,
-            abandoned_uploads_days: settings.abandoned_uploads_days,
-            reclaim_after_seconds: settings.reclaim_after_seconds,
-            look_through_seconds: settings.look_through_seconds,
-            scrub_days: settings.scrub_days,
-        };
-        files::write(path, toml::to_string(&raw)?.as_bytes(), FileAccess::Public)?;
-        Ok(settings)
+            profile: flags.profile.unwrap_or(fitting),
+            metadata: flags.metadata.unwrap_or(1),
+            trial: flags.trial,
+            abandoned_uploads_days: 7,
+            reclaim_after_seconds: match flags.trial {
+                true => TRIAL_RECLAIM_SECONDS,
+                false => 600,
+            },
+            look_through_seconds: Some(LOOK_THROUGH_SECONDS),
+            scrub_days: Some(SCRUB_DAYS),
+        })
     }
 
-    fn parse(text: &str) -> Result<Self> {
-        let raw: ClusterFile = toml::from_str(text)?;
-        let cluster = ClusterId::parse(&raw.cluster);
-        let settings = Self {
-            cluster: cluster.context("cluster must be 32 hex digits")?,
-            disks: raw.disks,
-            profile: raw.profile.parse()?,
-            metadata: raw.metadata,
-            abandoned_uploads_days: raw.abandoned_uploads_days,
-            reclaim_after_seconds: raw.reclaim_after_seconds,
-            look_through_seconds: raw.look_through_seconds,
-            scrub_days: raw.scrub_days,
-        };
-        settings.check()?;
-        Ok(settings)
-    }
-
-    /// The settings that every metadata server has.
-    pub(super) fn server_settings(&self) -> ServerSettings {
-        ServerSettings {
-            profile: self.profile,
-            abandoned_after_seconds: 24 * 3600 * u64::from(self.abandoned_uploads_days),
-            reclaim_after_seconds: self.reclaim_after_seconds.into(),
+    pub(super) fn pace(&self) -> Pace {
+        match self.trial {
+            true => Pace::Trial,
+            false => Pace::Normal,
         }
     }
 
-    fn check(&self) -> Result<()> {
-        if !(1..=3650).contains(&self.abandoned_uploads_days) {
-            bail!(
-                "abandoned_uploads_days is {}; it must be 1 to 3650",
-                self.abandoned_uploads_days
-            );
+    pub(super) fn upkeep(&self) -> UpkeepArgs {
+        UpkeepArgs {
+            look_through_seconds: self.look_through_seconds,
+            scrub_days: self.scrub_days,
         }
-        check_scrub_days(self.scrub_days)?;
-        if ![1, 3].contains(&self.metadata) {
-            bail!("metadata is {}; it must be 1 or 3", self.metadata);
-        }
-        for (name, seconds) in [
-            ("reclaim_after_seconds", self.reclaim_after_seconds),
-            ("look_through_seconds", self.look_through_seconds),
-        ] {
-            check_seconds(name, seconds)?;
-        }
-        let (disks, shards) = (self.disks, self.profile.total_shards());
-        if disks == 0 && self.metadata == 1 {
-            bail!(
-                "with disks = 0, metadata must be 3: storage servers cannot reach a single metadata server"
-            );
-        }
-        if disks > 0 && usize::from(disks) < shards {
-            bail!(
-                "{} needs {shards} disks, one for each shard of a chunk, and there are {disks}",
-                self.profile
-            );
-        }
-        Ok(())
     }
+
+    fn check(self) -> Result<Self> {
+        let (days, metadata) = (self.abandoned_uploads_days, self.metadata);
+        ensure!(
+            (1..=3650).contains(&days),
+            "abandoned_uploads_days is {days}; it must be 1 to 3650"
+        );
+        ensure!(
+            [1, 3].contains(&metadata),
+            "metadata is {metadata}; it must be 1 or 3"
+        );
+        check_seconds("reclaim_after_seconds", self.reclaim_after_seconds)?;
+        UpkeepArgs::default().config(&self.upkeep())?;
+        let (disks, profile) = (self.disks, self.profile);
+        ensure!(
+            disks != 1,
+            "one disk has no room for parity; use --disks 2 or more, which may be folders on one drive"
+        );
+        let shards = profile.total_shards();
+        ensure!(
+            disks == 0 || usize::from(disks) >= shards,
+            "{profile} needs {shards} disks, one for each shard of a chunk, and there are {disks}"
+        );
+        Ok(self)
+    }
+}
+
+/// The default of a key, for `serde`, which takes only functions.
+fn number<T: From<u16>, const N: u16>() -> T {
+    N.into()
+}
+
+fn as_text<S: Serializer>(value: &impl Display, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_str(value)
+}
+
+fn cluster_id<'de, D: Deserializer<'de>>(from: D) -> Result<ClusterId, D::Error> {
+    let id = ClusterId::parse(&String::deserialize(from)?);
+    id.ok_or_else(|| Error::custom("cluster must be 32 hex digits"))
+}
+
+fn profile<'de, D: Deserializer<'de>>(from: D) -> Result<Profile, D::Error> {
+    String::deserialize(from)?.parse().map_err(Error::custom)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The settings of the first start stay, and later files are checked.
+    fn flags(disks: Option<u16>, profile: &str, metadata: Option<u16>, trial: bool) -> FixedFlags {
+        FixedFlags {
+            disks,
+            profile: profile.parse().ok(),
+            metadata,
+            trial,
+        }
+    }
+
+    /// The first start takes the profile that fits the disks, or says why none does.
+    #[test]
+    fn the_profile_fits_the_disks() {
+        for (disks, profile, expected) in [
+            (0, "", "4+2"),
+            (1, "", "use --disks 2 or more"),
+            (2, "", "1+1"),
+            (3, "", "2+1"),
+            (4, "", "2+2"),
+            (12, "", "4+2"),
+            (6, "8+3", "needs 11 disks"),
+        ] {
+            let made = ClusterSettings::make(flags(Some(disks), profile, None, false));
+            let text = made.map_or_else(|error| error.to_string(), |made| made.profile.to_string());
+            assert!(text.contains(expected), "{disks}: {text}");
+        }
+    }
+
+    /// A trial stays one without the flag. No flag changes what the first start has fixed.
     #[test]
     fn settings_are_fixed_at_first_start() {
-        let folder = tempfile::tempdir().unwrap();
-        let data = folder.path();
-        let wide = "8+3".parse().unwrap();
-        assert!(
-            ClusterSettings::load_or_make(data, Some(6), Some(wide), None).is_err(),
-            "11 shards on 6 disks"
-        );
-        assert!(
-            ClusterSettings::load_or_make(data, Some(0), None, None).is_err(),
-            "disks in other processes, which cannot reach the metadata"
-        );
-        for (disks, profile) in [(3, "2+1"), (4, "2+2"), (12, "4+2")] {
+        for trial in [false, true] {
             let folder = tempfile::tempdir().unwrap();
-            let made =
-                ClusterSettings::load_or_make(folder.path(), Some(disks), None, None).unwrap();
-            assert_eq!(made.profile.to_string(), profile, "on {disks} disks");
+            let start = |flags| ClusterSettings::load_or_make(folder.path(), flags).ok();
+            let made = start(flags(None, "", None, trial)).unwrap();
+            assert_eq!((made.disks, made.trial), (6, trial));
+            for (later, is_accepted) in [
+                (flags(Some(6), "4+2", Some(1), false), true),
+                (flags(None, "", None, true), trial),
+                (flags(Some(7), "", None, false), false),
+                (flags(None, "2+1", None, false), false),
+                (flags(None, "", Some(3), false), false),
+            ] {
+                assert_eq!(start(later), is_accepted.then_some(made));
+            }
         }
-        let made = ClusterSettings::load_or_make(data, None, None, None).unwrap();
-        assert_eq!((made.disks, made.profile.to_string().as_str()), (6, "4+2"));
+    }
+
+    /// The file of the first builds gets the defaults of a new one. Keys that were written by hand are checked.
+    #[test]
+    fn the_file_is_checked() {
+        let folder = tempfile::tempdir().unwrap();
+        let start = || ClusterSettings::load_or_make(folder.path(), FixedFlags::default()).ok();
+        let made = start().unwrap();
+        let first = format!("cluster = '{}'\ndisks = 6\nprofile = '4+2'\n", made.cluster);
+        let with = |line: &str| {
+            fs::write(folder.path().join("cluster.toml"), first.clone() + line).unwrap();
+            start()
+        };
         assert_eq!(
-            ClusterSettings::load_or_make(data, Some(6), None, Some(1)).unwrap(),
-            made
+            with("look_through_seconds = 3600\nscrub_days = 7"),
+            Some(made)
         );
-        assert!(ClusterSettings::load_or_make(data, Some(7), None, None).is_err());
-        assert!(ClusterSettings::load_or_make(data, None, None, Some(3)).is_err());
-        // Written by an earlier build, then by hand.
-        let path = data.join("cluster.toml");
-        let text = fs::read_to_string(&path).unwrap();
-        let line = "abandoned_uploads_days = 7\n";
-        for (days, read) in [
-            ("", Some(7)),
-            ("abandoned_uploads_days = 30\n", Some(30)),
-            ("abandoned_uploads_days = 0\n", None),
+        for (line, is_accepted) in [
+            ("", true),
+            ("abandoned_uploads_days = 30", true),
+            ("abandoned_uploads_days = 0", false),
+            ("scrub_days = 0", true),
+            ("scrub_days = 366", false),
+            ("metadata = 3", true),
+            ("metadata = 2", false),
+            ("reclaim_after_seconds = 0", false),
         ] {
-            fs::write(&path, text.replace(line, days)).unwrap();
-            let settings = ClusterSettings::load_or_make(data, None, None, None).ok();
-            assert_eq!(
-                settings.map(|settings| settings.abandoned_uploads_days),
-                read
-            );
+            assert_eq!(with(line).is_some(), is_accepted, "{line}");
         }
-        for (line, days) in [
-            ("", Some(7)),
-            ("scrub_days = 0\n", Some(0)),
-            ("scrub_days = 366\n", None),
-        ] {
-            fs::write(&path, text.replace("scrub_days = 7\n", line)).unwrap();
-            let settings = ClusterSettings::load_or_make(data, None, None, None).ok();
-            assert_eq!(settings.map(|settings| settings.scrub_days), days);
-        }
-        for (line, servers) in [
-            ("", Some(1)),
-            ("metadata = 3\n", Some(3)),
-            ("metadata = 2\n", None),
-        ] {
-            fs::write(&path, text.replace("metadata = 1\n", line)).unwrap();
-            let settings = ClusterSettings::load_or_make(data, None, None, None).ok();
-            assert_eq!(settings.map(|settings| settings.metadata), servers);
-        }
-        fs::write(&path, &text).unwrap();
-        assert!(ClusterSettings::load_or_make(data, None, Some(wide), None).is_err());
     }
 }

@@ -129,7 +129,7 @@ pub(crate) async fn admit_empty_folders(
 }
 
 /// The id of the disk in a folder. An empty folder is stamped with a new one.
-pub(crate) async fn read_or_stamp(
+async fn read_or_stamp(
     folder: &Path,
     owner: StorageIdentity,
     table: &GroupTable,
@@ -167,7 +167,7 @@ pub(crate) async fn read_or_stamp(
 }
 
 /// The size of a new disk, which groups are laid out by before it serves.
-pub(crate) async fn describe_new_disk(folder: &Path, disk: DiskId) -> Result<DiskCapacityReport> {
+async fn describe_new_disk(folder: &Path, disk: DiskId) -> Result<DiskCapacityReport> {
     let free = disk::open(folder, EngineChoice::Threads)?.free_space();
     Ok(DiskCapacityReport {
         disk,

@@ -44,7 +44,7 @@ struct DiskFoldersFile {
 }
 
 impl DiskFolders {
-    /// Reads `disks.toml`. Clusters of earlier builds have none: their disks were admitted in order.
+    /// Reads `disks.toml`. `table` has only the disks of this server. Clusters of earlier builds have none: their disks were admitted in order.
     pub(crate) fn load(data: &Path, folders: &[PathBuf], table: &GroupTable) -> Result<Self> {
         let path = data.join(FILE_NAME);
         let ids: Vec<DiskId> = if path.exists() {
@@ -81,13 +81,15 @@ impl DiskFolders {
         }
     }
 
-    /// As a storage server is configured with them.
-    pub(crate) fn expected(&self) -> Vec<DiskFolder> {
+    /// As a storage server is configured with them. The folder of a disk that was removed is left alone.
+    pub(crate) fn expected(&self, table: &GroupTable) -> Vec<DiskFolder> {
         let folder = |(folder, disk): &(PathBuf, DiskId)| DiskFolder {
             folder: folder.clone(),
             expected: Some(*disk),
         };
-        self.lock().iter().map(folder).collect()
+        let is_in_use =
+            |(_, id): &&(PathBuf, DiskId)| table.disks.iter().any(|disk| disk.id == *id);
+        self.lock().iter().filter(is_in_use).map(folder).collect()
     }
 
     /// The folder of a disk.
@@ -197,9 +199,7 @@ mod tests {
     }
 
     fn ids(folders: &DiskFolders) -> Vec<u64> {
-        let expected = folders.expected();
-        let ids = expected.iter().filter_map(|folder| folder.expected);
-        ids.map(DiskId::get).collect()
+        folders.lock().iter().map(|(_, id)| id.get()).collect()
     }
 
     /// Folders keep their disks over a restart, even if a replacement was interrupted.
@@ -216,6 +216,13 @@ mod tests {
         assert_eq!(second.folder_of(DiskId::new(4)), Some(places[1].clone()));
         let interrupted = DiskFolders::load(data, &places, &table(&[3, 4, 5])).unwrap();
         assert_eq!(ids(&interrupted), [5, 4, 3]);
+        let in_use = interrupted.expected(&table(&[3, 5]));
+        assert!(
+            in_use
+                .iter()
+                .map(|one| &one.folder)
+                .eq([&places[0], &places[2]])
+        );
         assert!(DiskFolders::load(data, &disk_paths(data, 4), &table(&[3, 4, 5])).is_err());
     }
 

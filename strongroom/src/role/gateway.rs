@@ -1,15 +1,17 @@
-//! `strongroom gateway`: S3, with the metadata servers and the disks in other processes.
+//! `strongroom gateway`: S3 and the admin API.
 
 use super::event_targets::{NatsKeys, WebhookKeys, event_targets};
-use super::gateway_part::{GatewayPart, GatewayPartConfig, MetadataClients, S3Tls};
+use super::gateway_part::{GatewayPart, GatewayPartConfig, S3Tls};
 use super::process_config::{
     AddressSources, CommonArgs, ProcessConfig, ServerAddresses, required, wait_for_group_table,
 };
+use super::storage_part::StoragePart;
 use super::{machine_memory, read_config};
 use crate::admin::OPERATORS;
 use crate::admin::disk_operations::RemoteDisks;
 use crate::admin::report::{
-    DiskSources, HealthEndpoint, ReadyWhen, Report, cluster_profile, default_profile,
+    DiskSources, HealthEndpoint, MetadataStates, ReadyWhen, Report, cluster_profile,
+    default_profile,
 };
 use crate::background_task::BackgroundTask;
 use crate::certificates::s3_certificate::CertificateFiles;
@@ -18,10 +20,12 @@ use crate::shutdown_signal::ShutdownSignal;
 use crate::stdout::write_endpoints;
 use anyhow::{Context, Result, bail};
 use ca::Role;
-use client::{RemoteMetadata, StorageNodes};
+use client::{ClientConfig, RemoteMetadata, StorageNodes};
 use gateway::{
-    DrainSignal, EventConfig, IdentityProvider, Limits, MetricsRecorder, SharingConfig, TlsEndpoint,
+    AdminOperations, DrainSignal, EventConfig, IdentityProvider, Limits, MetricsRecorder,
+    SharingConfig, TlsEndpoint,
 };
+use metadata::Pace;
 use rpc::bulk::PoolLimits;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -36,11 +40,14 @@ use types::{ByteCount, HostAddress};
 pub(crate) struct Options {
     /// The configuration file, in TOML; each key can also be set here or in an environment variable
     #[arg(long, value_name = "FILE", env = "STRONGROOM_CONFIG")]
-    config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
     #[command(flatten)]
-    common: CommonArgs,
+    pub(crate) common: CommonArgs,
+    /// Address of the operator's API, over mutual TLS
+    #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_ADMIN")]
+    pub(crate) admin: Option<HostAddress>,
     #[command(flatten)]
-    keys: GatewayArgs,
+    pub(crate) keys: GatewayArgs,
 }
 
 /// The configuration file. It lists the common keys again: `serde` cannot both flatten a struct and refuse unknown
@@ -76,7 +83,7 @@ struct GatewayFile {
 
 /// Keys of gateways alone.
 #[derive(Debug, Default, clap::Args)]
-struct GatewayArgs {
+pub(crate) struct GatewayArgs {
     /// Address of S3 over http [default: none]
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_S3")]
     s3: Option<HostAddress>,
@@ -91,7 +98,7 @@ struct GatewayArgs {
     s3_behind_tls: Option<bool>,
     /// Address of S3 over https [default: none]
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_S3_TLS")]
-    s3_tls: Option<HostAddress>,
+    pub(crate) s3_tls: Option<HostAddress>,
     /// The certificate chain of S3 over https, in PEM; read again when it changes [default: the process's own]
     #[arg(long, value_name = "FILE", env = "STRONGROOM_S3_CERT")]
     s3_cert: Option<PathBuf>,
@@ -105,7 +112,7 @@ struct GatewayArgs {
         env = "STRONGROOM_S3_DOMAIN",
         value_delimiter = ','
     )]
-    s3_domain: Option<Vec<String>>,
+    pub(crate) s3_domain: Option<Vec<String>>,
     /// The region that requests must be signed for, and that buckets are in [default: whichever a client names]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_S3_REGION")]
     s3_region: Option<String>,
@@ -136,9 +143,6 @@ struct GatewayArgs {
     /// Let access control lists count in new buckets, as on S3 before 2023 [default: false]
     #[arg(long, value_name = "BOOL", env = "STRONGROOM_S3_ACLS", num_args = 0..=1, default_missing_value = "true")]
     s3_acls: Option<bool>,
-    /// Address of the operator's API, over mutual TLS
-    #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_ADMIN")]
-    admin: Option<HostAddress>,
     /// How long it still serves after a request to stop, while it is not ready, so that load balancers notice [default:
     /// 10 with a health address, else 0]
     #[arg(long, value_name = "SECONDS", env = "STRONGROOM_DRAIN_SECONDS")]
@@ -157,8 +161,8 @@ const READ_CACHE_PART: u64 = 8;
 const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The checked configuration.
-struct GatewaySettings {
-    process: ProcessConfig,
+pub(crate) struct GatewaySettings {
+    pub(crate) process: ProcessConfig,
     s3: Option<HostAddress>,
     behind_tls_proxy: bool,
     s3_tls: Option<HostAddress>,
@@ -171,15 +175,16 @@ struct GatewaySettings {
     sharing: SharingConfig,
     admin: HostAddress,
     drain: Duration,
-    events: Option<EventConfig>,
+    pub(crate) events: Option<EventConfig>,
     read_cache: ByteCount,
 }
 
 impl GatewaySettings {
-    fn new(options: Options) -> Result<Self> {
+    pub(crate) fn new(options: Options) -> Result<Self> {
         let Options {
             config,
             common,
+            admin,
             keys,
         } = options;
         let file: GatewayFile = read_config(config.as_deref())?;
@@ -251,7 +256,7 @@ impl GatewaySettings {
                 public_buckets: keys.public_buckets.or(file.public_buckets).unwrap_or(false),
                 acls: keys.s3_acls.or(file.s3_acls).unwrap_or(false),
             },
-            admin: required("admin", keys.admin.or(file.admin))?,
+            admin: required("admin", admin.or(file.admin))?,
         })
     }
 }
@@ -267,35 +272,37 @@ async fn serve(options: Options) -> Result<()> {
     let config = GatewaySettings::new(options).context("reading the configuration")?;
     let servers = config.process.connect_metadata()?;
     let running = tokio::select! {
-        started = RunningGateway::start(config, servers) => started.context("starting the gateway")?,
+        started = RunningGateway::start(config, servers, None) => started.context("starting the gateway")?,
         () = stop.received() => return Ok(()),
     };
-    let bound = running.part.gateway.addresses();
-    let endpoints = [
-        ("s3", "http", bound.s3),
-        ("s3-tls", "https", bound.s3_tls),
-        ("admin", "https", bound.admin),
-    ];
-    let endpoint = |(name, scheme, at): (_, &str, Option<SocketAddr>)| {
-        at.map(|at| (name, format!("{scheme}://{at}")))
-    };
-    let endpoints = endpoints.into_iter().filter_map(endpoint);
-    let endpoints: Vec<_> = endpoints.chain(running.health.endpoint()).collect();
-    write_endpoints(&endpoints)?;
+    write_endpoints(&running.endpoints())?;
     stop.received().await;
     stop.wait_for(running.stop()).await;
     Ok(())
 }
 
-struct RunningGateway {
-    part: GatewayPart,
+/// The servers that share the process of a gateway. It calls their disks directly, and its admin API answers for them.
+pub(crate) struct LocalServers<'a> {
+    pub(crate) storage: &'a StoragePart,
+    /// Without disks there is no S3: gateways are processes of their own, too.
+    pub(crate) has_disks: bool,
+    pub(crate) metadata: MetadataStates,
+    pub(crate) pace: Pace,
+}
+
+pub(crate) struct RunningGateway {
+    pub(crate) part: GatewayPart,
     health: HealthEndpoint,
     drain: Duration,
     _tasks: [BackgroundTask; 2],
 }
 
 impl RunningGateway {
-    async fn start(config: GatewaySettings, servers: Arc<RemoteMetadata>) -> Result<Self> {
+    pub(crate) async fn start(
+        mut config: GatewaySettings,
+        servers: Arc<RemoteMetadata>,
+        local: Option<LocalServers<'_>>,
+    ) -> Result<Self> {
         // Before anything is counted: counters that exist earlier are never shown.
         let metrics = MetricsRecorder::install();
         let table = wait_for_group_table(&servers).await;
@@ -304,37 +311,67 @@ impl RunningGateway {
             process.start_renewal(&servers),
             process.start_remembering(&servers),
         ];
-        let clients = MetadataClients::new(&servers);
-        let nodes = StorageNodes::new(
+        let mut nodes = StorageNodes::new(
             process.credentials.clone(),
             process.cluster,
             process.storage_nodes(&servers),
             PoolLimits::default(),
-            Arc::clone(&clients.upkeep),
+            Arc::clone(&servers) as _,
         );
+        if let Some(local) = &local {
+            nodes = nodes.with_own(process.node, Arc::clone(&local.storage.node) as _);
+        }
         nodes.update_table(&table);
         let nodes = Arc::new(nodes);
         let drain = DrainSignal::default();
-        let report = Arc::new(Report {
+        let mut disks = DiskSources {
+            listed: Arc::clone(&nodes) as _,
+            all: None,
+            keeper: None,
+            upkeep: Arc::clone(&servers) as _,
+            usages: Some(Arc::clone(&servers) as _),
+        };
+        let mut report = Report {
             cluster: process.cluster,
             node: process.node,
             role: Role::Gateway.to_string(),
             profile: Mutex::new(cluster_profile(&table).unwrap_or_else(default_profile)),
             metadata: None,
             metadata_servers: process.metadata_servers(&servers),
-            disks: Some(DiskSources {
-                listed: Arc::clone(&nodes) as _,
-                all: None,
-                keeper: None,
-                upkeep: Arc::clone(&clients.upkeep),
-                usages: Some(Arc::clone(&clients.usages)),
-            }),
+            disks: None,
             metrics,
             ready: ReadyWhen::MostGroupsReadable,
             drain: drain.clone(),
             encryption: Some(seal::provider::fastest().name()),
             events: config.events.as_ref().map(|events| events.status.clone()),
-        });
+            trial: false,
+        };
+        let mut operations: Arc<dyn AdminOperations> = Arc::new(RemoteDisks(Arc::clone(&nodes)));
+        let mut client = ClientConfig {
+            read_cache: config.read_cache,
+            provider: seal::provider::fastest(),
+            ..ClientConfig::new(process.node)
+        };
+        let mut limits = Limits::default();
+        if let Some(local) = local {
+            operations = Arc::clone(&local.storage.operations) as _;
+            disks.keeper = Some(Arc::clone(&local.storage.keeper));
+            (report.role, report.metadata) = ("dev".to_owned(), Some(local.metadata));
+            if local.pace == Pace::Trial {
+                report.trial = true;
+                // An upload must not begin with a key that is about to be refused.
+                client.issued_keys_last = Pace::TRIAL_OLD_KEYS_LAST / 3;
+            }
+            if !local.has_disks {
+                (config.s3, config.s3_tls) = (None, None);
+                disks.listed = Arc::clone(&local.storage.node) as _;
+                (report.ready, report.encryption) = (ReadyWhen::MetadataAnswers, None);
+            }
+        } else {
+            limits.last_request_timeout = LAST_REQUEST_TIMEOUT;
+        }
+        report.disks = Some(disks);
+        let report = Arc::new(report);
         let s3 = optional_listen_address("s3", config.s3.as_ref()).await?;
         let s3_tls = optional_listen_address("s3_tls", config.s3_tls.as_ref()).await?;
         let admin = listen_address("admin", &config.admin).await?;
@@ -345,7 +382,7 @@ impl RunningGateway {
         });
         let operators = process.credentials.mutual_tls_server(OPERATORS)?;
         let part = GatewayPartConfig {
-            node: process.node,
+            client,
             s3,
             behind_tls_proxy: config.behind_tls_proxy,
             s3_tls: s3_tls.transpose()?,
@@ -357,14 +394,9 @@ impl RunningGateway {
             signature_v2_forms: config.signature_v2_forms,
             identity_providers: config.identity_providers,
             events: config.events,
-            limits: Limits {
-                last_request_timeout: LAST_REQUEST_TIMEOUT,
-                ..Limits::default()
-            },
-            read_cache: config.read_cache,
+            limits,
         };
-        let operations = Arc::new(RemoteDisks(Arc::clone(&nodes)));
-        let part = GatewayPart::start(part, clients, nodes, Arc::clone(&report) as _, operations);
+        let part = GatewayPart::start(part, servers, nodes, Arc::clone(&report) as _, operations);
         let part = part.await?;
         let health = HealthEndpoint::start(process.health.as_ref(), report, drain).await?;
         Ok(Self {
@@ -375,7 +407,22 @@ impl RunningGateway {
         })
     }
 
-    async fn stop(self) {
+    /// As the process prints them.
+    pub(crate) fn endpoints(&self) -> Vec<(&'static str, String)> {
+        let bound = self.part.gateway.addresses();
+        let endpoints = [
+            ("s3", "http", bound.s3),
+            ("s3-tls", "https", bound.s3_tls),
+            ("admin", "https", bound.admin),
+        ];
+        let endpoint = |(name, scheme, at): (_, &str, Option<SocketAddr>)| {
+            at.map(|at| (name, format!("{scheme}://{at}")))
+        };
+        let endpoints = endpoints.into_iter().filter_map(endpoint);
+        endpoints.chain(self.health.endpoint()).collect()
+    }
+
+    pub(crate) async fn stop(self) {
         self.health.drain();
         self.part.gateway.drain();
         tokio::time::sleep(self.drain).await;

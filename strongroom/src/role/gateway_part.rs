@@ -1,11 +1,10 @@
-//! The gateway part of a process: the data path, S3 and the admin API. It is the same in `strongroom gateway` and
-//! `strongroom dev`; they differ in how it reaches the metadata servers and the disks.
+//! The gateway part of a process: the data path, S3 and the admin API.
 
 use super::DEFAULT_TENANT;
 use crate::background_task::BackgroundTask;
 use crate::certificates::s3_certificate::{self, CertificateFiles};
 use anyhow::Result;
-use client::{Client, ClientConfig};
+use client::{Client, ClientConfig, RemoteMetadata};
 use gateway::{
     AdminConfig, AdminOperations, Authenticator, EventConfig, Gateway, GatewayConfig,
     IdentityProvider, Limits, SharingConfig, StatusReporter, TlsEndpoint,
@@ -13,32 +12,7 @@ use gateway::{
 use rustls::ServerConfig;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use types::wire::{AccountService, MetadataService, ShardStore, UpkeepService, UsageService};
-use types::{ByteCount, NodeId};
-
-/// The services of the metadata servers, called in this process or over sockets.
-#[derive(Clone)]
-pub(crate) struct MetadataClients {
-    pub(crate) metadata: Arc<dyn MetadataService>,
-    pub(crate) accounts: Arc<dyn AccountService>,
-    pub(crate) usages: Arc<dyn UsageService>,
-    pub(crate) upkeep: Arc<dyn UpkeepService>,
-}
-
-impl MetadataClients {
-    /// All services of one server, or of one connection.
-    pub(crate) fn new<T>(server: &Arc<T>) -> Self
-    where
-        T: MetadataService + AccountService + UsageService + UpkeepService,
-    {
-        Self {
-            metadata: Arc::clone(server) as _,
-            accounts: Arc::clone(server) as _,
-            usages: Arc::clone(server) as _,
-            upkeep: Arc::clone(server) as _,
-        }
-    }
-}
+use types::wire::ShardStore;
 
 /// The running part.
 pub(crate) struct GatewayPart {
@@ -48,7 +22,7 @@ pub(crate) struct GatewayPart {
 }
 
 pub(crate) struct GatewayPartConfig {
-    pub(crate) node: NodeId,
+    pub(crate) client: ClientConfig,
     pub(crate) s3: Option<SocketAddr>,
     pub(crate) behind_tls_proxy: bool,
     pub(crate) s3_tls: Option<S3Tls>,
@@ -62,8 +36,6 @@ pub(crate) struct GatewayPartConfig {
     pub(crate) identity_providers: Vec<IdentityProvider>,
     pub(crate) events: Option<EventConfig>,
     pub(crate) limits: Limits,
-    /// Memory for data that may be read again.
-    pub(crate) read_cache: ByteCount,
 }
 
 /// Where S3 is served over TLS, and with which certificate.
@@ -102,17 +74,12 @@ impl GatewayPart {
     /// Starts to serve.
     pub(crate) async fn start(
         config: GatewayPartConfig,
-        clients: MetadataClients,
+        servers: Arc<RemoteMetadata>,
         shards: Arc<dyn ShardStore>,
         report: Arc<dyn StatusReporter>,
         operations: Arc<dyn AdminOperations>,
     ) -> Result<Self> {
-        let client = ClientConfig {
-            read_cache: config.read_cache,
-            provider: seal::provider::fastest(),
-            ..ClientConfig::new(config.node)
-        };
-        let client = Client::start(client, clients.metadata, shards);
+        let client = Client::start(config.client, Arc::clone(&servers) as _, shards);
         let (s3_tls, certificate) = match config.s3_tls {
             Some(tls) => (Some(tls.endpoint), tls.certificate),
             None => (None, None),
@@ -125,8 +92,8 @@ impl GatewayPart {
                 listen: config.admin,
                 report,
                 operations,
-                accounts: Arc::clone(&clients.accounts),
-                usages: clients.usages,
+                accounts: Arc::clone(&servers) as _,
+                usages: Arc::clone(&servers) as _,
                 tenant: DEFAULT_TENANT,
             }),
             region: config.region,
@@ -138,7 +105,7 @@ impl GatewayPart {
             events: config.events,
             limits: config.limits,
         };
-        let authenticator = Authenticator::new(clients.accounts);
+        let authenticator = Authenticator::new(servers);
         let gateway = Gateway::start(gateway, Arc::clone(&client), authenticator).await?;
         Ok(Self {
             gateway,

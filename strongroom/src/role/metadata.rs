@@ -8,11 +8,8 @@
 //! hands over leadership first. If its part in Raft stops for good, the process ends, so that systemd starts it again.
 
 use super::audit_sinks::{ArchiveConfig, ArchiveSink, SyslogConfig, SyslogSink};
-use super::metadata_settings::{
-    LogSizes, MetadataArgs, MetadataSettings, ScheduledBackups, server_config,
-};
+use super::metadata_settings::{MetadataArgs, MetadataSettings, ScheduledBackups, server_config};
 use super::process_config::credentials;
-use super::shared_settings::SharedSettings;
 use crate::admin::OPERATORS;
 use crate::admin::report::{HealthEndpoint, ReadyWhen, Report, member_addresses};
 use crate::background_task::BackgroundTask;
@@ -33,12 +30,14 @@ use disk::{Disk, EngineChoice};
 use futures::FutureExt;
 use gateway::{AdminServer, DrainSignal, Limits, MetricsRecorder, TlsEndpoint};
 use metadata::server_secrets::{KeyFiles, LogHistory, SecretsFile, SecretsOwner, ServerSecrets};
-use metadata::{AuditConfig, AuditMode, RegistrarConfig, Replica, ReplicaConfig};
-use rpc::AddressBook;
+use metadata::{
+    AuditConfig, AuditMode, Pace, RegistrarConfig, Replica, ReplicaConfig, ServerConfig,
+};
+use rpc::{AddressBook, FallbackAddresses};
+use std::borrow::Borrow;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use types::HostAddress;
 use types::wire::admin::ServerSettings;
 
 /// How often a new server looks whether it is a member.
@@ -64,21 +63,53 @@ pub(crate) struct RunningMetadataServer {
     identity: Identity,
     home: ServerFolder,
     settings: ServerSettings,
+    _tasks: Vec<BackgroundTask>,
     _lock: FolderLock,
 }
 
+/// What a server knows of the process that it shares with other servers. By default it is alone.
+#[derive(Clone, Default)]
+pub(crate) struct SharedProcess {
+    /// The metadata servers in it. The log may have their addresses from an earlier start.
+    pub(crate) metadata: AddressBook,
+    pub(crate) storage: AddressBook,
+    pub(crate) pace: Pace,
+}
+
+impl Borrow<Replica> for RunningMetadataServer {
+    fn borrow(&self) -> &Replica {
+        &self.replica
+    }
+}
+
 impl RunningMetadataServer {
-    /// Starts the server that a folder holds.
-    pub(crate) async fn start(
-        home: ServerFolder,
-        listen: &HostAddress,
-        settings: ServerSettings,
-        shared: &SharedSettings,
-        sizes: LogSizes,
-        backups: Option<PathBuf>,
-        audit: AuditConfig,
-    ) -> Result<Self> {
-        let lock = files::lock(home.folder())?;
+    /// Starts the server that a folder holds, and its backups, audit sinks and renewals.
+    pub(crate) async fn start(config: MetadataSettings, process: SharedProcess) -> Result<Self> {
+        let mut running = Self::open(&config, process).await?;
+        if let Err(error) = running.start_tasks(config) {
+            running.stop().await;
+            return Err(error);
+        }
+        Ok(running)
+    }
+
+    fn start_tasks(&mut self, config: MetadataSettings) -> Result<()> {
+        let (home, replica) = (&self.home, &self.replica);
+        let mut tasks = self.start_backups(config.scheduled_backups)?;
+        tasks.push(self.start_renewal(config.renew_before_days));
+        tasks.extend(root_key::start_token_renewal(home)?);
+        self.start_syslog(config.syslog)?;
+        self.start_archive(config.archive)?;
+        let reporting = operator_certificates::start_reporting(home, &self.credentials, replica);
+        tasks.push(reporting?);
+        self._tasks = tasks;
+        Ok(())
+    }
+
+    /// Starts only Raft and the service.
+    pub(crate) async fn open(config: &MetadataSettings, process: SharedProcess) -> Result<Self> {
+        let (home, settings, sizes) = (config.home.clone(), config.settings, config.sizes);
+        let lock = home.lock()?;
         let certificate = home.certificate();
         let credentials = credentials(&certificate, &certificate, &home.ca())?;
         let identity = Identity::from_certificate(&credentials.certificate())
@@ -102,19 +133,24 @@ impl RunningMetadataServer {
              (strongroom metadata remove), and join a new one",
             home.log().display()
         );
-        let registrar = Arc::new(registrar_config(
-            &home, &identity, &secrets, keys, settings, shared, backups,
-        )?);
+        let registrar = registrar_config(config, &identity, &secrets, keys, process.storage);
+        let registrar = Arc::new(registrar?);
         let book = AddressBook::written_in(MEMBERS);
         let replica = Replica::start_audited(
             ReplicaConfig {
                 raft: sizes.raft_config(node),
-                service: server_config(settings),
+                service: ServerConfig {
+                    pace: process.pace,
+                    ..server_config(settings)
+                },
                 cluster: identity.cluster,
                 credentials: credentials.clone(),
-                addresses: Arc::new(book.clone()),
+                addresses: Arc::new(FallbackAddresses::new(
+                    Arc::new(process.metadata),
+                    book.clone(),
+                )),
                 book,
-                listen: listen_address("listen", listen).await?,
+                listen: listen_address("listen", &config.listen).await?,
                 store: home.row_store(),
                 cache: sizes.cache(),
                 secrets,
@@ -122,7 +158,7 @@ impl RunningMetadataServer {
                 registrar_config: Some(Arc::clone(&registrar)),
             },
             log,
-            audit_disk(&home, audit)?,
+            audit_disk(&home, config.audit)?,
         );
         Ok(Self {
             replica: replica.await?,
@@ -131,8 +167,13 @@ impl RunningMetadataServer {
             identity,
             home,
             settings,
+            _tasks: Vec::new(),
             _lock: lock,
         })
+    }
+
+    pub(crate) fn authority(&self) -> &Authority {
+        &self.registrar_config.authority
     }
 
     /// Starts to write backups and to copy them, as far as the configuration asks for it.
@@ -210,6 +251,7 @@ impl RunningMetadataServer {
             drain,
             encryption: None,
             events: None,
+            trial: false,
         }
     }
 
@@ -289,14 +331,13 @@ fn audit_disk(
 }
 
 fn registrar_config(
-    home: &ServerFolder,
+    config: &MetadataSettings,
     identity: &Identity,
     secrets: &ServerSecrets,
     keys: KeyFiles,
-    settings: ServerSettings,
-    shared: &SharedSettings,
-    backups: Option<PathBuf>,
+    local_storage: AddressBook,
 ) -> Result<RegistrarConfig> {
+    let home = &config.home;
     let owner = SecretsOwner {
         cluster: identity.cluster,
         node: identity.node.context("a metadata server has an id")?,
@@ -305,9 +346,10 @@ fn registrar_config(
         authority: load_authority(home, secrets)?,
         cluster: identity.cluster,
         secrets: SecretsFile::new(secrets, keys, seal::provider::default(), owner),
-        settings,
-        shared_settings: shared.text()?,
-        backups: backups.unwrap_or_else(|| home.backups()),
+        settings: config.settings,
+        shared_settings: config.shared.text()?,
+        backups: config.backups.clone().unwrap_or_else(|| home.backups()),
+        local_storage,
     })
 }
 
@@ -346,27 +388,18 @@ async fn serve(options: Options) -> Result<()> {
         .context("reading the configuration")?;
     // Before anything is counted: counters that exist earlier are never shown.
     let metrics = MetricsRecorder::install();
+    let (admin, health) = (config.admin.clone(), config.health.clone());
     let running = tokio::select! {
-        started = RunningMetadataServer::start(config.home, &config.listen, config.settings, &config.shared, config.sizes, config.backups, config.audit) => {
+        started = RunningMetadataServer::start(config, SharedProcess::default()) => {
             started.context("starting the metadata server")?
         }
         () = stop.received() => return Ok(()),
     };
-    let _renewal = running.start_renewal(config.renew_before_days);
-    let _token = root_key::start_token_renewal(&running.home)?;
-    let _backups = running.start_backups(config.scheduled_backups)?;
-    running.start_syslog(config.syslog)?;
-    running.start_archive(config.archive)?;
-    let _reporting = operator_certificates::start_reporting(
-        &running.home,
-        &running.credentials,
-        &running.replica,
-    )?;
     let drain = DrainSignal::default();
     let report = Arc::new(running.report(metrics, drain.clone()));
-    let health = HealthEndpoint::start(config.health.as_ref(), Arc::clone(&report), drain).await?;
+    let health = HealthEndpoint::start(health.as_ref(), Arc::clone(&report), drain).await?;
     let tls = running.credentials.mutual_tls_server(OPERATORS)?;
-    let admin = listen_address("admin", &config.admin).await?;
+    let admin = listen_address("admin", &admin).await?;
     let tls = TlsEndpoint::mutual(admin, tls);
     let admin = AdminServer::start(tls, report, Arc::new(NoDisks), Limits::default()).await?;
     let endpoints = [

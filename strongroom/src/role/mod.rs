@@ -1,12 +1,12 @@
-//! The servers: metadata, storage and gateway, each a process of its own. `strongroom dev` runs the same parts in one
+//! The servers: metadata, storage and gateway, each a process of its own. `strongroom dev` starts the same three in one
 //! process.
 //!
 //! ```text
 //! metadata.rs           one metadata server      metadata_settings.rs   its configuration
 //! shared_settings.rs    the part of it that a restored or joining server takes over
 //! audit_sinks/          its audit records, for an archive and a SIEM
-//! storage.rs            one storage server       storage_part.rs        disks and their upkeep, shared with `dev`
-//! gateway.rs            one gateway              gateway_part.rs        S3 and the admin API, shared with `dev`
+//! storage.rs            one storage server       storage_part.rs        disks and their upkeep
+//! gateway.rs            one gateway              gateway_part.rs        S3 and the admin API
 //! event_targets.rs      the targets of event notifications in a gateway's configuration
 //! process_config.rs     configuration that storage servers and gateways have in common
 //! remembered_servers.rs the metadata servers that a process knew last, for its next start
@@ -14,7 +14,7 @@
 //! ```
 //!
 //! A server gets its id, its certificate and the addresses of others when it joins (`strongroom join`), or from the
-//! operator of a `strongroom dev --metadata 3`.
+//! operator of a `strongroom dev`.
 
 mod audit_sinks;
 pub(crate) mod event_targets;
@@ -24,7 +24,7 @@ mod group_table_file;
 mod machine_memory;
 pub(crate) mod metadata;
 pub(crate) mod metadata_settings;
-mod process_config;
+pub(crate) mod process_config;
 mod remembered_servers;
 pub(crate) mod shared_settings;
 pub(crate) mod storage;

@@ -79,36 +79,36 @@ impl FromStr for ServerAddresses {
 
 /// Keys that storage servers and gateways have in common.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(super) struct CommonArgs {
+pub(crate) struct CommonArgs {
     /// The server's certificate and its chain, in PEM
     #[arg(long, value_name = "FILE", env = "STRONGROOM_CERTIFICATE")]
-    pub(super) certificate: Option<PathBuf>,
+    pub(crate) certificate: Option<PathBuf>,
     /// The private key, in PEM [default: in the file of the certificate]
     #[arg(long, value_name = "FILE", env = "STRONGROOM_CERTIFICATE_KEY")]
-    pub(super) key: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
     /// The certificate of the cluster's authority: ca.pem
     #[arg(long, value_name = "FILE", env = "STRONGROOM_CA")]
-    pub(super) ca: Option<PathBuf>,
+    pub(crate) ca: Option<PathBuf>,
     /// Days before the certificate expires when it is renewed; 0: never [default: 30]
     #[arg(long, value_name = "DAYS", env = "STRONGROOM_RENEW_BEFORE_DAYS")]
-    pub(super) renew_before_days: Option<u32>,
+    pub(crate) renew_before_days: Option<u32>,
     /// Address of `/healthz` and `/readyz` for everybody, over http [default: none]
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_HEALTH")]
-    pub(super) health: Option<HostAddress>,
+    pub(crate) health: Option<HostAddress>,
     /// Addresses of the metadata servers
     #[arg(long, value_name = "ID=ADDRESS,…", env = "STRONGROOM_METADATA_SERVERS")]
-    pub(super) metadata: Option<ServerAddresses>,
+    pub(crate) metadata: Option<ServerAddresses>,
     /// Addresses of storage servers, instead of those that they joined with
     #[arg(long, value_name = "ID=ADDRESS,…", env = "STRONGROOM_STORAGE_NODES")]
-    pub(super) storage: Option<ServerAddresses>,
+    pub(crate) storage: Option<ServerAddresses>,
     /// Where the last two are written, for error messages.
     #[arg(skip)]
-    pub(super) written_in: AddressSources,
+    pub(crate) written_in: AddressSources,
 }
 
 /// Where addresses of servers are written.
 #[derive(Clone, Debug)]
-pub(super) struct AddressSources {
+pub(crate) struct AddressSources {
     metadata: String,
     storage: String,
 }
@@ -137,10 +137,10 @@ impl AddressSources {
 }
 
 /// The checked keys.
-pub(super) struct ProcessConfig {
+pub(crate) struct ProcessConfig {
     pub(super) cluster: ClusterId,
     pub(super) node: NodeId,
-    pub(super) credentials: Credentials,
+    pub(crate) credentials: Credentials,
     certificate: PathBuf,
     has_separate_key: bool,
     renew_before_days: u32,
@@ -176,7 +176,7 @@ impl CommonArgs {
     }
 
     /// Checks the keys. The certificate must be of this role.
-    pub(super) fn process(self, role: Role) -> Result<ProcessConfig> {
+    pub(crate) fn process(self, role: Role) -> Result<ProcessConfig> {
         let certificate = required("certificate", self.certificate)?;
         let key = self.key.unwrap_or_else(|| certificate.clone());
         let credentials = credentials(&certificate, &key, &required("ca", self.ca)?)?;
@@ -240,7 +240,7 @@ impl ProcessConfig {
     }
 
     /// Connects to the metadata servers: the configured ones, and those that this process knew when it ran last.
-    pub(super) fn connect_metadata(&self) -> Result<Arc<RemoteMetadata>> {
+    pub(crate) fn connect_metadata(&self) -> Result<Arc<RemoteMetadata>> {
         let servers = connect_metadata(
             &self.credentials,
             self.cluster,
@@ -273,7 +273,7 @@ impl ProcessConfig {
 
 /// Waits until the metadata servers answer, and returns the group table. Nothing is served before: a process without it
 /// would accept requests that it must refuse.
-pub(super) async fn wait_for_group_table(servers: &RemoteMetadata) -> GroupTable {
+pub(crate) async fn wait_for_group_table(servers: &RemoteMetadata) -> GroupTable {
     let mut warned: Option<Instant> = None;
     loop {
         match UpkeepService::table(servers, 0).await {

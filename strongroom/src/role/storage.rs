@@ -12,18 +12,16 @@ use super::process_config::{
     AddressSources, CommonArgs, ProcessConfig, ServerAddresses, required, wait_for_group_table,
 };
 use super::read_config;
-use super::storage_part::{
-    StoragePart, StoragePartConfig, check_scrub_days, check_seconds, default_look_through_seconds,
-    default_scrub_days, upkeep_config,
-};
+use super::storage_part::{StoragePart, StoragePartConfig, UpkeepArgs};
 use crate::admin::OPERATORS;
 use crate::admin::report::{
     DiskSources, HealthEndpoint, ReadyWhen, Report, cluster_profile, default_profile,
 };
 use crate::background_task::BackgroundTask;
 use crate::disks::discovery::{self, StorageIdentity};
+use crate::disks::folders::DiskFolders;
 use crate::disks::mounts;
-use crate::listen_address::listen_address;
+use crate::listen_address::{listen_address, optional_listen_address};
 use crate::shutdown_signal::ShutdownSignal;
 use crate::stdout::{write_endpoints, write_line};
 use anyhow::{Context, Result, bail};
@@ -31,6 +29,7 @@ use ca::{PeerCertificate, Role};
 use client::{RemoteMetadata, StorageNodes};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use gateway::ClusterSetup;
 use gateway::{
     AdminApi, AdminOperations, AdminServer, DrainSignal, Limits, MetricsRecorder, TlsEndpoint,
 };
@@ -56,6 +55,8 @@ pub(crate) struct Options {
     common: CommonArgs,
     #[command(flatten)]
     keys: StorageArgs,
+    #[command(flatten)]
+    upkeep: UpkeepArgs,
 }
 
 /// The configuration file. It lists the common keys again: `serde` cannot both flatten a struct and refuse unknown
@@ -94,21 +95,19 @@ struct StorageArgs {
         value_delimiter = ','
     )]
     disks: Option<Vec<PathBuf>>,
-    /// How often disks are compared with the metadata [default: 3600]
-    #[arg(long, value_name = "SECONDS", env = "STRONGROOM_LOOK_THROUGH_SECONDS")]
-    look_through_seconds: Option<u32>,
-    /// Days in which every shard is read and verified once; 0: only when an operator asks [default: 7]
-    #[arg(long, value_name = "DAYS", env = "STRONGROOM_SCRUB_DAYS")]
-    scrub_days: Option<u32>,
 }
 
 /// The checked configuration.
-struct StorageSettings {
-    process: ProcessConfig,
-    listen: HostAddress,
-    admin: HostAddress,
-    disks: Vec<PathBuf>,
-    upkeep: UpkeepConfig,
+pub(crate) struct StorageSettings {
+    pub(crate) process: ProcessConfig,
+    pub(crate) listen: HostAddress,
+    /// `None`: a gateway in this process answers for it.
+    pub(crate) admin: Option<HostAddress>,
+    pub(crate) disks: Vec<PathBuf>,
+    /// Which disk is in which folder. `None`: their stamps say it.
+    pub(crate) folders: Option<DiskFolders>,
+    pub(crate) upkeep: UpkeepConfig,
+    pub(crate) setup: Option<Arc<dyn ClusterSetup>>,
 }
 
 impl StorageSettings {
@@ -117,6 +116,7 @@ impl StorageSettings {
             config,
             common,
             keys,
+            upkeep,
             ..
         } = options;
         let file: StorageFile = read_config(config.as_deref())?;
@@ -134,18 +134,18 @@ impl StorageSettings {
         if disks.is_empty() {
             bail!("disks names no folder; a storage server needs at least one");
         }
-        let seconds = keys.look_through_seconds.or(file.look_through_seconds);
-        let seconds = seconds.unwrap_or_else(default_look_through_seconds);
-        check_seconds("look_through_seconds", seconds)?;
-        let days = keys.scrub_days.or(file.scrub_days);
-        let days = days.unwrap_or_else(default_scrub_days);
-        check_scrub_days(days)?;
+        let upkeep = upkeep.config(&UpkeepArgs {
+            look_through_seconds: file.look_through_seconds,
+            scrub_days: file.scrub_days,
+        })?;
         Ok(Self {
             process: common.or_from_file(in_file).process(Role::Storage)?,
             listen: required("listen", keys.listen.or(file.listen))?,
-            admin: required("admin", keys.admin.or(file.admin))?,
+            admin: Some(required("admin", keys.admin.or(file.admin))?),
             disks,
-            upkeep: upkeep_config(seconds, days),
+            folders: None,
+            upkeep,
+            setup: None,
         })
     }
 
@@ -178,11 +178,10 @@ async fn serve(options: Options) -> Result<()> {
         started = RunningStorageServer::start(config, servers) => started.context("starting the storage server")?,
         () = stop.received() => return Ok(()),
     };
-    let endpoints = [
-        ("shards", format!("https://{}", running.shards.address())),
-        ("admin", format!("https://{}", running.admin.address())),
-    ];
-    let endpoints = endpoints.into_iter().chain(running.health.endpoint());
+    let admin = running.admin.iter().map(|admin| ("admin", admin.address()));
+    let endpoints = std::iter::once(("shards", running.shards.address())).chain(admin);
+    let endpoints = endpoints.map(|(name, address)| (name, format!("https://{address}")));
+    let endpoints = endpoints.chain(running.health.endpoint());
     write_endpoints(&endpoints.collect::<Vec<_>>())?;
     stop.received().await;
     stop.wait_for(running.stop()).await;
@@ -201,16 +200,19 @@ async fn admit_disks(config: &StorageSettings, servers: &RemoteMetadata) -> Resu
     Ok(())
 }
 
-struct RunningStorageServer {
-    storage: StoragePart,
-    shards: ShardServer,
-    admin: AdminServer,
+pub(crate) struct RunningStorageServer {
+    pub(crate) storage: StoragePart,
+    pub(crate) shards: ShardServer,
+    admin: Option<AdminServer>,
     health: HealthEndpoint,
     _tasks: [BackgroundTask; 2],
 }
 
 impl RunningStorageServer {
-    async fn start(config: StorageSettings, servers: Arc<RemoteMetadata>) -> Result<Self> {
+    pub(crate) async fn start(
+        config: StorageSettings,
+        servers: Arc<RemoteMetadata>,
+    ) -> Result<Self> {
         // Before anything is counted: counters that exist earlier are never shown.
         let metrics = MetricsRecorder::install();
         let table = wait_for_group_table(&servers).await;
@@ -234,7 +236,10 @@ impl RunningStorageServer {
         );
         let identity = config.identity();
         mounts::warn_of_shared_devices(&config.disks);
-        let (disks, folders) = discovery::assign_folders(&config.disks, identity, &table).await;
+        let (disks, folders) = match config.folders {
+            Some(folders) => (folders.expected(&table), folders),
+            None => discovery::assign_folders(&config.disks, identity, &table).await,
+        };
         let profile = cluster_profile(&table).unwrap_or_else(default_profile);
         let part = StoragePartConfig {
             identity,
@@ -245,7 +250,7 @@ impl RunningStorageServer {
                 table_copies: Some(Arc::new(copies)),
                 ..config.upkeep
             },
-            setup: None,
+            setup: config.setup,
         };
         let storage = StoragePart::start(part, &table, &upkeep, |own| {
             let all = peers.with_own(identity.node, own);
@@ -275,19 +280,19 @@ impl RunningStorageServer {
             drain: drain.clone(),
             encryption: None,
             events: None,
+            trial: false,
         });
         let operations = Arc::clone(&storage.operations) as Arc<dyn AdminOperations>;
         let api = AdminApi::new(Arc::clone(&report) as _, Arc::clone(&operations));
         let credentials = &process.credentials;
-        let admin = listen_address("admin", &config.admin).await?;
-        let admin = TlsEndpoint::mutual(admin, credentials.mutual_tls_server(OPERATORS)?);
-        let admin = AdminServer::start(
-            admin,
-            Arc::clone(&report) as _,
-            operations,
-            Limits::default(),
-        )
-        .await?;
+        let admin = match optional_listen_address("admin", config.admin.as_ref()).await? {
+            Some(address) => {
+                let tls = TlsEndpoint::mutual(address, credentials.mutual_tls_server(OPERATORS)?);
+                let report = Arc::clone(&report);
+                Some(AdminServer::start(tls, report, operations, Limits::default()).await?)
+            }
+            None => None,
+        };
         let extra = ExtraServices {
             scrubs: Some(Arc::clone(&storage.keeper) as Arc<dyn ScrubService>),
             operators: Some(Arc::new(OperatorService(api))),
@@ -306,11 +311,13 @@ impl RunningStorageServer {
         })
     }
 
-    async fn stop(self) {
+    pub(crate) async fn stop(self) {
         self.health.drain();
         self.shards.shutdown().await;
         self.storage.stop().await;
-        self.admin.shutdown().await;
+        if let Some(admin) = self.admin {
+            admin.shutdown().await;
+        }
         self.health.shutdown().await;
     }
 }

@@ -1,5 +1,4 @@
-//! The storage part of a process: its disks, their upkeep, and what an operator may do to them. It opens no socket, and
-//! is the same in `strongroom storage` and `strongroom dev`.
+//! The storage part of a process: its disks, their upkeep, and what an operator may do to them. It opens no socket.
 
 use crate::admin::disk_operations::DiskOperations;
 use crate::disks::discovery::StorageIdentity;
@@ -89,23 +88,37 @@ impl StoragePart {
 }
 
 /// An interrupted upload leaves shards behind for at most an hour.
-pub(crate) fn default_look_through_seconds() -> u32 {
-    3600
-}
-
+pub(crate) const LOOK_THROUGH_SECONDS: u32 = 3600;
 /// A silently lost shard is found before the others of its chunk are likely to be lost, too.
-pub(crate) fn default_scrub_days() -> u32 {
-    7
+pub(crate) const SCRUB_DAYS: u32 = 7;
+
+/// The keys for the upkeep of disks.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct UpkeepArgs {
+    /// How often disks are compared with the metadata [default: 3600]
+    #[arg(long, value_name = "SECONDS", env = "STRONGROOM_LOOK_THROUGH_SECONDS")]
+    pub(crate) look_through_seconds: Option<u32>,
+    /// Days in which every shard is read and verified once; 0: only when an operator asks [default: 7]
+    #[arg(long, value_name = "DAYS", env = "STRONGROOM_SCRUB_DAYS")]
+    pub(crate) scrub_days: Option<u32>,
 }
 
-/// The upkeep's configuration from two settings: the interval at which disks are compared with the metadata, and the
-/// days in which every shard is read; 0 days switch the scrub off.
-pub(crate) fn upkeep_config(look_through_seconds: u32, scrub_days: u32) -> UpkeepConfig {
-    let seconds = |count: u32| Duration::from_secs(count.into());
-    UpkeepConfig {
-        reconcile_interval: seconds(look_through_seconds),
-        scrub_period: (scrub_days > 0).then(|| 24 * 3600 * seconds(scrub_days)),
-        ..UpkeepConfig::default()
+impl UpkeepArgs {
+    /// Checks these keys, and those of the file that are not set here.
+    pub(crate) fn config(&self, file: &Self) -> Result<UpkeepConfig> {
+        let interval = self.look_through_seconds.or(file.look_through_seconds);
+        let interval = interval.unwrap_or(LOOK_THROUGH_SECONDS);
+        check_seconds("look_through_seconds", interval)?;
+        let days = self.scrub_days.or(file.scrub_days).unwrap_or(SCRUB_DAYS);
+        if days > 365 {
+            bail!("scrub_days is {days}; it must be 0 (no scrub by itself) to 365");
+        }
+        let seconds = |count: u32| Duration::from_secs(count.into());
+        Ok(UpkeepConfig {
+            reconcile_interval: seconds(interval),
+            scrub_period: (days > 0).then(|| 24 * 3600 * seconds(days)),
+            ..UpkeepConfig::default()
+        })
     }
 }
 
@@ -113,14 +126,6 @@ pub(crate) fn upkeep_config(look_through_seconds: u32, scrub_days: u32) -> Upkee
 pub(crate) fn check_seconds(name: &str, seconds: u32) -> Result<()> {
     if !(1..=30 * 24 * 3600).contains(&seconds) {
         bail!("{name} is {seconds}; it must be 1 to 2592000 (30 days)");
-    }
-    Ok(())
-}
-
-/// Checks the period of the scrub.
-pub(crate) fn check_scrub_days(days: u32) -> Result<()> {
-    if days > 365 {
-        bail!("scrub_days is {days}; it must be 0 (no scrub by itself) to 365");
     }
     Ok(())
 }

@@ -34,7 +34,7 @@ pub(crate) async fn get(call: &Call) -> S3Result<Response> {
         BucketError::Refused(MetadataError::Malformed(why)) => invalid_argument("after", why),
         BucketError::Refused(MetadataError::NoSuchCall) => s3_error!(
             NotImplemented,
-            "This cluster makes no reports: it is `strongroom dev`, or a metadata server runs an earlier build."
+            "This cluster makes no reports: a metadata server runs an earlier build."
         ),
         error => error.to_s3(),
     })?;

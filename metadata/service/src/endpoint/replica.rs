@@ -5,13 +5,13 @@ use crate::endpoint::request_router::{ADMITTED_ROLES, RequestRouter};
 use crate::registrar::{Registrar, RegistrarConfig};
 use crate::server_secrets::ServerSecrets;
 use crate::{Keyring, MetadataServer, ServerConfig};
-use ca::Credentials;
+use ca::{Credentials, PeerCertificate};
 use disk::Disk;
 use metadata_raft::trail::AuditTrail;
 use metadata_raft::{InitializeError, Network, NodeConfig, RaftNode, StartError};
 use metadata_state::store::{OpenOutcome, SledConfig, Store, StoreError};
 use metadata_state::tables::RING_KEY;
-use rpc::{AddressBook, AddressResolver, Listener};
+use rpc::{AddressBook, AddressResolver, CallResponse, Listener};
 use seal::Provider;
 use std::io;
 use std::net::SocketAddr;
@@ -177,6 +177,16 @@ impl Replica {
     /// Its service.
     pub fn server(&self) -> &Arc<MetadataServer> {
         &self.server
+    }
+
+    /// Answers a caller in this process. The call is checked, limited and recorded like one over the network.
+    pub async fn answer(
+        &self,
+        caller: &Arc<PeerCertificate>,
+        path: &str,
+        body: &[u8],
+    ) -> CallResponse {
+        self.front.answer_local(caller, path, body).await
     }
 
     /// The address that it listens on, with the actual port.

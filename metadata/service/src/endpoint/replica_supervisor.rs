@@ -10,6 +10,8 @@
 use crate::endpoint::replica::{Replica, ReplicaError};
 use futures::future::BoxFuture;
 use metadata_state::store::describe;
+use std::borrow::Borrow;
+use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -22,22 +24,23 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// After this long a replica counts as stable, and the next pause is short again.
 const STEADY: Duration = Duration::from_secs(60);
 
-/// Starts a replica.
-pub type StartReplica =
-    Box<dyn Fn() -> BoxFuture<'static, Result<Replica, ReplicaError>> + Send + Sync>;
+/// Starts a replica, or something that owns one and is dropped when the replica has stopped.
+pub type StartReplica<T = Replica, E = ReplicaError> =
+    Box<dyn Fn() -> BoxFuture<'static, Result<T, E>> + Send + Sync>;
+
+type AnyError = Box<dyn Error + Send + Sync>;
 
 /// The state of a replica.
-#[derive(Clone)]
-pub enum ReplicaState {
+pub enum ReplicaState<T = Replica> {
     /// It runs.
-    Running(Arc<Replica>),
+    Running(Arc<T>),
     /// It has stopped for this reason, and is started again.
     Stopped(String),
 }
 
 /// A replica that is kept running.
-pub struct ReplicaSupervisor {
-    state: watch::Receiver<ReplicaState>,
+pub struct ReplicaSupervisor<T = Replica> {
+    state: watch::Receiver<ReplicaState<T>>,
     wanted: watch::Sender<DesiredState>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
@@ -50,10 +53,13 @@ enum DesiredState {
     Ended,
 }
 
-impl ReplicaSupervisor {
+impl<T: Borrow<Replica> + Send + Sync + 'static> ReplicaSupervisor<T> {
     /// Starts the replica, and goes on trying if that fails. Returns after the first attempt.
-    pub async fn start(node: NodeId, start: StartReplica) -> Self {
-        let first = start().await.map(Arc::new);
+    pub async fn start<E: Into<AnyError> + 'static>(
+        node: NodeId,
+        start: StartReplica<T, E>,
+    ) -> Self {
+        let first = start().await.map(Arc::new).map_err(Into::into);
         let (told, state) = watch::channel(match &first {
             Ok(replica) => ReplicaState::Running(Arc::clone(replica)),
             Err(error) => ReplicaState::Stopped(log_start_failure(node, error)),
@@ -73,12 +79,15 @@ impl ReplicaSupervisor {
     }
 
     /// The current state.
-    pub fn state(&self) -> ReplicaState {
-        self.state.borrow().clone()
+    pub fn state(&self) -> ReplicaState<T> {
+        match &*self.state.borrow() {
+            ReplicaState::Running(replica) => ReplicaState::Running(Arc::clone(replica)),
+            ReplicaState::Stopped(why) => ReplicaState::Stopped(why.clone()),
+        }
     }
 
     /// The replica, if it runs.
-    pub fn running(&self) -> Option<Arc<Replica>> {
+    pub fn running(&self) -> Option<Arc<T>> {
         match self.state() {
             ReplicaState::Running(replica) => Some(replica),
             ReplicaState::Stopped(_) => None,
@@ -117,21 +126,21 @@ impl ReplicaSupervisor {
     }
 }
 
-struct SupervisorTask {
+struct SupervisorTask<T, E> {
     node: NodeId,
-    start: StartReplica,
-    told: watch::Sender<ReplicaState>,
+    start: StartReplica<T, E>,
+    told: watch::Sender<ReplicaState<T>>,
     wanted: watch::Receiver<DesiredState>,
 }
 
-impl SupervisorTask {
-    async fn run(mut self, first: Option<Arc<Replica>>) {
+impl<T: Borrow<Replica>, E: Into<AnyError>> SupervisorTask<T, E> {
+    async fn run(mut self, first: Option<Arc<T>>) {
         let mut running = first;
         let mut pause = FIRST_PAUSE;
         loop {
-            if let Some(replica) = running.take() {
-                let since = Instant::now();
-                let why = self.until_it_stops(&replica).await;
+            if let Some(owner) = running.take() {
+                let (replica, since): (&Replica, _) = (T::borrow(&owner), Instant::now());
+                let why = self.until_it_stops(replica).await;
                 self.told.send_replace(ReplicaState::Stopped(why));
                 replica.stop().await;
                 if since.elapsed() > STEADY {
@@ -162,7 +171,7 @@ impl SupervisorTask {
                     running = Some(replica);
                 }
                 Err(error) => {
-                    let why = log_start_failure(self.node, &error);
+                    let why = log_start_failure(self.node, &error.into());
                     self.told.send_replace(ReplicaState::Stopped(why));
                 }
             }
@@ -182,8 +191,8 @@ impl SupervisorTask {
 }
 
 /// Logs why a replica did not start.
-fn log_start_failure(node: NodeId, error: &ReplicaError) -> String {
-    let text = describe(error);
+fn log_start_failure(node: NodeId, error: &AnyError) -> String {
+    let text = describe(&**error);
     tracing::error!(%node, why = text, "a metadata server does not start; it is tried again");
     text
 }

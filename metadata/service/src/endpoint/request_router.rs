@@ -142,12 +142,36 @@ impl RequestRouter {
                 "the call is too long, or broke off",
             );
         };
+        self.dispatch(&holder, path, call, &body).await
+    }
+
+    /// Answers a gateway or a storage server in this process, as if it had called over the network.
+    pub(crate) async fn answer_local(
+        &self,
+        holder: &Arc<PeerCertificate>,
+        path: &str,
+        body: &[u8],
+    ) -> CallResponse {
+        let call = find_call(path);
+        match is_allowed(holder.identity.role, path, call) {
+            true => self.dispatch(holder, path, call, body).await,
+            false => forbidden(&holder.identity, path),
+        }
+    }
+
+    async fn dispatch(
+        &self,
+        holder: &Arc<PeerCertificate>,
+        path: &str,
+        call: Option<&CallSpec>,
+        body: &[u8],
+    ) -> CallResponse {
         match self.registrar() {
             Some(registrar) if registrar.keeps_out(&holder.identity) => make_response(
                 StatusCode::FORBIDDEN,
                 "kept out since the metadata was restored",
             ),
-            Some(registrar) => serve(&registrar, &holder, path, call, &body, &self.trust).await,
+            Some(registrar) => serve(&registrar, holder, path, call, body, &self.trust).await,
             None => misdirected(Leadership::default()),
         }
     }

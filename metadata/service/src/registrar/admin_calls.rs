@@ -134,6 +134,7 @@ impl Registrar {
     }
 
     async fn remove_server(&self, node: NodeId) -> Result<(), MetadataError> {
+        self.refuse_own_process(node)?;
         if self.node().membership().1.contains_key(&node.get()) {
             let text =
                 format!("{node} is a metadata server; remove it there first: metadata remove");
@@ -146,6 +147,7 @@ impl Registrar {
     }
 
     async fn revoke_server(&self, node: NodeId) -> Result<(), MetadataError> {
+        self.refuse_own_process(node)?;
         // Its membership ends first, since as a member it could still act.
         if self.node().membership().1.contains_key(&node.get()) {
             self.remove_at_once(node).await?;
@@ -157,7 +159,8 @@ impl Registrar {
     }
 
     async fn servers(&self) -> Result<Vec<ServerInfo>, MetadataError> {
-        self.server.read(read_servers).await
+        let servers = self.server.read(read_servers).await?.into_iter();
+        Ok(servers.map(|one| self.with_local_address(one)).collect())
     }
 
     async fn levels(&self) -> Result<FeatureLevels, MetadataError> {

@@ -776,6 +776,7 @@ fn registrar(node: &Arc<RaftNode>, backups: &Path) -> Arc<Registrar> {
             ..ServerSecrets::random()
         }),
         shared_settings: String::new().into(),
+        local_storage: rpc::AddressBook::default(),
         settings: ServerSettings {
             profile: profile(),
             abandoned_after_seconds: 1,

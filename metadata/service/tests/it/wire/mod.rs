@@ -325,6 +325,7 @@ fn registrar_config(
             rings: rings.to_vec(),
         }),
         shared_settings: String::new().into(),
+        local_storage: AddressBook::default(),
         settings: ServerSettings {
             profile: profile(),
             abandoned_after_seconds: 3600,
