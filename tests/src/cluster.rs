@@ -132,6 +132,16 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Uses another program for commands, and from the next start on for the cluster.
+    pub fn becomes(&mut self, program: &Path) {
+        program.clone_into(&mut self.program);
+    }
+
+    /// Whether it was started, and has not been stopped since.
+    pub fn is_started(&self) -> bool {
+        self.running.is_some()
+    }
+
     /// Starts the cluster on its existing data, and waits until it is ready.
     pub fn start_again(&mut self) -> Result<()> {
         assert!(self.running.is_none(), "the cluster runs already");

@@ -44,7 +44,8 @@ pub struct Server {
 }
 
 impl Server {
-    pub(crate) fn new(program: &Path, folder: &Path, log: &Path, arguments: Vec<String>) -> Self {
+    /// A process that is not started yet. `log` must exist.
+    pub fn new(program: &Path, folder: &Path, log: &Path, arguments: Vec<String>) -> Self {
         Self {
             program: program.to_owned(),
             folder: folder.to_owned(),
@@ -195,7 +196,11 @@ pub struct Processes {
 impl Processes {
     /// Starts a cluster with a storage server with one disk for each shard of the profile `data + parity`.
     pub fn start(name: &str, data: u8, parity: u8) -> Result<Self> {
-        let program = place::program()?;
+        Self::start_program(place::program()?, name, data, parity)
+    }
+
+    /// The same with another program than the one of this build.
+    pub fn start_program(program: PathBuf, name: &str, data: u8, parity: u8) -> Result<Self> {
         let scratch = place::scratch()?;
         let folder = scratch.join(format!("{name}-{}", std::process::id()));
         let log = scratch.join(format!("{name}.log"));
@@ -491,7 +496,7 @@ impl Drop for Processes {
 
 /// The first of so many consecutive free ports, below those that the kernel assigns. A process hands out all ports in
 /// turn: a port also looks free while the server of another test has not started yet, or is down.
-pub(crate) fn free_ports(count: u16) -> Result<SocketAddr> {
+pub fn free_ports(count: u16) -> Result<SocketAddr> {
     static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| {
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)

@@ -1,6 +1,8 @@
 //! A cluster of an earlier build is upgraded to this build, one server after the other. `cargo xtask upgrade` builds
 //! the earlier program and runs this test.
 
+mod dev_folders;
+
 use super::kept_keys::{new_recovery_key, rehearse};
 use super::metadata::{Busy, client_of};
 use super::{SOON, content};
