@@ -8,6 +8,7 @@ mod batches;
 mod buckets;
 mod cache;
 mod certificate;
+mod commands;
 mod conditions;
 mod copy;
 mod datasets;

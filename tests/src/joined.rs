@@ -121,9 +121,20 @@ impl Joined {
 
     /// A cluster of this program with one server of each role, and six disks.
     pub fn start_program(program: PathBuf, name: &str, machines: Machines) -> Result<Self> {
+        Self::start_shaped(program, name, machines, 6, "4+2")
+    }
+
+    /// The same with any number of disks and any profile.
+    pub fn start_shaped(
+        program: PathBuf,
+        name: &str,
+        machines: Machines,
+        disks: usize,
+        profile: &str,
+    ) -> Result<Self> {
         let mut cluster = Self::begin(program, name, machines)?;
-        cluster.disks = 6;
-        cluster.complete(1, 1, "4+2")
+        cluster.disks = disks;
+        cluster.complete(1, 1, profile)
     }
 
     fn start_of(

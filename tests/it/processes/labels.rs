@@ -1,6 +1,5 @@
-//! Labels: a gateway that gets only keys up to one, and their names.
+//! A gateway that gets only keys up to one label.
 
-use super::metadata::operator_made_in;
 use super::{SOON, content};
 use crate::accounts::Key;
 use crate::support::{self, make_bucket};
@@ -8,10 +7,9 @@ use aws_sdk_s3::Client;
 use aws_smithy_http_client::Builder;
 use serde_json::Value;
 use std::fs;
-use std::process::Command;
 use std::time::{Duration, Instant};
 use strongroom_tests::roles::Server;
-use strongroom_tests::{Joined, place, wait_until};
+use strongroom_tests::{Joined, wait_until};
 
 const BUCKET: &str = "labelled";
 
@@ -111,103 +109,4 @@ async fn serves_the_lower(gateway: &Server, [lower, higher]: &[Key; 2]) {
         Some("InvalidAccessKeyId"),
         "{refused:?}"
     );
-}
-
-const NAMES: &str = "Kind;Number;Name;Abbreviation\r\n\
-                     Level;1;RESTRICTED;R\r\n\
-                     Level;2;SECRET;S\r\n\
-                     Compartment;3;Cryptography;CRYPTO\r\n\
-                     Nation;276;Germany;DEU\r\n";
-
-/// Once an operator has loaded names, commands show and take labels by name. A name in use changes its meaning only if two
-/// operators load the same names. They also have to agree before others may read a bucket.
-/// Method: a table as spreadsheets save it; a key, a bucket and a gateway with a label; then a changed table.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn labels_have_names() {
-    const LABEL: &str = "SECRET//CRYPTO REL DEU";
-    const NUMBERS: &str = "level 2 compartments 3 released to 276";
-    let cluster = Joined::start("joined-label-names", 1, 1, 1).unwrap();
-    let text = |arguments: &[&str]| {
-        let output = cluster.command(arguments).unwrap();
-        String::from_utf8(output.stdout).unwrap()
-    };
-    let json = |arguments: &[&str]| -> Value {
-        serde_json::from_str(&text(&[arguments, &["--json"]].concat())).unwrap()
-    };
-    let unknown = cluster.attempt(&["key", "add", "steward", "--label", LABEL]);
-    assert_eq!(
-        unknown.unwrap().status.code(),
-        Some(2),
-        "there are no names yet"
-    );
-
-    let file = cluster.folder("names.csv").display().to_string();
-    fs::write(&file, NAMES).unwrap();
-    let load = ["label", "load", &file];
-    // A new cluster needs a moment to reach its feature level.
-    wait_until("the names are loaded", SOON, || {
-        cluster.attempt(&load).unwrap().status.success()
-    });
-    assert!(text(&["label", "ls"]).contains("Cryptography"));
-    let shown = text(&["label", "show", "s//crypto rel germany"]);
-    assert!(
-        shown.starts_with(&format!("{LABEL}\n{NUMBERS}\n")),
-        "{shown}"
-    );
-
-    let made = json(&["key", "add", "steward", "--label", LABEL]);
-    assert_eq!(
-        (&made["label_name"], &made["label_text"]),
-        (&LABEL.into(), &NUMBERS.into())
-    );
-    make_bucket(&client(&cluster.gateway, &Key::of(&made)), BUCKET).await;
-    for list in [["bucket", "ls"], ["key", "ls"]] {
-        assert!(text(&list).contains(LABEL), "{list:?}");
-    }
-    text(&[
-        "token",
-        "create",
-        "--role",
-        "gateway",
-        "--label",
-        "secret//crypto",
-    ]);
-    assert!(text(&["token", "ls"]).contains("up to SECRET//CRYPTO"));
-
-    fs::write(&file, NAMES.replace(";3;", ";4;")).unwrap();
-    let dry = text(&[&load[..], &["--dry-run"]].concat());
-    assert!(
-        dry.contains("two operators have to load these names"),
-        "{dry}"
-    );
-    for _ in 0..2 {
-        assert!(text(&load).contains("another operator runs the same"));
-        assert!(text(&["key", "ls"]).contains(LABEL));
-    }
-    let theirs = operator_made_in(&cluster, &cluster.folder("metadata-0"));
-    let as_second = |arguments: &[&str]| {
-        let second = [arguments, &["--cluster", &theirs]].concat();
-        place::run(&place::program().unwrap(), &second).unwrap();
-    };
-    as_second(&load);
-    assert!(text(&["key", "ls"]).contains("SECRET//3 REL DEU"));
-
-    let lower = ["bucket", "relabel", BUCKET, "RESTRICTED", "--reason", "old"];
-    assert!(text(&lower).contains("Another operator runs the same"));
-    assert!(text(&["key", "rule"]).contains("operator 1: old"));
-    assert!(!text(&["bucket", "ls"]).contains("RESTRICTED"));
-    as_second(&lower);
-    assert!(text(&["bucket", "ls"]).contains("RESTRICTED"));
-
-    // Its owner raises it again, as an S3 client.
-    let key = Key::of(&json(&["key", "add", "steward", "--label", "RESTRICTED"]));
-    let mut raise = Command::new(place::program().unwrap());
-    raise.args(["dataset", "label", &format!("s3://{BUCKET}"), "SECRET"]);
-    let endpoint = format!("http://{}", cluster.gateway.address("s3").unwrap());
-    raise.env_clear().env("AWS_ENDPOINT_URL", endpoint);
-    raise.env("AWS_ACCESS_KEY_ID", &key.id);
-    raise.env("AWS_SECRET_ACCESS_KEY", &key.secret);
-    let raised = raise.output().unwrap();
-    assert!(raised.status.success(), "{raised:?}");
-    assert!(!text(&["bucket", "ls"]).contains("RESTRICTED"));
 }

@@ -390,7 +390,7 @@ fn two_operators_approve_a_key() {
 }
 
 /// The profile of another operator, whose certificate is made with a metadata server's files.
-pub(super) fn operator_made_in(cluster: &Joined, home: &Path) -> String {
+pub(crate) fn operator_made_in(cluster: &Joined, home: &Path) -> String {
     let program = place::program().unwrap();
     let [data, out, theirs] =
         ["", "operator-9.pem", "profile-9.toml"].map(|name| home.join(name).display().to_string());

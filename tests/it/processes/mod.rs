@@ -8,7 +8,6 @@ mod commands;
 mod cut;
 mod damage;
 mod deployed;
-mod destroy;
 mod disaster;
 mod face;
 mod failover;
