@@ -17,6 +17,7 @@
 //! | [`manifest`], [`shard`], [`block`] | where the bytes of an object are, down to the blocks of a disk |
 //! | [`attributes`], [`acl`], [`encryption`], [`secret`] | what is stored about an object, who may use it, and its keys |
 //! | [`lifecycle`] | rules by which a bucket's objects expire |
+//! | [`cluster_settings`] | what is equal on all metadata servers |
 //! | [`wire`] | messages between servers, and the services that answer them |
 //! | [`codec`] | how all of that is encoded |
 //!
@@ -26,6 +27,7 @@
 pub mod acl;
 pub mod attributes;
 pub mod block;
+pub mod cluster_settings;
 pub mod codec;
 pub mod encryption;
 pub mod host_address;

@@ -18,6 +18,7 @@
 //! | `objects`, `accounts`, `usage` | what gateways ask |
 //! | `named_keys` | keys to which clients bind objects |
 //! | `audit` | records who asks for what, before it is answered |
+//! | `cluster_settings` | the settings that this server runs with; how operators change them |
 //! | `leader` | what the leader does each second: clock, sweeps, key rotation |
 //! | `registrar` | what operators ask; how servers join; certificates, ring keys, backups |
 //! | `endpoint` | the socket: routes by path and role, limits by label or node |
@@ -28,6 +29,7 @@
 mod accounts;
 mod audit;
 mod cluster_keys;
+mod cluster_settings;
 mod endpoint;
 pub mod keyring;
 mod leader;
@@ -43,12 +45,13 @@ mod temporary_keys;
 mod upkeep;
 mod usage;
 
-pub use audit::{AuditConfig, AuditMode, AuditSink, RecordSelection, TrailCheck, TrailReading};
+pub use audit::{AuditSink, RecordSelection, TrailCheck, TrailReading};
 pub use endpoint::{replica, replica_supervisor, request_router};
 pub use keyring::sealed_values;
 pub use objects::write_condition;
 
 pub use cluster_keys::{ClusterKeys, OpenKeysError};
+pub use cluster_settings::KnownSettings;
 pub use endpoint::replica::{Replica, ReplicaConfig, ReplicaError};
 pub use endpoint::replica_supervisor::ReplicaSupervisor;
 pub use endpoint::request_router::RequestRouter;

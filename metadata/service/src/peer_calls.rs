@@ -6,6 +6,7 @@
 //! | `/raft/learnt` | [`KeyDisclosure`] | nothing, once it is in the log |
 //! | `/raft/trail`, `/raft/trail-begins` | [`TrailEnd`] | nothing, once it is in the log |
 //! | `/raft/trail-page` | [`TrailPageRequest`] | [`PeerPage`], from every server |
+//! | `/raft/settings` | nothing | the values in the server's file, once it has the cluster's; from every server |
 //! | `/raft/erased` | [`RingErasure`] | nothing, once it is in the log |
 
 use metadata_raft::PeerChannel;
@@ -25,14 +26,16 @@ pub(crate) const TRAIL_PATH: &str = "/raft/trail";
 pub(crate) const TRAIL_BEGINS_PATH: &str = "/raft/trail-begins";
 pub(crate) const TRAIL_PAGE_PATH: &str = "/raft/trail-page";
 pub(crate) const ERASED_PATH: &str = "/raft/erased";
+pub(crate) const SETTINGS_PATH: &str = "/raft/settings";
 /// All of them.
-pub(crate) const PEER_PATHS: [&str; 6] = [
+pub(crate) const PEER_PATHS: [&str; 7] = [
     RING_PATH,
     KEY_DISCLOSURE_PATH,
     TRAIL_PATH,
     TRAIL_BEGINS_PATH,
     TRAIL_PAGE_PATH,
     ERASED_PATH,
+    SETTINGS_PATH,
 ];
 
 /// A ring key. The leader sends it to those who are left when a server is removed.

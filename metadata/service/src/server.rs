@@ -8,6 +8,7 @@
 //! this module only caches data that can be lost at any time: buckets' labels, reserved ids, the group table.
 
 use crate::audit::CallAudit;
+use crate::cluster_settings::KnownSettings;
 use crate::keyring::{BucketKey, KeyError, Keyring};
 use crate::leader::{self, clock::ClockReading};
 use crate::objects::datasets::DatasetSearches;
@@ -29,13 +30,14 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
+use types::cluster_settings::SettingValues;
 use types::id::{BucketId, NodeId, SessionId};
 use types::placement::GroupTable;
 use types::profile::Profile;
 use types::wire::metadata::{CallRepetition, MetadataError};
 use types::wire::recovery::ServerBackups;
 
-/// Settings of the service.
+/// What a server's file says. Settings of the cluster may replace it: the service goes by [`KnownSettings`].
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// The profile of buckets that name none.
@@ -45,8 +47,10 @@ pub struct ServerConfig {
     /// Cluster time for which a new blob's key is accepted in a commit. The slowest upload of 5 GiB has to fit.
     pub wraps_last: Duration,
     /// The reclaim delay: cluster time for which dead blobs, and parts of replaced or deleted objects, are kept for
-    /// requests that still read them. It must be the same on every server.
+    /// requests that still read them.
     pub reclaim_after: Duration,
+    /// The file's values for the other settings of the cluster, such as those of the audit and of backups.
+    pub other_settings: SettingValues,
     /// Number of issued blobs and changed objects after which old bucket keys are replaced. Earlier feature levels
     /// sealed values directly under them, which is safe 2^32 times.
     pub worn_after: u64,
@@ -78,6 +82,7 @@ impl ServerConfig {
             abandoned_after: Duration::from_secs(7 * 24 * 3600),
             wraps_last: Duration::from_secs(6 * 3600),
             reclaim_after: Duration::from_secs(600),
+            other_settings: SettingValues::default(),
             worn_after: 1 << 28,
             pace: Pace::Normal,
         }
@@ -89,6 +94,7 @@ pub struct MetadataServer {
     pub(crate) log: Arc<dyn ReplicatedLog>,
     pub(crate) keys: Arc<Keyring>,
     pub(crate) config: ServerConfig,
+    pub(crate) settings: Arc<KnownSettings>,
     /// Buckets that were looked up. The leader removes a bucket when its label or key changes, and the others clear the
     /// list every second. Whether the bucket still exists is up to `apply`.
     pub(crate) buckets: Arc<Mutex<HashMap<BucketId, Arc<BucketRow>>>>,
@@ -138,6 +144,7 @@ impl MetadataServer {
         let server = Arc::new_cyclic(|this| Self {
             log,
             keys: Arc::new(keys),
+            settings: Arc::new(KnownSettings::new(&config)),
             config,
             buckets: Arc::default(),
             sessions: Mutex::default(),
@@ -213,7 +220,10 @@ impl MetadataServer {
         read: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, MetadataError> {
         let (answer, answered) = oneshot::channel();
-        let read = Box::new(move |store: &Store| drop(answer.send(read(store))));
+        let settings = Arc::clone(&self.settings);
+        let read = Box::new(move |store: &Store| {
+            drop(answer.send(settings.confirm(store).and_then(|()| read(store))));
+        });
         self.log.linearizable(read).await.map_err(unavailable)?;
         let rows = answered.await.expect("an accepted read has run");
         rows.map_err(|error| {

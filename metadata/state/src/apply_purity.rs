@@ -21,7 +21,7 @@ const IMPURE: [&str; 14] = [
     "f32",
 ];
 /// Tables of the cluster half. They may live on other servers than a namespace one day.
-const CLUSTER_TABLES: [&str; 33] = [
+const CLUSTER_TABLES: [&str; 34] = [
     "ACCESS_KEYS",
     "APPROVALS",
     "ATTACHED_POLICIES",
@@ -31,6 +31,7 @@ const CLUSTER_TABLES: [&str; 33] = [
     "CERTIFICATE_TRUST",
     "CLUSTER_COUNTERS",
     "CLUSTER_LEVEL",
+    "CLUSTER_SETTINGS",
     "DISCLOSED_KEYS",
     "DISKS",
     "DRAINS",

@@ -39,6 +39,7 @@
 //!         tokens of sessions are sealed under keys of their own, which outlive a destruction
 //!         copies are recorded; what a destruction has deleted is named only in sealed rows
 //!         certificates of auditors are registered
+//!         the cluster may have settings (`types::cluster_settings` has the level of each)
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it

@@ -383,11 +383,15 @@ pub enum Refusal {
     #[error("this recovery key was replaced before, and opens earlier backups: make a new one")]
     RecoveryKeyRetired,
     /// Records are kept for a while, whoever wants them gone.
-    #[error("records of the audit trail are kept for at least {MIN_TRAIL_DAYS} days")]
+    #[error(
+        "records of the audit trail are kept for audit_days, and at least {MIN_TRAIL_DAYS} days"
+    )]
     TrailTooYoung,
     /// The name of a rack is too long, or has control characters.
     #[error("the name of a rack is one line of up to 64 bytes")]
     BadRack,
+    #[error("there is no such setting, or it cannot have this value")]
+    BadClusterSetting,
     /// There are too many names of labels, those included that numbers in use had before.
     #[error("there are too many names of labels, or too many names in use were changed")]
     TooManyLabelNames,

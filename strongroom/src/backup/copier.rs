@@ -8,7 +8,7 @@
 //! backups, whether it leads or not, and all of them share the place. Only whole copies count towards `backup_keep`.
 
 use super::s3_backups::{FileLengths, S3Backups, S3Place, file_lengths};
-use super::{SCHEDULED, interval};
+use super::{SCHEDULED, interval, kept_backups};
 use crate::background_task::BackgroundTask;
 use crate::s3_endpoint::S3Endpoint;
 use anyhow::{Context, Result};
@@ -29,11 +29,10 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Between two rounds while the folder stays the same. They find copies that have vanished.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Where backups are, where they are copied to, and how many scheduled ones stay there.
+/// Where backups are, and where they are copied to.
 pub(crate) struct BackupCopier {
     pub(crate) folder: PathBuf,
     pub(crate) place: S3Place,
-    pub(crate) keep: usize,
 }
 
 /// A backup of this server.
@@ -92,7 +91,9 @@ impl BackupCopier {
         };
         let mut copies = bucket.list().await?;
         let mut failure = None;
-        let missing = missing(&local, &copies, self.keep);
+        let keep = (registrar.upgrade()).map(|it| kept_backups(it.server().known_settings()));
+        let keep = keep.context("the server is shutting down")?;
+        let missing = missing(&local, &copies, keep);
         status.waiting = count(missing.len());
         status.newest = newest_copied(&local, &copies);
         for backup in missing {
@@ -111,9 +112,10 @@ impl BackupCopier {
         if let Some(error) = failure {
             return Err(error);
         }
-        let surplus = surplus(&copies, self.keep);
-        if !surplus.is_empty() && super::schedule::may_remove(registrar) {
-            for name in surplus {
+        if !surplus(&copies, keep).is_empty()
+            && let Some(keep) = super::schedule::kept_at_removal(registrar).await
+        {
+            for name in surplus(&copies, keep) {
                 bucket.remove(name, &copies[name]).await?;
                 tracing::info!(name, "an old copy of a backup was removed from S3");
             }

@@ -18,10 +18,19 @@ pub(crate) mod s3_backups;
 pub(crate) mod schedule;
 pub(crate) mod source;
 
+use metadata::KnownSettings;
 use std::time::Duration;
+use types::cluster_settings::Setting;
 
 /// The names of scheduled backups begin with this. Only these are ever removed.
 const SCHEDULED: &str = "scheduled-";
+
+/// How many scheduled backups are kept.
+fn kept_backups(settings: &KnownSettings) -> usize {
+    let keep = settings.number(Setting::BACKUP_KEEP);
+    keep.and_then(|keep| keep.try_into().ok())
+        .unwrap_or(usize::MAX)
+}
 
 /// Tests do not wait for a minute.
 fn interval(usual: Duration) -> Duration {

@@ -1,4 +1,4 @@
-//! Backups of the metadata by schedule: `backup_hours` and `backup_keep` of a metadata server.
+//! Backups of the metadata by schedule: the settings `backup_hours` and `backup_keep`.
 //!
 //! ```text
 //! a backup is due, and this server leads --> write one --> remove the oldest ones
@@ -7,7 +7,7 @@
 //! Every server looks at its own folder, so a new leader soon has a backup, too. Backups that an operator has made count
 //! for the age, and are never removed.
 
-use super::{SCHEDULED, interval};
+use super::{SCHEDULED, interval, kept_backups};
 use crate::background_task::BackgroundTask;
 use crate::date::now;
 use anyhow::{Context, Result, bail};
@@ -18,6 +18,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fs, io};
 use time::OffsetDateTime;
+use types::cluster_settings::Setting;
 use types::wire::AdminService;
 use types::wire::admin::BackupProgress;
 use types::wire::metadata::WallTime;
@@ -28,12 +29,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// After a backup that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(600);
 
-/// When backups are made, and how many stay.
 pub(crate) struct BackupSchedule {
     pub(crate) folder: PathBuf,
-    /// `None`: only operators make backups.
-    pub(crate) every: Option<Duration>,
-    pub(crate) keep: usize,
 }
 
 impl BackupSchedule {
@@ -64,24 +61,33 @@ impl BackupSchedule {
             return Ok(());
         };
         // Without a leader there is no answer, and nobody to write a backup.
-        let (Ok(status), Some(every)) = (registrar.look_at_backups().await, self.every) else {
+        let status = registrar.look_at_backups().await;
+        let hours = registrar
+            .server()
+            .known_settings()
+            .number(Setting::BACKUP_HOURS);
+        let (Ok(status), Some(hours)) = (status, hours) else {
             return Ok(());
         };
+        let every = Duration::from_secs(hours * 3600);
         if !registrar.leads() || !is_due(&status, every, now()?) {
             return Ok(());
         }
         write(&registrar, &name_at(OffsetDateTime::now_utc())).await?;
-        if !may_remove(weak) {
+        let Some(keep) = kept_at_removal(weak).await else {
             return Ok(());
-        }
-        let removed = remove_oldest(&self.folder, self.keep);
+        };
+        let removed = remove_oldest(&self.folder, keep);
         removed.with_context(|| format!("removing old backups in {}", self.folder.display()))
     }
 }
 
-/// Whether old backups may go. They stay while deletions are held: the restore may have to be repeated with another.
-pub(super) fn may_remove(registrar: &Weak<Registrar>) -> bool {
-    (registrar.upgrade()).is_some_and(|registrar| !registrar.may_hold_deletions())
+/// How many backups are kept, if older ones may go now. None go without a quorum, since the setting may have changed,
+/// or while deletions are held, since the restore may have to be repeated with another backup.
+pub(super) async fn kept_at_removal(registrar: &Weak<Registrar>) -> Option<usize> {
+    let registrar = registrar.upgrade()?;
+    let keep = kept_backups(registrar.server().current_settings().await.ok()?);
+    (!registrar.may_hold_deletions()).then_some(keep)
 }
 
 fn is_due(status: &RecoveryStatus, every: Duration, now: WallTime) -> bool {

@@ -114,6 +114,9 @@ fn command_for(subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
             let (label, id) = (names.text(label), bucket.get());
             format!("strongroom bucket relabel BUCKET \"{label}\" --id {id}")
         }
+        ApprovalSubject::Setting { name, value } => {
+            format!("strongroom settings set {name} {value}")
+        }
         ApprovalSubject::RecoveryKey { key } => {
             format!(
                 "strongroom recovery confirm --recovery-key FILE  # key {}",

@@ -64,7 +64,7 @@ async fn restore(options: &Options) -> Result<()> {
     let backup = source
         .open(source.keys(&kept).await?, home.folder())
         .await?;
-    let (mut settings, keys) = (settings(&kept, &backup)?, &backup.keys);
+    let (settings, keys) = (settings(&kept, &backup)?, &backup.keys);
     let authority = Authority::with_key(&keys.ca, keys.authority.expose())?;
     files::make_folder(&home.log())?;
     let storage = StorageKey::random();
@@ -101,10 +101,7 @@ async fn restore(options: &Options) -> Result<()> {
         },
     )?;
     files::write(&home.begun_marker(), b"", FileAccess::Public)?;
-    if access.audit {
-        settings.keys.audit = Some(true);
-    }
-    let is_audited = settings.keys.audit == Some(true);
+    let is_audited = access.audit || settings.keys.audit == Some(true);
     first.write_operator_files(settings.install(&home)?)?;
     write_line(&format!("backup   {}", source.address()))?;
     write_line(&format!("server   {}", node.get()))?;

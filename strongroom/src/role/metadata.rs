@@ -8,12 +8,13 @@
 //! hands over leadership first. If its part in Raft stops for good, the process ends, so that systemd starts it again.
 
 use super::audit_sinks::{ArchiveConfig, ArchiveSink, SyslogConfig, SyslogSink};
-use super::metadata_settings::{MetadataArgs, MetadataSettings, ScheduledBackups, server_config};
+use super::metadata_settings::{MetadataArgs, MetadataSettings, server_config};
 use super::process_config::credentials;
 use crate::admin::OPERATORS;
 use crate::admin::report::{HealthEndpoint, ReadyWhen, Report, member_addresses};
 use crate::background_task::BackgroundTask;
 use crate::backup::copier::BackupCopier;
+use crate::backup::s3_backups::S3Place;
 use crate::backup::schedule::BackupSchedule;
 use crate::certificates::operator_certificates;
 use crate::certificates::renewal;
@@ -26,18 +27,17 @@ use crate::shutdown_signal::ShutdownSignal;
 use crate::stdout::write_endpoints;
 use anyhow::{Context, Result, bail, ensure};
 use ca::{Authority, Credentials, Identity, PeerCertificate, Role};
-use disk::{Disk, EngineChoice};
+use disk::EngineChoice;
 use futures::FutureExt;
 use gateway::{AdminServer, DrainSignal, Limits, MetricsRecorder, TlsEndpoint};
 use metadata::server_secrets::{KeyFiles, LogHistory, SecretsFile, SecretsOwner, ServerSecrets};
-use metadata::{
-    AuditConfig, AuditMode, Pace, RegistrarConfig, Replica, ReplicaConfig, ServerConfig,
-};
+use metadata::{Pace, RegistrarConfig, Replica, ReplicaConfig, ServerConfig};
 use rpc::{AddressBook, FallbackAddresses};
 use std::borrow::Borrow;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use types::cluster_settings::Setting;
 use types::wire::admin::ServerSettings;
 
 /// How often a new server looks whether it is a member.
@@ -95,9 +95,15 @@ impl RunningMetadataServer {
 
     fn start_tasks(&mut self, config: MetadataSettings) -> Result<()> {
         let (home, replica) = (&self.home, &self.replica);
-        let mut tasks = self.start_backups(config.scheduled_backups)?;
+        let mut tasks = self.start_backups(config.backup_s3);
         tasks.push(self.start_renewal(config.renew_before_days));
         tasks.extend(root_key::start_token_renewal(home)?);
+        let is_audited = replica.server().known_settings().is_on(Setting::AUDIT);
+        if !is_audited && (config.syslog.is_some() || config.archive.is_some()) {
+            tracing::warn!(
+                "audit_syslog and audit_archive get records only while the audit is on: strongroom settings set audit true"
+            );
+        }
         self.start_syslog(config.syslog)?;
         self.start_archive(config.archive)?;
         let reporting = operator_certificates::start_reporting(home, &self.credentials, replica);
@@ -135,12 +141,16 @@ impl RunningMetadataServer {
         );
         let registrar = registrar_config(config, &identity, &secrets, keys, process.storage);
         let registrar = Arc::new(registrar?);
+        files::make_folder(&home.audit())?;
+        let trail = disk::open(&home.audit(), EngineChoice::Auto)
+            .context("opening the audit trail's folder")?;
         let book = AddressBook::written_in(MEMBERS);
         let replica = Replica::start_audited(
             ReplicaConfig {
                 raft: sizes.raft_config(node),
                 service: ServerConfig {
                     pace: process.pace,
+                    other_settings: config.shared.keys.setting_values()?,
                     ..server_config(settings)
                 },
                 cluster: identity.cluster,
@@ -158,7 +168,7 @@ impl RunningMetadataServer {
                 registrar_config: Some(Arc::clone(&registrar)),
             },
             log,
-            audit_disk(&home, config.audit)?,
+            Some(trail),
         );
         Ok(Self {
             replica: replica.await?,
@@ -176,36 +186,18 @@ impl RunningMetadataServer {
         &self.registrar_config.authority
     }
 
-    /// Starts to write backups and to copy them, as far as the configuration asks for it.
-    fn start_backups(&self, scheduled: ScheduledBackups) -> Result<Vec<BackgroundTask>> {
-        let ScheduledBackups { hours, keep, s3 } = scheduled;
-        let is_used = hours > 0 || s3.is_some();
-        ensure!(
-            keep > 0 || !is_used,
-            "backup_keep is 0; it must be at least 1"
-        );
-        let (folder, keep) = (
+    /// Starts to write backups when they are due, and to copy them if there is a place.
+    fn start_backups(&self, place: Option<S3Place>) -> Vec<BackgroundTask> {
+        let (registrar, folder) = (
+            self.replica.registrar(),
             self.registrar_config.backups.clone(),
-            usize::try_from(keep)?,
         );
-        let registrar = self.replica.registrar();
-        let copier = s3.map(|place| {
+        let copier = place.map(|place| {
             let folder = folder.clone();
-            BackupCopier {
-                folder,
-                place,
-                keep,
-            }
-            .start(registrar)
+            BackupCopier { folder, place }.start(registrar)
         });
-        let every = (hours > 0).then(|| Duration::from_secs(u64::from(hours) * 3600));
-        let schedule = BackupSchedule {
-            folder,
-            every,
-            keep,
-        }
-        .start(registrar);
-        Ok(copier.into_iter().chain([schedule]).collect())
+        let schedule = BackupSchedule { folder }.start(registrar);
+        copier.into_iter().chain([schedule]).collect()
     }
 
     /// Starts to send audit records to a syslog server, if the configuration names one.
@@ -313,21 +305,6 @@ impl RunningMetadataServer {
         }
         self.replica.stop().await;
     }
-}
-
-/// Opens the folder of the audit trail, unless the server never had one and needs none.
-fn audit_disk(
-    home: &ServerFolder,
-    config: AuditConfig,
-) -> Result<Option<(Arc<dyn Disk>, AuditConfig)>> {
-    let folder = home.audit();
-    if config.mode == AuditMode::Off && !folder.exists() {
-        return Ok(None);
-    }
-    files::make_folder(&folder)?;
-    let disk =
-        disk::open(&folder, EngineChoice::Auto).context("opening the audit trail's folder")?;
-    Ok(Some((disk, config)))
 }
 
 fn registrar_config(

@@ -8,13 +8,13 @@ use crate::backup::s3_backups::S3Place;
 use crate::certificates::renewal;
 use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, bail, ensure};
-use metadata::apply::MIN_TRAIL_DAYS;
+use metadata::ServerConfig;
 use metadata::raft::NodeConfig;
 use metadata::store::SledConfig;
-use metadata::{AuditConfig, AuditMode, ServerConfig};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use types::cluster_settings::{MIN_AUDIT_DAYS, Setting, SettingValue, SettingValues};
 use types::size::MIB;
 use types::wire::admin::ServerSettings;
 use types::{ByteCount, HostAddress, NodeId, Profile};
@@ -35,18 +35,18 @@ pub(crate) struct MetadataArgs {
     /// Address of `/healthz` and `/readyz` for everybody, over http [default: none]
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_HEALTH")]
     pub(crate) health: Option<HostAddress>,
-    /// How new buckets are coded; the same on every server
+    /// How new buckets are coded, unless `strongroom settings` has a value
     #[arg(long, value_name = "K+M", env = "STRONGROOM_PROFILE")]
     #[serde(default, with = "profile_text")]
     pub(crate) profile: Option<Profile>,
-    /// Seconds after which unfinished multipart uploads expire, while the cluster runs; the same on every server
+    /// Seconds after which unfinished multipart uploads expire, while the cluster runs [default: 604800]
     #[arg(
         long,
         value_name = "SECONDS",
         env = "STRONGROOM_ABANDONED_AFTER_SECONDS"
     )]
     pub(crate) abandoned_after_seconds: Option<u64>,
-    /// Seconds after which deleted data leaves the disks, while the cluster runs; the same on every server
+    /// Seconds after which deleted data leaves the disks, while the cluster runs [default: 600]
     #[arg(long, value_name = "SECONDS", env = "STRONGROOM_RECLAIM_AFTER_SECONDS")]
     pub(crate) reclaim_after_seconds: Option<u64>,
     /// Days before the certificate expires when it is renewed; 0: never [default: 30]
@@ -111,6 +111,24 @@ impl MetadataArgs {
             backup_hours: Some(24),
             ..Self::default()
         }
+    }
+
+    /// The values of the keys that are also settings of the cluster.
+    pub(crate) fn setting_values(&self) -> Result<SettingValues> {
+        let mut values = SettingValues::default();
+        // Without its key, a server makes no backups.
+        values.set(Setting::BACKUP_HOURS, SettingValue::Never);
+        let keys = toml::Table::try_from(self).context("encoding the keys")?;
+        for &setting in Setting::ALL {
+            let text = keys.get(setting.name).map(|value| match value.as_str() {
+                Some(text) => text.to_owned(),
+                None => value.to_string(),
+            });
+            if let Some(value) = text.and_then(|text| setting.parse_unbounded(&text)) {
+                values.set(setting, value);
+            }
+        }
+        Ok(values)
     }
 
     /// These keys, and those of `other` that are not set here.
@@ -181,10 +199,9 @@ pub(crate) struct MetadataSettings {
     pub(crate) settings: ServerSettings,
     pub(crate) shared: SharedSettings,
     pub(crate) backups: Option<PathBuf>,
-    pub(crate) scheduled_backups: ScheduledBackups,
+    pub(crate) backup_s3: Option<S3Place>,
     pub(crate) sizes: LogSizes,
     pub(crate) renew_before_days: u32,
-    pub(crate) audit: AuditConfig,
     pub(super) syslog: Option<SyslogConfig>,
     pub(super) archive: Option<ArchiveConfig>,
 }
@@ -195,41 +212,48 @@ impl MetadataSettings {
         Self::check(keys.or(read_config(file)?))
     }
 
-    fn check(keys: MetadataArgs) -> Result<Self> {
+    fn check(mut keys: MetadataArgs) -> Result<Self> {
+        let profile = required("profile", keys.profile)?;
+        let usual = ServerConfig::new(profile);
+        // Backups carry these two, so that a restore need not guess them.
+        let (abandoned, reclaim) = (
+            &mut keys.abandoned_after_seconds,
+            &mut keys.reclaim_after_seconds,
+        );
+        let settings = ServerSettings {
+            profile,
+            abandoned_after_seconds: *abandoned.get_or_insert(usual.abandoned_after.as_secs()),
+            reclaim_after_seconds: *reclaim.get_or_insert(usual.reclaim_after.as_secs()),
+        };
+        if let Some(days @ ..MIN_AUDIT_DAYS) = keys.audit_days {
+            bail!("audit_days is {days}; it must be at least {MIN_AUDIT_DAYS}");
+        }
+        // A server that makes no backups by its file may have 0 here. It must keep some once the cluster asks for them.
+        let has_backups = keys.backup_hours > Some(0) || keys.backup_s3.is_some();
+        ensure!(
+            keys.backup_keep.take_if(|keep| *keep == 0).is_none() || !has_backups,
+            "backup_keep is 0; it must be at least 1"
+        );
         let shared = SharedSettings::of_server(&keys);
-        let (abandoned, reclaim) = (keys.abandoned_after_seconds, keys.reclaim_after_seconds);
-        let audit = audit_config(keys.audit, keys.audit_days)?;
         let s3 = keys.backup_s3.as_deref().map(str::parse).transpose();
         let syslog = keys.audit_syslog.map(|address| {
-            let ca = keys.audit_syslog_ca;
-            let certificate = keys.audit_syslog_certificate;
-            ensure!(
-                audit.mode == AuditMode::On,
-                "audit_syslog needs `audit = true`"
-            );
-            Ok(SyslogConfig {
+            anyhow::Ok(SyslogConfig {
                 address,
-                ca: required("audit_syslog_ca", ca)?,
-                certificate,
+                ca: required("audit_syslog_ca", keys.audit_syslog_ca)?,
+                certificate: keys.audit_syslog_certificate,
             })
         });
         let archive = keys.audit_archive.map(|url| {
-            let user = keys.audit_archive_user;
-            ensure!(
-                audit.mode == AuditMode::On,
-                "audit_archive needs `audit = true`"
-            );
-            ArchiveConfig::new(&url, required("audit_archive_user", user)?, audit.keep_days)
+            ArchiveConfig::new(
+                &url,
+                required("audit_archive_user", keys.audit_archive_user)?,
+            )
         });
         Ok(Self {
             shared,
             health: keys.health,
             backups: keys.backups,
-            scheduled_backups: ScheduledBackups {
-                hours: keys.backup_hours.unwrap_or(0),
-                keep: keys.backup_keep.unwrap_or(7),
-                s3: s3.context("in backup_s3")?,
-            },
+            backup_s3: s3.context("in backup_s3")?,
             sizes: LogSizes::new(
                 keys.log_file_mib,
                 keys.snapshot_after_mib,
@@ -239,43 +263,14 @@ impl MetadataSettings {
             renew_before_days: keys
                 .renew_before_days
                 .unwrap_or(renewal::DEFAULT_RENEW_BEFORE_DAYS),
-            audit,
             syslog: syslog.transpose()?,
             archive: archive.transpose()?,
             home: ServerFolder::at(&required("data", keys.data)?)?,
             listen: required("listen", keys.listen)?,
             admin: required("admin", keys.admin)?,
-            settings: ServerSettings {
-                profile: required("profile", keys.profile)?,
-                abandoned_after_seconds: required("abandoned_after_seconds", abandoned)?,
-                reclaim_after_seconds: required("reclaim_after_seconds", reclaim)?,
-            },
+            settings,
         })
     }
-}
-
-/// Backups that are made by schedule.
-pub(crate) struct ScheduledBackups {
-    /// Hours between two of them. 0: there are none.
-    pub(crate) hours: u32,
-    /// How many stay.
-    pub(crate) keep: u32,
-    /// Where they are copied to.
-    pub(crate) s3: Option<S3Place>,
-}
-
-fn audit_config(on: Option<bool>, keep_days: Option<u64>) -> Result<AuditConfig> {
-    if let Some(days) = keep_days {
-        ensure!(
-            days >= MIN_TRAIL_DAYS,
-            "audit_days is {days}; it must be at least {MIN_TRAIL_DAYS}"
-        );
-    }
-    let mode = match on {
-        Some(true) => AuditMode::On,
-        _ => AuditMode::Off,
-    };
-    Ok(AuditConfig { mode, keep_days })
 }
 
 /// The service's configuration from the settings that are the same on every server.
@@ -373,6 +368,18 @@ fn row_cache(mib: u64) -> Result<SledConfig> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Each setting of the cluster gets its value from the key of the same name.
+    #[test]
+    fn keys_are_values_of_settings() {
+        let text = "audit = true\naudit_days = 90\nreclaim_after_seconds = 0\nabandoned_after_seconds = 5\n\
+                    backup_hours = 0\nbackup_keep = 3\nprofile = '2+1'";
+        let keys: MetadataArgs = toml::from_str(text).unwrap();
+        let values = keys.setting_values().unwrap();
+        let shown = |setting: &Setting| values.get(*setting).unwrap().to_string();
+        let shown: Vec<_> = Setting::ALL.iter().map(shown).collect();
+        assert_eq!(shown, ["true", "90", "0", "5", "never", "3", "2+1"]);
+    }
 
     /// Every size has a default. A size that is out of bounds is refused by the name of its key.
     #[test]

@@ -10,6 +10,7 @@
 use super::destruction::DestructionTarget;
 use super::recovery::RecoveryPublicKey;
 use super::service::service;
+use crate::cluster_settings::SettingValue;
 use crate::id::BucketId;
 use crate::label::Label;
 use serde::{Deserialize, Serialize};
@@ -52,6 +53,8 @@ pub enum ApprovalSubject {
         /// Its public half.
         key: RecoveryPublicKey,
     },
+    /// Giving a setting of the cluster a weaker value.
+    Setting { name: String, value: SettingValue },
 }
 
 /// How many operators are needed to create an access key with another label than the default one.

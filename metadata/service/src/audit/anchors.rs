@@ -1,8 +1,8 @@
 //! Ends of the audit trails in the log of the metadata servers: whoever cuts off or rewrites one server's trail would
 //! have to change the rows of all of them.
 
-use super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART};
-use super::{AuditMode, CallAudit};
+use super::CallAudit;
+use super::switch::follow_settings;
 use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
 use crate::registrar::CallingOperator;
 use crate::server::{MetadataServer, unavailable};
@@ -13,10 +13,9 @@ use metadata_state::tables::{CLOCK, TRAIL_ANCHORS, TRAIL_DAYS, TableKey};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
-use types::wire::trail::{
-    AuditKind, AuditRecord, TrailAnchor, TrailCheckpoint, TrailHead, TrailPage, TrailPosition,
-};
+use types::wire::trail::{TrailAnchor, TrailCheckpoint, TrailHead, TrailPage, TrailPosition};
 use types::{NodeId, codec};
 
 /// How often the end of a trail is noted, if it has grown.
@@ -27,27 +26,19 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(3600);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl MetadataServer {
-    /// Opens the audit for the rest of this run. `has_run`: the server may have answered calls in an earlier one.
-    pub(crate) async fn start_audit(&self, audit: CallAudit, has_run: bool) {
+    /// Opens the trail for the rest of this run.
+    pub(crate) async fn start_audit(&self, audit: CallAudit) {
         let node = audit.node;
-        let call = match audit.mode {
-            AuditMode::On => AUDIT_ON,
-            AuditMode::Off => AUDIT_OFF,
-        };
-        let start = AuditRecord {
-            time: self.log.wall_now(),
-            kind: AuditKind::Command,
-            call: call.to_owned(),
-            caller: audit.own_name(),
-            subject: if has_run { RESTART } else { FIRST_START }.to_owned(),
-            ..AuditRecord::default()
-        };
-        // A full disk does not stop the server from starting. It stops every call that must be recorded.
-        audit.trail.append_later(vec![codec::encode(&start)]).await;
         let _already_set = self.audit.set(audit);
+        self.active_audit().await;
+        let following = follow_settings(self.shared(), self.stop.subscribe());
         let anchoring = anchor_regularly(self.shared(), node, self.stop.subscribe());
         let trimming = trim_regularly(self.shared(), node, self.stop.subscribe());
-        crate::server::lock(&self.tasks).extend([tokio::spawn(anchoring), tokio::spawn(trimming)]);
+        crate::server::lock(&self.tasks).extend([
+            tokio::spawn(following),
+            tokio::spawn(anchoring),
+            tokio::spawn(trimming),
+        ]);
     }
 }
 
@@ -57,12 +48,9 @@ async fn trim_regularly(
     node: NodeId,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let Some(days) = server.audit.get().and_then(|audit| audit.keep_days) else {
-        return;
-    };
     loop {
         let trimmed = tokio::select! {
-            trimmed = server.trim_trail(node, days) => trimmed,
+            trimmed = server.trim_trail(node) => trimmed,
             _ = stopped.wait_for(|stop| *stop) => return,
         };
         if let Err(error) = trimmed {
@@ -145,13 +133,16 @@ impl MetadataServer {
         Ok(anchors.collect())
     }
 
-    /// Removes files whose records are all older than so many days of running time. The log notes it first: a trail that
+    /// Removes files whose records are all older than `audit_days` of running time. The log notes it first: a trail that
     /// begins later than the log says is not whole.
-    async fn trim_trail(&self, node: NodeId, days: u64) -> Result<(), MetadataError> {
-        let Some(audit) = self.audit.get() else {
+    async fn trim_trail(&self, node: NodeId) -> Result<(), MetadataError> {
+        let (Some(audit), Some(_)) = (self.audit.get(), self.settings.number(Setting::AUDIT_DAYS))
+        else {
             return Ok(());
         };
+        let settings = Arc::clone(&self.settings);
         let old = self.read(move |store| {
+            let days = settings.number(Setting::AUDIT_DAYS).unwrap_or(u64::MAX);
             let now_ms = CLOCK.get(store, &())?.unwrap_or_default().running_ms();
             let Some(day) = (now_ms / DAY_MS).checked_sub(days) else {
                 return Ok(None);
@@ -189,7 +180,7 @@ types::trail_calls!(answered by CallingOperator);
 impl CallingOperator {
     async fn trail(&self, from: Option<TrailPosition>) -> Result<TrailPage, MetadataError> {
         let mut page = self.server().own_trail_page(from).await?;
-        if from.is_none() && self.server().audit.get().is_some() {
+        if from.is_none() && (page.on || page.head.records > 0) {
             let checkpoint = TrailCheckpoint {
                 audit_records: page.head.records,
                 hash: hex::encode(page.head.hash),

@@ -1,21 +1,24 @@
 //! Which times one trail covers. No I/O.
 //!
 //! A server is covered from its first start with the audit on. A gap opens when it starts with the audit off, or where
-//! records are missing, and the next record of a request closes it.
+//! records are missing, and the next record of a request closes it. When the audit is turned off while the server runs,
+//! calls under way are still recorded, so that gap lasts until the audit is turned on.
 
 use serde::{Deserialize, Serialize};
 use types::NodeId;
 use types::wire::metadata::WallTime;
 use types::wire::trail::{AuditGap, AuditRecord, GapCause};
 
-/// The call in the record of a start with the audit on.
+/// The call in the record of a start with the audit on, or of turning it on.
 pub(super) const AUDIT_ON: &str = "audit_on";
-/// The call in the record of a start with the audit off.
+/// The call in the record of a start with the audit off, or of turning it off.
 pub(super) const AUDIT_OFF: &str = "audit_off";
 /// The subject of a start without a log: the server has never answered anything.
 pub(super) const FIRST_START: &str = "first start";
 /// The subject of any other start. Earlier builds, which record no labels of readers, have none.
 pub(super) const RESTART: &str = "restart";
+/// The subject of a change while the server runs.
+pub(super) const SWITCHED: &str = "setting of the cluster";
 
 /// The gaps of one server, as far as its trail was read.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -28,6 +31,8 @@ pub(super) struct Coverage {
     open: Option<(WallTime, GapCause)>,
     /// Whether an earlier build wrote the last record.
     lacks_labels: bool,
+    #[serde(default)]
+    is_switched_off: bool,
     pub(super) gaps: Vec<AuditGap>,
 }
 
@@ -39,6 +44,7 @@ impl Coverage {
             has_records: false,
             open: Some((admitted, GapCause::Off)),
             lacks_labels: false,
+            is_switched_off: false,
             gaps: Vec::new(),
         }
     }
@@ -51,7 +57,10 @@ impl Coverage {
             self.open = None;
         }
         // A server takes over trails while its audit is off, too.
-        let stays_off = record.call == AUDIT_OFF && self.open.is_some() && is_off;
+        let stays_off = is_off && (record.call == AUDIT_OFF || self.is_switched_off && !is_start);
+        if is_start {
+            self.is_switched_off = record.call == AUDIT_OFF && record.subject == SWITCHED;
+        }
         if record.handover.is_none() && !stays_off && (is_start || !self.is_unlabelled()) {
             self.close(Some(record.time));
             if is_start {

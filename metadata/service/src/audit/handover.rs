@@ -7,7 +7,7 @@
 //! The frames stay as they are, so their chain and their anchor still verify them. They now leave with the leader's own
 //! trail, and expire with it. A server that does not answer is removed without its trail; reports name the gap.
 
-use super::{AuditMode, CallAudit};
+use super::CallAudit;
 use crate::peer_calls::{PeerPage, TRAIL_PAGE_PATH, TrailPageRequest};
 use crate::server::{MetadataServer, lock};
 use metadata_raft::RaftNode;
@@ -116,7 +116,7 @@ impl MetadataServer {
 
     /// Records that a server is no member any more. Without this record, reports name a gap after its last one.
     pub(crate) async fn record_departure(&self, server: NodeId, part: HandoverPart) {
-        let Some(audit) = self.audit.get() else {
+        let Some(audit) = self.audit.get().filter(|it| it.trail.head().records > 0) else {
             return;
         };
         let text = match &part {
@@ -160,7 +160,7 @@ impl MetadataServer {
         };
         let page = audit.trail.read(from).await;
         let mut page = page.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
-        page.on = audit.mode == AuditMode::On;
+        page.on = self.is_audited();
         Ok(page)
     }
 
@@ -264,7 +264,6 @@ fn unreadable(server: NodeId, why: &str) -> MetadataError {
 
 fn no_heir(server: NodeId) -> MetadataError {
     MetadataError::MembersUnchanged(format!(
-        "{server} has an audit trail, and the leader has none that could take it over. Set `audit = true` on the other \
-         metadata servers first"
+        "{server} has an audit trail, and the leader has none that could take it over."
     ))
 }

@@ -9,6 +9,8 @@
 //! gateway or an operator is carried out, before its record is durable. If it cannot be, the call fails and may be sent
 //! again.
 //!
+//! A call during which the audit is turned on is recorded before its answer leaves.
+//!
 //! Every call over the network passes here, and its declaration says how it is recorded ([`AuditRule`]). The gateway
 //! says whose request it was. Who called is what the certificate says.
 
@@ -23,6 +25,7 @@ mod outcome;
 mod reading;
 mod selection;
 mod subject;
+mod switch;
 
 pub use export::AuditSink;
 pub use reading::{TrailCheck, TrailReading};
@@ -54,31 +57,17 @@ const MAX_DISCLOSURES: usize = 10_000;
 const DISCLOSURE_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a call waits for its record.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Whether a server with an audit trail records calls.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AuditMode {
-    /// Every call is recorded before it is answered.
-    On,
-    /// Nothing is recorded. Earlier records can be read.
-    Off,
-}
-
-/// What a server records, and for how long.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AuditConfig {
-    /// Whether it records anything.
-    pub mode: AuditMode,
-    /// Records are removed after so many days. `None`: never.
-    pub keep_days: Option<u64>,
-}
+/// How long a command waits for the cluster's settings. Some commands of operators have to work without a quorum.
+const SETTINGS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Records calls.
 pub(crate) struct CallAudit {
     trail: AuditTrail,
     node: NodeId,
-    mode: AuditMode,
-    keep_days: Option<u64>,
+    /// Whether the server may have answered calls in an earlier run.
+    has_run: bool,
+    /// Whether the audit was on when this run last looked.
+    noted_on: Mutex<Option<bool>>,
     /// Forgotten together with [`MetadataServer::buckets`], because labels can change.
     names: Arc<Mutex<HashMap<BucketId, Arc<NamedBucket>>>>,
     /// Since when, and which gateway has got which access key since.
@@ -91,6 +80,18 @@ pub(crate) struct CallAudit {
     exported: Mutex<HashMap<&'static str, u64>>,
     /// The trail that this server takes over.
     handover: tokio::sync::Mutex<Option<HandoverProgress>>,
+}
+
+/// What is left to record once a call has its answer.
+pub(crate) enum PendingRecord<'c> {
+    /// `None`: such calls are not recorded.
+    Begun(Option<AuditedCall>),
+    /// The audit was off when the call came. The server may learn of a change while it carries out the call.
+    Off {
+        caller: &'c Identity,
+        path: &'c str,
+        body: &'c [u8],
+    },
 }
 
 /// A call whose record is not complete yet.
@@ -117,12 +118,12 @@ struct FoundVersion {
 }
 
 impl CallAudit {
-    pub(crate) fn new(trail: AuditTrail, config: AuditConfig, node: NodeId) -> Self {
+    pub(crate) fn new(trail: AuditTrail, node: NodeId, has_run: bool) -> Self {
         Self {
             trail,
             node,
-            mode: config.mode,
-            keep_days: config.keep_days,
+            has_run,
+            noted_on: Mutex::default(),
             names: Arc::default(),
             disclosed: Mutex::new((Instant::now(), HashSet::new())),
             // Commands of different runs are told apart by the time at which the run began.
@@ -326,32 +327,35 @@ impl CallAudit {
 }
 
 impl MetadataServer {
-    /// Whether this server records calls.
-    pub(crate) fn is_audited(&self) -> bool {
-        (self.audit.get()).is_some_and(|audit| audit.mode == AuditMode::On)
-    }
-
     /// Begins the record of a call, if calls are recorded and this one is among them.
     ///
     /// # Errors
     /// The call must not be carried out.
-    pub(crate) async fn begin_audit(
+    pub(crate) async fn begin_audit<'c>(
         &self,
-        caller: &Identity,
-        path: &str,
-        body: &[u8],
-    ) -> Result<Option<AuditedCall>, MetadataError> {
-        match self.audit.get().filter(|audit| audit.mode == AuditMode::On) {
-            Some(audit) => audit.begin(self, caller, path, body).await,
-            None => Ok(None),
+        caller: &'c Identity,
+        path: &'c str,
+        body: &'c [u8],
+    ) -> Result<PendingRecord<'c>, MetadataError> {
+        // A server that has just begun to lead may have missed a change, and a command need not read any row.
+        let is_new_leader = lock(&self.clock).is_none();
+        if is_new_leader
+            && !self.is_audited()
+            && audit_kind(audit_rule(path)) == Some(AuditKind::Command)
+        {
+            drop(tokio::time::timeout(SETTINGS_TIMEOUT, self.current_settings()).await);
         }
+        Ok(match self.active_audit().await {
+            Some(audit) => PendingRecord::Begun(audit.begin(self, caller, path, body).await?),
+            None => PendingRecord::Off { caller, path, body },
+        })
     }
 
     /// Records that a person's certificate does not allow a call. What is routine if it is allowed is routine here, too.
     pub(crate) async fn record_forbidden(&self, caller: &Identity, path: &str) {
         let is_person = matches!(caller.role, Role::Operator | Role::Monitor | Role::Auditor);
         let is_recorded = find_call(path).is_some_and(|call| call.audit != AuditRule::Routine);
-        let audit = self.audit.get().filter(|audit| audit.mode == AuditMode::On);
+        let audit = self.active_audit().await;
         let Some(audit) = audit.filter(|_| is_person && is_recorded) else {
             return;
         };
@@ -370,7 +374,7 @@ impl MetadataServer {
 
     /// Records that a destruction has deleted its targets.
     pub(crate) async fn record_deleted_targets(&self, number: u64) {
-        let Some(audit) = self.audit.get().filter(|audit| audit.mode == AuditMode::On) else {
+        let Some(audit) = self.active_audit().await else {
             return;
         };
         let common = AuditRecord {
@@ -390,11 +394,25 @@ impl MetadataServer {
     }
 
     /// Completes the record of a call. Returns the encoded answer that may leave: an error if this one is not recorded.
-    pub(crate) async fn finish_audit(&self, call: Option<AuditedCall>, answer: Vec<u8>) -> Vec<u8> {
-        let (Some(call), Some(audit)) = (call, self.audit.get()) else {
-            return answer;
+    pub(crate) async fn finish_audit(
+        &self,
+        pending: PendingRecord<'_>,
+        answer: Vec<u8>,
+    ) -> Vec<u8> {
+        let recorded = async {
+            let call = match pending {
+                PendingRecord::Begun(call) => call,
+                PendingRecord::Off { caller, path, body } => match self.active_audit().await {
+                    Some(audit) => audit.begin(self, caller, path, body).await?,
+                    None => None,
+                },
+            };
+            match (call, self.audit.get()) {
+                (Some(call), Some(audit)) => audit.finish(self, call, &answer).await,
+                _ => Ok(()),
+            }
         };
-        match audit.finish(self, call, &answer).await {
+        match recorded.await {
             Ok(()) => answer,
             Err(error) => codec::encode(&Err::<(), _>(error)),
         }

@@ -1,6 +1,6 @@
 //! A metadata server: its log, the service on top of it, and the socket for both.
 
-use crate::audit::{AuditConfig, CallAudit};
+use crate::audit::CallAudit;
 use crate::endpoint::request_router::{ADMITTED_ROLES, RequestRouter};
 use crate::registrar::{Registrar, RegistrarConfig};
 use crate::server_secrets::ServerSecrets;
@@ -95,25 +95,25 @@ impl Replica {
         Self::start_audited(config, log, None).await
     }
 
-    /// The same, with a disk for the audit trail. Whether calls are recorded is up to `audit`.
+    /// The same, with a disk for the audit trail. Whether calls are recorded is up to the setting `audit`.
     ///
     /// # Errors
     /// As [`Self::start`], and when the trail cannot be read.
     pub async fn start_audited(
         config: ReplicaConfig,
         log: Arc<dyn Disk>,
-        audit: Option<(Arc<dyn Disk>, AuditConfig)>,
+        audit: Option<Arc<dyn Disk>>,
     ) -> Result<Self, ReplicaError> {
         let node = config.raft.node;
         let provider = Arc::clone(&config.provider);
         let trail = match audit {
-            Some((disk, config_of_trail)) => {
+            Some(disk) => {
                 let (storage, size) = (config.secrets.storage.clone(), config.raft.log_file);
                 let opened = AuditTrail::open(disk, provider, storage, size).await;
                 let opened = opened.map_err(ReplicaError::Trail)?;
                 let has_run = metadata_raft::log_exists(&*log).await;
                 let has_run = has_run.map_err(ReplicaError::Disk)?;
-                Some((CallAudit::new(opened, config_of_trail, node), has_run))
+                Some(CallAudit::new(opened, node, has_run))
             }
             None => None,
         };
@@ -159,9 +159,10 @@ impl Replica {
         };
         let keys = Keyring::new(config.provider, rings);
         let server = MetadataServer::start(Arc::clone(&raft), keys, config.service);
+        server.settings.assume(&raft.applied_rows());
         server.sign_with(config.credentials.clone());
-        if let Some((audit, has_run)) = trail {
-            server.start_audit(audit, has_run).await;
+        if let Some(audit) = trail {
+            server.start_audit(audit).await;
         }
         let trust = config.credentials.trust();
         let registrar = Registrar::start(Arc::clone(&server), raft, config.registrar_config, trust);

@@ -26,7 +26,7 @@ use crate::endpoint::node_scoped::NodeScoped;
 use crate::endpoint::permissions::is_allowed;
 use crate::peer_calls::{
     ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS, RING_PATH, RingKeyTransfer,
-    TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
+    SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
 use crate::registrar::{CallerEnrolment, CallingOperator, Registrar, RegistrarConfig};
 use ca::{Identity, PeerCertificate, Role, TrustList};
@@ -233,6 +233,12 @@ async fn serve(
         };
         return match page {
             Ok(page) => make_response(StatusCode::OK, codec::encode(&page)),
+            Err(error) => make_response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+        };
+    }
+    if path == SETTINGS_PATH {
+        return match server.confirm_settings().await {
+            Ok(file) => make_response(StatusCode::OK, codec::encode(&file)),
             Err(error) => make_response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
         };
     }

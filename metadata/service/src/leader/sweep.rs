@@ -15,8 +15,10 @@ use metadata_state::tables::{
     FENCED_UPLOADS, KEPT_BY, PAST_VERSIONS, SWEEPS, SweepKind, TableKey, UPLOAD_AGES, USAGE_COUNT,
     UsageCountRow,
 };
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
 
 /// Longest round, since the next tick waits for it.
@@ -35,14 +37,19 @@ struct RetentionDelays {
 impl MetadataServer {
     /// Proposes everything that is due.
     pub(crate) async fn sweep_round(&self) -> Result<(), MetadataError> {
-        let delays = RetentionDelays {
-            abandoned_ms: millis(self.config.abandoned_after),
-            reclaim_ms: millis(self.config.reclaim_after),
-            wraps_ms: millis(self.config.wraps_last),
-        };
+        let wraps_ms = millis(self.config.wraps_last);
         let began = Instant::now();
         loop {
-            let due = self.read(move |store| due_commands(store, delays)).await?;
+            let settings = Arc::clone(&self.settings);
+            let due = self.read(move |store| {
+                let delays = RetentionDelays {
+                    abandoned_ms: settings.millis(Setting::ABANDONED_AFTER),
+                    reclaim_ms: settings.millis(Setting::RECLAIM_AFTER),
+                    wraps_ms,
+                };
+                due_commands(store, delays)
+            });
+            let due = due.await?;
             if due.is_empty() {
                 return Ok(());
             }

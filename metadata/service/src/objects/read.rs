@@ -2,7 +2,6 @@
 
 use crate::keyring::BucketKey;
 use crate::server::{MetadataServer, lock, report_damaged};
-use metadata_raft::time::millis;
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::FoundManifestRow;
@@ -20,6 +19,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind};
+use types::cluster_settings::Setting;
 use types::id::{BucketId, VersionId};
 use types::manifest::LocatedExtent;
 use types::name::{BucketName, ObjectKey};
@@ -115,7 +115,7 @@ impl MetadataServer {
     /// How long the result of a lookup may be used: half of the time until disks may be told to remove the data, since
     /// cluster time moves in steps and the servers' clocks differ.
     fn valid_for_ms(&self, found: &FoundObject) -> Result<u64, MetadataError> {
-        let delay_ms = millis(self.config.reclaim_after);
+        let delay_ms = self.settings.millis(Setting::RECLAIM_AFTER);
         let left_ms = match found.past_for_ms {
             None => delay_ms,
             Some(past_for_ms) if past_for_ms < delay_ms => delay_ms - past_for_ms,

@@ -41,6 +41,11 @@ impl CallingOperator {
         if let ApprovalSubject::AddKey { label, .. } = &subject {
             bounded_label(label)?;
         }
+        // Nothing here checks the name, or the feature level that it needs.
+        if let ApprovalSubject::Setting { .. } = &subject {
+            let text = "operators ask for a setting with `strongroom settings set`";
+            return Err(MetadataError::Malformed(text.to_owned()));
+        }
         let by = self.number;
         let requested = self.decide(ApprovalCommand::Request { by, subject });
         let Reply::Ids { first: number, .. } = requested.await? else {

@@ -15,6 +15,7 @@ use metadata_state::placement::racks::Racks;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DISKS, DRAINS, GROUP_EPOCHS, GROUPS, LAYOUTS};
+use std::sync::Arc;
 use types::id::{DiskId, GroupId, NodeId};
 use types::placement::{Disk, Group, GroupMember};
 use types::profile::Profile;
@@ -48,13 +49,14 @@ impl MetadataServer {
     /// The profile of buckets that name none: the configured one, unless there are only groups of others.
     pub(crate) async fn default_profile(&self) -> Result<Profile, MetadataError> {
         let used = self.profile_in_use().await?;
-        Ok(used.unwrap_or(self.config.default_profile))
+        Ok(used.unwrap_or(self.settings.profile()))
     }
 
     /// The configured profile if it has groups, otherwise that of the first group.
     async fn profile_in_use(&self) -> Result<Option<Profile>, MetadataError> {
-        let wanted = self.config.default_profile;
+        let settings = Arc::clone(&self.settings);
         self.read(move |store| {
+            let wanted = settings.profile();
             if LAYOUTS.contains(store, &wanted)? {
                 return Ok(Some(wanted));
             }
@@ -167,8 +169,8 @@ impl MetadataServer {
     /// # Errors
     /// When the service does not answer.
     pub async fn fitting_profile(&self) -> Result<Profile, MetadataError> {
-        let wanted = self.config.default_profile;
-        let fitting = fallback_profile::closest_profile(&self.usable_disks().await?, wanted);
+        let (disks, wanted) = (self.usable_disks().await?, self.settings.profile());
+        let fitting = fallback_profile::closest_profile(&disks, wanted);
         if fitting == Some(wanted) {
             return Ok(wanted);
         }

@@ -1,11 +1,13 @@
 //! Ends of audit trails in the log.
 
+use crate::cluster_settings::set;
 use crate::fixture::{Machine, World};
 use strongroom_metadata::apply::{DAY_MS, MIN_TRAIL_DAYS};
 use strongroom_metadata::command::{ClusterCommand, Command, DowntimeCommand};
 use strongroom_metadata::tables::{CLOCK, ClockRow, TRAIL_ANCHORS};
 use strongroom_metadata::{Refusal, Reply};
 use types::NodeId;
+use types::cluster_settings::{Setting, SettingValue};
 use types::wire::trail::TrailHead;
 
 /// The end of a trail that was cut off is never forgotten, even if the trail grows beyond it again.
@@ -33,7 +35,8 @@ fn a_cut_trail_keeps_its_longest_end() {
     }
 }
 
-/// The beginning of a trail may go once it is 30 days old, and not before, even if operators add downtime.
+/// The beginning of a trail may go once it is 30 days old, and not before, even if operators add downtime. If the
+/// cluster has `audit_days`, that counts, whatever a server's file says.
 /// Method: an anchor each day, and an attempt to remove what the first three days had.
 #[test]
 fn records_are_kept_for_thirty_days() {
@@ -77,4 +80,15 @@ fn records_are_kept_for_thirty_days() {
     let row = TRAIL_ANCHORS.get(&machine.store, &node).unwrap().unwrap();
     assert_eq!(row.begins, head(3));
     assert_eq!(trim(5), Reply::Refused(Refusal::TrailTooYoung));
+    for (days, expected) in [
+        (SettingValue::Number(31), Reply::Done),
+        (
+            SettingValue::Number(32),
+            Reply::Refused(Refusal::TrailTooYoung),
+        ),
+        (SettingValue::Never, Reply::Refused(Refusal::TrailTooYoung)),
+    ] {
+        assert_eq!(set(machine, 1, Setting::AUDIT_DAYS, days), Reply::Done);
+        assert_eq!(trim(3), expected, "{days}");
+    }
 }

@@ -7,6 +7,7 @@
 mod approvals;
 mod audit_trails;
 mod closings;
+mod cluster_settings;
 mod datasets;
 mod destruction;
 mod downtime;
@@ -510,6 +511,7 @@ fn commands_are_readable_for_ever() {
         .chain(label_names::commands())
         .chain(destruction::commands())
         .chain(recovery::commands())
+        .chain(cluster_settings::commands())
         .chain(audit_trails::commands())
         .chain(named_keys::commands())
     {
@@ -640,6 +642,7 @@ fn replies_are_readable_for_ever() {
         .chain(label_names::refusals())
         .chain(destruction::refusals())
         .chain(recovery::refusals())
+        .chain([("bad cluster setting", Refusal::BadClusterSetting)])
         .chain(policies::refusals());
     let later = later.chain(named_keys::refusals());
     let later = later.chain(versions::refusals());
@@ -949,6 +952,7 @@ fn rows_are_readable_for_ever() {
     label_names::rows(&mut golden);
     destruction::rows(&mut golden);
     recovery::rows(&mut golden);
+    cluster_settings::rows(&mut golden);
     audit_trails::rows(&mut golden);
     named_keys::rows(&mut golden);
     policies::rows(&mut golden);

@@ -8,6 +8,7 @@ mod bootstrap;
 mod bucket_keys;
 mod certificates;
 mod closings;
+mod cluster_settings;
 mod conditional;
 mod copied_parts;
 mod copies;

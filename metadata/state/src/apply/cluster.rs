@@ -15,6 +15,7 @@ pub(in crate::apply) mod revoked_operators;
 mod ring_key;
 pub(crate) mod roles;
 mod server_removal;
+mod settings;
 pub(crate) mod slot_moves;
 
 use super::{ApplyResult, take_ids, was_issued};
@@ -151,6 +152,12 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         ClusterCommand::AddTokenKey { version, secret } => {
             ring_key::add_token_key(txn, *version, secret)
         }
+        ClusterCommand::SetSetting {
+            by,
+            name,
+            value,
+            in_files,
+        } => settings::set(txn, *by, name, *value, *in_files),
     }
 }
 

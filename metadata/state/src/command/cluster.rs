@@ -4,6 +4,7 @@ use super::PolicyCommand;
 use crate::tables::{LabelWord, SealedAccount};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use types::cluster_settings::SettingValue;
 use types::id::{BucketId, DiskId, GroupId, NodeId, TenantId};
 use types::label_catalogue::LabelEntry;
 use types::placement::{Disk, Epoch, Group, Slot};
@@ -271,6 +272,14 @@ pub enum ClusterCommand {
         version: u32,
         /// The key, sealed under that ring key.
         secret: Bytes,
+    },
+    /// Changes a setting of the cluster, or asks for that as one of two operators. Needs level 8.
+    SetSetting {
+        by: u64,
+        name: String,
+        value: SettingValue,
+        /// What the servers run with. The first value of the cluster is compared with it.
+        in_files: Option<SettingValue>,
     },
 }
 

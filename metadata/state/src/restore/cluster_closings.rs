@@ -1,13 +1,14 @@
-//! What the [access list](super::access_list) says about operators, named keys and the recovery key.
+//! What the [access list](super::access_list) says about operators, named keys, the recovery key and settings.
 
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    CERTIFICATE_TRUST, CERTIFICATES, CertificateRow, NAMED_KEYS, NamedKeyRow, RECOVERY, ROLES,
-    RoleRow, TrustRow,
+    CERTIFICATE_TRUST, CERTIFICATES, CLUSTER_SETTINGS, CertificateRow, NAMED_KEYS, NamedKeyRow,
+    RECOVERY, ROLES, RoleRow, TrustRow,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use types::cluster_settings::{Setting, SettingValues};
 use types::codec::is_default;
 use types::wire::certificates::{CertificateRole, KeyDigest};
 use types::wire::metadata::WallTime;
@@ -39,6 +40,8 @@ pub(super) struct NotedCluster {
     recovery_key: Option<RecoveryPublicKey>,
     #[serde(skip_serializing_if = "is_default")]
     retired_recovery_keys: Vec<RecoveryKeyId>,
+    #[serde(skip_serializing_if = "is_default")]
+    settings: SettingValues,
 }
 
 impl NotedCluster {
@@ -49,6 +52,7 @@ impl NotedCluster {
             trust_closed: CERTIFICATE_TRUST.get(rows, &())?.and_then(|row| row.closed),
             recovery_key: recovery.key,
             retired_recovery_keys: recovery.retired,
+            settings: CLUSTER_SETTINGS.get(rows, &())?.unwrap_or_default(),
             ..Self::default()
         };
         for row in NAMED_KEYS.entries(rows, &[]) {
@@ -101,6 +105,7 @@ impl NotedCluster {
                 );
             }
         }
+        tighten_settings(txn, &self.settings)?;
         self.restore_recovery_key(txn)
     }
 
@@ -121,6 +126,18 @@ impl NotedCluster {
         RECOVERY.put(txn, &(), &row);
         Ok(())
     }
+}
+
+/// Gives each setting its later value, unless the backup's is stricter.
+pub(super) fn tighten_settings(txn: &mut Txn<'_>, later: &SettingValues) -> Result<(), StoreError> {
+    for &setting in Setting::ALL {
+        if let Some(value) = later.get(setting) {
+            let mut values = CLUSTER_SETTINGS.get(txn, &())?.unwrap_or_default();
+            values.set(setting, setting.at_least(value, values.get(setting)));
+            CLUSTER_SETTINGS.put(txn, &(), &values);
+        }
+    }
+    Ok(())
 }
 
 /// Admits only the people who get a certificate from the restored server, and disables all named keys.

@@ -11,11 +11,12 @@ use crate::queries::policies::{policy_digest, provider_digests, role_digest};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    ACCESS_KEYS, AccessKeyRow, BUCKETS, NODES, NodeRow, ROLES, RoleRow, TWO_OPERATORS, USER_KEYS,
-    USERS, UserRow,
+    ACCESS_KEYS, AccessKeyRow, BUCKETS, CLUSTER_SETTINGS, NODES, NodeRow, ROLES, RoleRow,
+    TWO_OPERATORS, USER_KEYS, USERS, UserRow,
 };
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::wire::accounts::{AccessKeyInfo, AccessKeyState};
 use types::wire::admin::ServerRole;
 use types::wire::metadata::WallTime;
@@ -32,7 +33,7 @@ pub struct RestoredAccess {
     pub source: AccessSource,
     /// What may have been closed without the restore knowing.
     pub unknown: UnknownChanges,
-    /// Whether the audit was on after the backup.
+    /// Whether the cluster's settings have the audit on.
     pub audit: bool,
     /// The buckets that are not as in the backup, or are closed.
     pub buckets: Vec<RestoredBucket>,
@@ -91,7 +92,7 @@ pub(crate) fn restore_access(
     Ok(RestoredAccess {
         source,
         unknown: UnknownChanges::All,
-        audit: false,
+        audit: is_audited(txn)?,
         buckets: keep_buckets(txn, close)?,
     })
 }
@@ -109,6 +110,12 @@ fn restore_noted(
     if let Some(cluster) = &who.cluster {
         cluster.apply_to(txn)?;
     }
+    // The leader may have had the audit on by its file, which is lost.
+    if who.audit {
+        let mut audited = SettingValues::default();
+        audited.set(Setting::AUDIT, SettingValue::Flag(true));
+        cluster_closings::tighten_settings(txn, &audited)?;
+    }
     let notes = later.iter().filter_map(|list| {
         let (buckets, documents) = (list.who().buckets.as_ref()?, &list.documents);
         Some(BucketNotes { buckets, documents })
@@ -124,9 +131,14 @@ fn restore_noted(
     Ok(RestoredAccess {
         source: AccessSource::Noted(newest.wall),
         unknown,
-        audit: who.audit,
+        audit: is_audited(txn)?,
         buckets: restore_buckets(txn, &notes, sealer)?,
     })
+}
+
+fn is_audited(txn: &Txn<'_>) -> Result<bool, StoreError> {
+    let settings = CLUSTER_SETTINGS.get(txn, &())?.unwrap_or_default();
+    Ok(settings.get(Setting::AUDIT) == Some(SettingValue::Flag(true)))
 }
 
 /// Changes a backup's rows so that exactly those on a list have access.

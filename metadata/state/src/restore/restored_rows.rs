@@ -10,6 +10,7 @@
 //! approvals      are removed, since they may have been used; the rule that two operators approve stays
 //! access         goes to those who had it last, if storage servers know it (`access_list.rs`); otherwise to nobody
 //! buckets        keep the labels, settings and locks that they got since, or are closed (`bucket_closings.rs`)
+//! settings       have their later values, unless the backup's are stricter
 //! certificates   of storage servers and gateways are registered again when they are used; some were renewed since
 //! servers        all earlier metadata servers are out, and one new one is in
 //! recovery key   is the one that has opened the backup, if that is newer than the one in the rows

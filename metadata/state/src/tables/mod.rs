@@ -31,6 +31,7 @@ use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 use std::marker::PhantomData;
 use std::ops::Bound;
+use types::cluster_settings::SettingValues;
 use types::codec;
 use types::id::{
     BlobId, BucketId, ChunkId, DiskId, GroupId, LeaseId, NodeId, SessionId, TenantId, VersionId,
@@ -161,6 +162,8 @@ pub const RECOVERY: Table<(), RecoveryRow> = Table::new(0x2d, "recovery");
 pub const TOKEN_KEYS: Table<u32, TokenKeyRow> = Table::new(0x33, "token keys");
 /// What destructions have deleted, and where copies of it are, sealed: by the destruction's number and the target's place.
 pub const SEALED_TARGETS: Table<(u64, u32), Bytes> = Table::new(0x34, "sealed targets");
+/// The settings for which the cluster has a value.
+pub const CLUSTER_SETTINGS: Table<(), SettingValues> = Table::new(0x35, "cluster settings");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");

@@ -29,6 +29,7 @@ use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use types::cluster_settings::Setting;
 use types::wire::accounts::{AccessKeyState, Credential};
 use types::wire::metadata::WallTime;
 use types::wire::trail::{AuditKind, AuditRecord, AuditRow, shown_time};
@@ -51,12 +52,11 @@ pub(crate) struct ArchiveConfig {
     gateway: Url,
     bucket: BucketName,
     user: String,
-    lock_days: u64,
 }
 
 impl ArchiveConfig {
-    /// `url` names a gateway and a bucket. Files are locked for as long as records are kept.
-    pub(crate) fn new(url: &str, user: String, keep_days: Option<u64>) -> Result<Self> {
+    /// `url` names a gateway and a bucket.
+    pub(crate) fn new(url: &str, user: String) -> Result<Self> {
         let wrong =
             || format!("audit_archive is {url}; it must be like https://GATEWAY:9443/BUCKET");
         let gateway = Url::parse(url).with_context(wrong)?;
@@ -68,7 +68,6 @@ impl ArchiveConfig {
             bucket: bucket.try_into().with_context(wrong)?,
             gateway,
             user,
-            lock_days: keep_days.unwrap_or(DEFAULT_LOCK_DAYS).min(MAX_LOCK_DAYS),
         })
     }
 }
@@ -178,11 +177,15 @@ impl ArchiveSink {
         Ok(())
     }
 
-    /// Stores a locked file.
+    /// Stores a file, locked for as long as records are kept.
     async fn store(&self, gateway: &S3Endpoint, name: &str, file: Bytes) -> Result<()> {
         let bucket = self.config.bucket.as_str();
         let path = format!("{bucket}/{name}");
-        let until = shown_time(WallTime(wall_now().0 + self.config.lock_days * DAY_MS));
+        let settings = self.server.current_settings().await?;
+        let days = settings
+            .number(Setting::AUDIT_DAYS)
+            .unwrap_or(DEFAULT_LOCK_DAYS);
+        let until = shown_time(WallTime(wall_now().0 + days.min(MAX_LOCK_DAYS) * DAY_MS));
         let checksum = STANDARD.encode(Sha256::digest(&file));
         let headers = [
             ("x-amz-checksum-sha256", checksum.as_str()),
@@ -493,7 +496,7 @@ mod tests {
             ("https://node1:9443/audit/more", false),
             ("s3://audit", false),
         ] {
-            let config = ArchiveConfig::new(url, "auditor".to_owned(), None);
+            let config = ArchiveConfig::new(url, "auditor".to_owned());
             assert_eq!(config.is_ok(), is_taken, "{url}");
         }
     }

@@ -1,6 +1,6 @@
 //! Trails that are made by hand.
 
-use super::super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART};
+use super::super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART, SWITCHED};
 use super::*;
 use GapCause::{Damaged, Expired, NoLabels, NotHandedOver, Off, Restored};
 
@@ -221,4 +221,14 @@ fn expired_records_are_named() {
         read(&[1, 2], &own, &[trimmed]),
         (vec![41, 22], gaps, vec![])
     );
+}
+
+/// A call that was under way when the audit was turned off does not end the gap.
+#[test]
+fn a_gap_lasts_until_the_audit_is_turned_on() {
+    let trail = Trail::reading(&[])
+        .call(20, AUDIT_OFF, SWITCHED)
+        .call(21, "lookup", "")
+        .call(50, AUDIT_ON, SWITCHED);
+    assert_eq!(read(&[1], &trail, &[]).1, [(1, 20, Some(50), Off)]);
 }

@@ -220,3 +220,34 @@ async fn sessions_and_grants_of_groups_stay_ended() {
     let provider = (providers, "policy".to_owned());
     assert!(!POLICIES.contains(gateway.store(), &provider).unwrap());
 }
+
+/// A setting that was made stricter after the backup stays so. One that was weakened is as in the backup.
+#[tokio::test(start_paused = true)]
+async fn settings_are_not_weakened() {
+    use crate::cluster_settings::{set, value};
+    use types::cluster_settings::{Setting, SettingValue};
+    let mut gateway = gateway().await;
+    let cases = [
+        (Setting::RECLAIM_AFTER, 700, 900, 900),
+        (Setting::BACKUP_KEEP, 9, 8, 9),
+        (Setting::BACKUP_HOURS, 12, 6, 6),
+    ];
+    let machine = &gateway.server.memory_log().0;
+    for (setting, before, ..) in cases {
+        set(machine, 1, setting, SettingValue::Number(before));
+    }
+    let backup = gateway.back_up();
+    for (setting, _, after, _) in cases {
+        set(machine, 1, setting, SettingValue::Number(after));
+        assert_eq!(
+            set(machine, 2, setting, SettingValue::Number(after)),
+            Reply::Done
+        );
+    }
+    set(machine, 1, Setting::AUDIT, SettingValue::Flag(true));
+    assert!(gateway.restore(&backup).await.audit);
+    for (setting, .., expected) in cases {
+        let found = value(&gateway.server.memory_log().0, setting);
+        assert_eq!(found, Some(SettingValue::Number(expected)), "{setting}");
+    }
+}

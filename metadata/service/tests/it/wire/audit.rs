@@ -9,6 +9,7 @@ use rpc::{AddressResolver, Channel};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use strongroom_metadata::{RecordSelection, ServerConfig, TrailReading};
+use types::cluster_settings::{Setting, SettingValue};
 use types::wire::all_calls;
 use types::wire::calls::{CERTIFICATES_PATH, VersionedAllowlist};
 use types::wire::certificates::CertificateRole;
@@ -25,13 +26,14 @@ use types::wire::{
 use types::{Label, LabelCatalogue, NodeId, TenantId, codec};
 
 fn audited() -> World {
-    let service = ServerConfig::new(crate::fixture::profile());
+    let mut service = ServerConfig::new(crate::fixture::profile());
+    (service.other_settings).set(Setting::AUDIT, SettingValue::Flag(true));
     let world = World::start_all(service, &real_disks(), |_| {}, true);
     world.until_level(&operator(&world, None));
     world
 }
 
-async fn bucket(client: &Client, name: &str, at: u16) -> Bucket {
+pub(super) async fn bucket(client: &Client, name: &str, at: u16) -> Bucket {
     let new = NewBucket {
         tenant: TenantId::new(1),
         owner: "owner".into(),
@@ -60,7 +62,7 @@ fn refused(user: &str, label: Option<Label>, bucket: &str, object: &str) -> Refu
 }
 
 /// Calls one server with a certificate. Returns the status and the answer.
-fn call(world: &World, role: Role, server: NodeId, path: &str) -> (u16, Vec<u8>) {
+pub(super) fn call(world: &World, role: Role, server: NodeId, path: &str) -> (u16, Vec<u8>) {
     let nothing = codec::encode(&BTreeMap::<String, u8>::new());
     call_with(world, role, server, path, nothing)
 }

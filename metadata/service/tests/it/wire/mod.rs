@@ -8,6 +8,7 @@ mod approvals;
 mod audit;
 mod certificates;
 mod cleared;
+mod cluster_settings;
 mod destruction;
 mod downtime;
 mod enrolment;
@@ -40,8 +41,7 @@ use strongroom_metadata::replica_supervisor::{ReplicaState, StartReplica};
 use strongroom_metadata::server_secrets::{SecretsFile, ServerSecrets};
 use strongroom_metadata::store::{OpenOutcome, Store};
 use strongroom_metadata::{
-    AuditConfig, AuditMode, RegistrarConfig, Replica, ReplicaConfig, ReplicaSupervisor,
-    ServerConfig, feature_level,
+    RegistrarConfig, Replica, ReplicaConfig, ReplicaSupervisor, ServerConfig, feature_level,
 };
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -112,7 +112,7 @@ impl World {
         service: ServerConfig,
         disks: &LogDisk,
         tune: impl Fn(&mut NodeConfig),
-        is_audited: bool,
+        has_trails: bool,
     ) -> Self {
         let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
         let folder = TempDir::new().unwrap();
@@ -148,11 +148,9 @@ impl World {
                 registrar_config: Some(Arc::clone(&registrar_config)),
             };
             let (disks, log) = (Arc::clone(disks), own.join("log"));
-            let trail = is_audited.then(|| {
+            let trail = has_trails.then(|| {
                 std::fs::create_dir_all(own.join("audit")).unwrap();
-                let disk = disk::open(&own.join("audit"), EngineChoice::Auto).unwrap();
-                let (mode, keep_days) = (AuditMode::On, None);
-                (disk, AuditConfig { mode, keep_days })
+                disk::open(&own.join("audit"), EngineChoice::Auto).unwrap()
             });
             let start: StartReplica = Box::new(move || {
                 let trail = trail.clone();

@@ -1,6 +1,6 @@
 //! Two operators approve what one may not do alone: to create an access key at a label, to end this very rule, to
-//! change what names of labels mean that are in use, to let others read a bucket by giving it another label, and to
-//! replace the recovery key.
+//! change what names of labels mean that are in use, to let others read a bucket by giving it another label, to
+//! replace the recovery key, and to weaken a setting of the cluster.
 //!
 //! ```text
 //! requested --another operator approves--> approved --the key is created--> used
@@ -61,11 +61,7 @@ fn request(txn: &mut Txn<'_>, by: u64, subject: &ApprovalSubject, reason: &str) 
             let row = USERS.get(txn, user)?.ok_or(Refusal::NoSuchUser)?;
             Some(row.user.id)
         }
-        ApprovalSubject::OneOperator
-        | ApprovalSubject::NameLabels { .. }
-        | ApprovalSubject::Destroy { .. }
-        | ApprovalSubject::Relabel { .. }
-        | ApprovalSubject::RecoveryKey { .. } => None,
+        _ => None,
     };
     let now_ms = cluster_time_ms(txn)?;
     let (open, over): (Vec<_>, Vec<_>) = all(txn)?

@@ -9,13 +9,14 @@ use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
-use crate::tables::{CLOCK, TRAIL_ANCHORS, TRAIL_DAYS, TableKey, TrailAnchorRow};
+use crate::tables::{CLOCK, CLUSTER_SETTINGS, TRAIL_ANCHORS, TRAIL_DAYS, TableKey, TrailAnchorRow};
 use types::NodeId;
+use types::cluster_settings::{MIN_AUDIT_DAYS, Setting, SettingValue};
 use types::wire::metadata::WallTime;
 use types::wire::trail::TrailHead;
 
 /// Days for which every record is kept.
-pub const MIN_TRAIL_DAYS: u64 = 30;
+pub const MIN_TRAIL_DAYS: u64 = MIN_AUDIT_DAYS;
 /// Milliseconds of a day.
 pub const DAY_MS: u64 = 24 * 3_600_000;
 
@@ -56,7 +57,12 @@ pub(in crate::apply) fn anchor(
 /// Notes where a trail begins, if what was before is old enough.
 pub(in crate::apply) fn trim(txn: &mut Txn<'_>, node: NodeId, begins: TrailHead) -> ApplyResult {
     require_cluster_level(txn, feature_level::AUDIT_TRAILS)?;
-    let old = today(txn)?.checked_sub(MIN_TRAIL_DAYS);
+    let settings = CLUSTER_SETTINGS.get(txn, &())?.unwrap_or_default();
+    let old = match settings.get(Setting::AUDIT_DAYS) {
+        None => today(txn)?.checked_sub(MIN_TRAIL_DAYS),
+        Some(SettingValue::Number(days)) => today(txn)?.checked_sub(days),
+        Some(_) => None,
+    };
     let old = old.ok_or(Refusal::TrailTooYoung)?;
     let (mut is_old, mut passed) = (false, Vec::new());
     for row in TRAIL_DAYS.entries(txn, &node.bytes()) {

@@ -1,0 +1,74 @@
+//! Follows the setting `audit`, and writes into the trail when recording begins and ends.
+//!
+//! A server that starts with the audit off writes nothing until it has read the cluster's settings. It cannot answer a
+//! read before that, so reports show no gap for a server that joins an audited cluster.
+
+use super::CallAudit;
+use super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART, SWITCHED};
+use crate::server::{MetadataServer, lock};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use types::cluster_settings::Setting;
+use types::codec;
+use types::wire::trail::{AuditKind, AuditRecord};
+
+/// How often a server that gets no calls reads the cluster's settings.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+
+impl MetadataServer {
+    /// Whether this server records calls.
+    pub(crate) fn is_audited(&self) -> bool {
+        self.settings.is_on(Setting::AUDIT)
+    }
+
+    /// The audit, if calls are recorded. Records it first if that has changed.
+    pub(crate) async fn active_audit(&self) -> Option<&CallAudit> {
+        let audit = self.audit.get()?;
+        let (is_on, was_on) = {
+            let mut noted = lock(&audit.noted_on);
+            let (is_confirmed, is_on) = (self.settings.is_confirmed(), self.is_audited());
+            if !is_on && !is_confirmed {
+                return None;
+            }
+            (is_on, noted.replace(is_on))
+        };
+        let subject = match was_on {
+            Some(was_on) if was_on == is_on => return is_on.then_some(audit),
+            Some(_) => SWITCHED,
+            // A server that was never audited needs no file for a trail.
+            None if !is_on && audit.trail.head().records == 0 => return None,
+            None if audit.has_run => RESTART,
+            None => FIRST_START,
+        };
+        let record = AuditRecord {
+            time: self.log.wall_now(),
+            kind: AuditKind::Command,
+            call: if is_on { AUDIT_ON } else { AUDIT_OFF }.to_owned(),
+            caller: audit.own_name(),
+            subject: subject.to_owned(),
+            ..AuditRecord::default()
+        };
+        // A full disk does not stop the server from starting. It stops every call that must be recorded.
+        audit.trail.append_later(vec![codec::encode(&record)]).await;
+        is_on.then_some(audit)
+    }
+}
+
+pub(super) async fn follow_settings(
+    server: Arc<MetadataServer>,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let follow = async {
+        loop {
+            if let Err(error) = server.confirm_settings().await {
+                tracing::debug!(%error, "the settings of the cluster are read later");
+            }
+            tokio::time::sleep(FOLLOW_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = follow => {}
+        _ = stopped.wait_for(|stop| *stop) => {}
+    }
+}

@@ -1,0 +1,216 @@
+//! The settings that this server runs with, and how operators change those of the cluster.
+//!
+//! Every linearizable read also reads the cluster's row. So a server knows of a change before it answers anything from
+//! rows that contain the change. `types::cluster_settings` says how the row and the server's file combine.
+
+use crate::peer_calls::SETTINGS_PATH;
+use crate::registrar::Registrar;
+use crate::registrar::bootstrap::BootstrapError;
+use crate::server::{MetadataServer, ServerConfig, lock, unexpected_reply};
+use futures::future::join_all;
+use metadata_state::command::{ClusterCommand, Command};
+use metadata_state::feature_level;
+use metadata_state::reply::Reply;
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{CLUSTER_SETTINGS, GROUPS};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use types::cluster_settings::{
+    Setting, SettingChange, SettingValue, SettingValues, SettingsReport,
+};
+use types::wire::metadata::MetadataError;
+use types::{NodeId, Profile, codec};
+
+/// How long another server may take to confirm that it has the cluster's values.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A server's file, and the cluster's values as the server has last read them.
+pub struct KnownSettings {
+    file: SettingValues,
+    cluster: Mutex<SettingValues>,
+    /// False until the first linearizable read. The rows that a server starts with may be old.
+    is_confirmed: AtomicBool,
+}
+
+impl KnownSettings {
+    pub(crate) fn new(config: &ServerConfig) -> Self {
+        let mut file = config.other_settings.clone();
+        let seconds = |delay: Duration| SettingValue::Number(delay.as_secs());
+        let profile = SettingValue::Profile(config.default_profile);
+        file.set(Setting::PROFILE, profile);
+        file.set(Setting::RECLAIM_AFTER, seconds(config.reclaim_after));
+        file.set(Setting::ABANDONED_AFTER, seconds(config.abandoned_after));
+        Self {
+            file,
+            cluster: Mutex::default(),
+            is_confirmed: AtomicBool::new(false),
+        }
+    }
+
+    pub fn is_on(&self, setting: Setting) -> bool {
+        self.in_force(setting) == Some(SettingValue::Flag(true))
+    }
+
+    /// `None` means never.
+    pub fn number(&self, setting: Setting) -> Option<u64> {
+        match self.in_force(setting)? {
+            SettingValue::Number(number) => Some(number),
+            _ => None,
+        }
+    }
+
+    /// A setting that counts seconds, in milliseconds.
+    pub(crate) fn millis(&self, setting: Setting) -> u64 {
+        let seconds = self.number(setting).unwrap_or(u64::MAX);
+        seconds.saturating_mul(1000)
+    }
+
+    pub(crate) fn profile(&self) -> Profile {
+        match self.in_force(Setting::PROFILE) {
+            Some(SettingValue::Profile(profile)) => profile,
+            other => unreachable!("every server has a profile, and this one has {other:?}"),
+        }
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Acquire)
+    }
+
+    /// Takes the values in the rows that the server starts with, unless a read has been faster.
+    pub(crate) fn assume(&self, store: &Store) {
+        let mut cluster = lock(&self.cluster);
+        if let (false, Ok(Some(values))) = (self.is_confirmed(), CLUSTER_SETTINGS.get(store, &())) {
+            *cluster = values;
+        }
+    }
+
+    /// Takes the values during a linearizable read. No batch is applied then, so old values never replace newer ones.
+    pub(crate) fn confirm(&self, store: &Store) -> Result<(), StoreError> {
+        let values = CLUSTER_SETTINGS.get(store, &())?.unwrap_or_default();
+        let mut cluster = lock(&self.cluster);
+        *cluster = values;
+        self.is_confirmed.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    pub(crate) fn in_force(&self, setting: Setting) -> Option<SettingValue> {
+        setting.in_force(&lock(&self.cluster), &self.file)
+    }
+}
+
+impl MetadataServer {
+    /// The settings as of the last read. Nothing may be removed by them, since they may be old.
+    pub fn known_settings(&self) -> &KnownSettings {
+        &self.settings
+    }
+
+    /// The settings with every change that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// When there is no quorum.
+    pub async fn current_settings(&self) -> Result<&KnownSettings, MetadataError> {
+        self.read(|_| Ok(())).await?;
+        Ok(&self.settings)
+    }
+
+    /// Brings this server up to date, and returns the values in its file.
+    pub(crate) async fn confirm_settings(&self) -> Result<SettingValues, MetadataError> {
+        let file = self.current_settings().await?.file.clone();
+        self.active_audit().await;
+        Ok(file)
+    }
+
+    /// New buckets get a profile only if it has groups. A cluster without any gets them from `group create`.
+    async fn prepare_profile(&self, profile: Profile) -> Result<(), MetadataError> {
+        let has_groups = self.read(|store| Ok(GROUPS.scan(store, &[]).next().is_some()));
+        if !has_groups.await? {
+            return Ok(());
+        }
+        let created = self.create_groups(profile).await;
+        created.map_err(|error| match error {
+            BootstrapError::Service(error) => error,
+            error => MetadataError::DisksUnchanged(format!("{profile} does not fit them: {error}")),
+        })
+    }
+}
+
+impl Registrar {
+    /// The cluster's settings. Every member that answers has them afterwards.
+    ///
+    /// # Errors
+    /// When there is no quorum.
+    pub async fn settings_report(&self) -> Result<SettingsReport, MetadataError> {
+        let server = self.server();
+        let level = server.read(feature_level::of_cluster).await?;
+        let cluster = lock(&server.settings.cluster).clone();
+        let members = self.node().members().into_iter();
+        let files = members.map(|member| async move {
+            (
+                member.node,
+                self.file_of(member.node, &member.address).await,
+            )
+        });
+        Ok(SettingsReport {
+            level,
+            cluster,
+            files: join_all(files).await.into_iter().collect(),
+        })
+    }
+
+    /// Changes a setting for an operator, or asks for that as one of two.
+    ///
+    /// # Errors
+    /// When the name or the value is wrong, the feature level is too low, or there is no quorum.
+    pub async fn change_setting(
+        &self,
+        by: u64,
+        name: String,
+        text: &str,
+    ) -> Result<SettingChange, MetadataError> {
+        let parsed = name
+            .parse()
+            .and_then(|it: Setting| Ok((it, it.parse(text)?)));
+        let (setting, value) =
+            parsed.map_err(|error| MetadataError::Malformed(error.to_string()))?;
+        let (server, report) = (self.server(), self.settings_report().await?);
+        // A server of an earlier build could no longer read the log.
+        if report.level < setting.level {
+            return Err(MetadataError::LevelTooLow(setting.level));
+        }
+        if setting == Setting::AUDIT && server.audit.get().is_none() {
+            let text = "this server was started without a folder for the audit trail";
+            return Err(MetadataError::MembersUnchanged(text.to_owned()));
+        }
+        if let SettingValue::Profile(profile) = value {
+            server.prepare_profile(profile).await?;
+        }
+        let set = ClusterCommand::SetSetting {
+            by,
+            name,
+            value,
+            in_files: report.present(setting),
+        };
+        match server.propose(Command::Cluster(set)).await? {
+            Reply::Done => {
+                tracing::warn!(operator = by, %setting, %value, "a setting of the cluster was changed");
+                server.confirm_settings().await?;
+                Ok(SettingChange::Done)
+            }
+            Reply::Ids { first: request, .. } => {
+                tracing::warn!(operator = by, %setting, %value, "an operator asks to weaken a setting");
+                Ok(SettingChange::Waiting { request })
+            }
+            _ => Err(unexpected_reply()),
+        }
+    }
+
+    async fn file_of(&self, member: NodeId, address: &str) -> Option<SettingValues> {
+        if member == self.node().id() {
+            return Some(self.server().settings.file.clone());
+        }
+        let peer = self.node().channel_to(member, address)?;
+        let answer = peer.call(SETTINGS_PATH, codec::encode(&()), PEER_TIMEOUT);
+        codec::decode(&answer.await.ok()?).ok()
+    }
+}
