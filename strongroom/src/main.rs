@@ -95,6 +95,8 @@ enum Command {
     Token(command::token::Options),
     /// List, remove, admit and revoke servers
     Server(command::server::Options),
+    /// Show and change the settings that are equal on all metadata servers, such as the audit
+    Settings(command::settings::Options),
     /// Make the certificate of a server, an operator or a monitor
     Certificate(command::certificate::Options),
     /// Verify the audit trail, and show who has read or changed what
@@ -174,6 +176,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Metadata(options) => command::metadata::run(options),
         Command::Token(options) => command::token::run(options),
         Command::Server(options) => command::server::run(options),
+        Command::Settings(options) => command::settings::run(options),
         Command::Storage(options) => role::storage::run(options),
         Command::Gateway(options) => role::gateway::run(options),
         Command::Certificate(options) => command::certificate::run(options),

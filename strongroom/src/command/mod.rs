@@ -39,6 +39,7 @@ mod restore_steps;
 pub(crate) mod root_key;
 pub(crate) mod scrub;
 pub(crate) mod server;
+pub(crate) mod settings;
 mod signed_text;
 pub(crate) mod status;
 pub(crate) mod support;

@@ -10,7 +10,7 @@
 use super::destruction::DestructionTarget;
 use super::recovery::RecoveryPublicKey;
 use super::service::service;
-use crate::cluster_settings::SettingValue;
+use crate::cluster_settings::{SettingChange, SettingValue, SettingsReport};
 use crate::id::BucketId;
 use crate::label::Label;
 use serde::{Deserialize, Serialize};
@@ -97,5 +97,11 @@ service! {
         /// Approves a request. Returns whether two different operators have approved it now.
         #[call(Idempotent, by: Operator, audit: Approval, scope: none)]
         fn approve_request(number: u64) -> bool;
+        /// The settings of the cluster. Every metadata server that answers the leader has them afterwards.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn cluster_settings() -> SettingsReport;
+        /// Changes a setting of the cluster, or asks for that as one of two operators.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn set_cluster_setting(name: String, value: String) -> SettingChange;
     }
 }

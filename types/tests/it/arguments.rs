@@ -271,6 +271,8 @@ fn member_calls(line: &Line) {
         label: super::label(),
     }));
     send(line.approve_request(7));
+    send(line.cluster_settings());
+    send(line.set_cluster_setting("audit".into(), "true".into()));
     send(line.labels());
     send(line.review_labels(super::label_catalogue::entries_of_each_kind()));
     send(line.load_labels(super::label_catalogue::entries_of_each_kind()));

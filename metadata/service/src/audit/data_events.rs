@@ -7,6 +7,7 @@ use metadata_state::queries::versions::find_object;
 use metadata_state::tables::DESTRUCTIONS;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use types::wire::approval_calls::set_cluster_setting;
 use types::wire::destruction::DestructionTarget;
 use types::wire::destruction_calls::{cancel_destruction, destroy};
 use types::wire::label_calls::relabel;
@@ -82,6 +83,17 @@ impl MetadataServer {
             copy_part::PATH => {
                 let part = decode::<copy_part::Arguments>(body)?.request;
                 name_range(subjects, Some((part.first.get(), part.length.get())));
+                return Ok(());
+            }
+            set_cluster_setting::PATH => {
+                let set_cluster_setting::Arguments { name, value } = decode(body)?;
+                let present = name.parse().ok().and_then(|it| self.settings.in_force(it));
+                first.text = match present.map(|it| it.to_string()).filter(|it| *it != value) {
+                    Some(present) => {
+                        format!("changes the setting {name} from {present} to {value}")
+                    }
+                    None => format!("sets {name} to {value}"),
+                };
                 return Ok(());
             }
             rotate_key::PATH => {

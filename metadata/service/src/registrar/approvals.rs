@@ -8,6 +8,7 @@ use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{APPROVALS, CLOCK, TWO_OPERATORS};
+use types::cluster_settings::{SettingChange, SettingsReport};
 use types::wire::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
 use types::wire::metadata::MetadataError;
 
@@ -16,6 +17,20 @@ types::approval_calls!(answered by CallingOperator);
 impl CallingOperator {
     async fn key_rule(&self) -> Result<KeyRule, MetadataError> {
         self.registrar.server.read(read_rule).await
+    }
+
+    async fn cluster_settings(&self) -> Result<SettingsReport, MetadataError> {
+        self.registrar.settings_report().await
+    }
+
+    async fn set_cluster_setting(
+        &self,
+        name: String,
+        value: String,
+    ) -> Result<SettingChange, MetadataError> {
+        self.registrar
+            .change_setting(self.number, name, &value)
+            .await
     }
 
     async fn decide(&self, command: ApprovalCommand) -> Result<Reply, MetadataError> {

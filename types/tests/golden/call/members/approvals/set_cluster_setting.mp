@@ -1,0 +1,1 @@
+‚¤name¥audit¥value¤true
