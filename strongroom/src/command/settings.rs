@@ -1,8 +1,7 @@
 //! `strongroom settings`: shows and changes the settings that are equal on all metadata servers.
 
 use super::{write_json, write_line};
-use crate::command::client::admin_client::Target;
-use crate::command::client::metadata_client::ask_metadata;
+use crate::command::client::cluster::Cluster;
 use crate::command::output::display::table;
 use anyhow::{Context, Result};
 use clap::error::ErrorKind;
@@ -18,7 +17,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Option<Action>,
     #[command(flatten)]
-    target: Target,
+    cluster: Cluster,
 }
 
 #[derive(clap::Subcommand)]
@@ -34,16 +33,16 @@ enum Action {
 
 pub(crate) fn run(options: Options) -> Result<()> {
     match options.action {
-        None => show(&options.target),
+        None => show(&options.cluster),
         Some(Action::Set { name, value }) => match name.parse(&value) {
-            Ok(value) => set(&options.target, name, value),
+            Ok(value) => set(&options.cluster, name, value),
             Err(error) => clap::Error::raw(ErrorKind::InvalidValue, format!("{error}\n")).exit(),
         },
     }
 }
 
-fn show(target: &Target) -> Result<()> {
-    let (report, rule) = ask_metadata(target, async |servers: &RemoteMetadata| {
+fn show(cluster: &Cluster) -> Result<()> {
+    let (report, rule) = cluster.ask(async |servers: &RemoteMetadata| {
         let report = servers.cluster_settings().await;
         let report = report.context("asking for the settings")?;
         Ok((
@@ -52,7 +51,7 @@ fn show(target: &Target) -> Result<()> {
         ))
     })?;
     let requests = rule.requests.iter().filter_map(weakening);
-    if target.json {
+    if cluster.json {
         let of_setting = |it: &Setting| (it.name.to_owned(), setting_json(&report, *it));
         let settings: serde_json::Map<_, _> = Setting::ALL.iter().map(of_setting).collect();
         let requests = requests.map(|(by, name, value)| {
@@ -90,8 +89,8 @@ fn show(target: &Target) -> Result<()> {
         .try_for_each(|note| write_line(note))
 }
 
-fn set(target: &Target, setting: Setting, value: SettingValue) -> Result<()> {
-    let (change, report) = ask_metadata(target, async |servers: &RemoteMetadata| {
+fn set(cluster: &Cluster, setting: Setting, value: SettingValue) -> Result<()> {
+    let (change, report) = cluster.ask(async |servers: &RemoteMetadata| {
         let change = servers.set_cluster_setting(setting.to_string(), value.to_string());
         let change = change.await.with_context(|| format!("setting {setting}"))?;
         // This also brings every server up to date that answers.
@@ -102,7 +101,7 @@ fn set(target: &Target, setting: Setting, value: SettingValue) -> Result<()> {
         ))
     })?;
     let is_waiting = change != SettingChange::Done;
-    if target.json {
+    if cluster.json {
         let mut shown = setting_json(&report, setting);
         shown["waiting"] = is_waiting.into();
         shown["unconfirmed"] = json!(unconfirmed(&report));

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
+use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::host_address::is_host_name;
 use types::wire::admin::{ServerRole, is_rack_name};
 use types::{HostAddress, Profile};
@@ -23,7 +24,10 @@ pub(in crate::command) const ROLES: [ServerRole; 3] = [
 /// A cluster as its operator wants it.
 #[derive(Debug)]
 pub(in crate::command) struct ClusterDescription {
+    /// The profile of a new cluster.
     pub(in crate::command) profile: Profile,
+    /// Only the settings that the file names.
+    pub(super) settings: SettingValues,
     pub(in crate::command) machines: Vec<Machine>,
     pub(in crate::command) commands: CommandTemplates,
     /// What is allowed, but probably not meant.
@@ -167,15 +171,11 @@ impl ClusterDescription {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let (mut reader, root) = TomlReader::new(text);
         let root = root.get_ref();
-        reader.only(root, &["profile", "commands", "servers"]);
-        let profile = reader.string(root, "profile");
-        let profile = match profile.map(|text| (text.line, text.value.parse::<Profile>())) {
-            None => "4+2".parse().ok(),
-            Some((_, Ok(profile))) => Some(profile),
-            Some((line, Err(error))) => {
-                reader.mistake(line, format!("profile: {error}"));
-                None
-            }
+        reader.only(root, &["profile", "settings", "commands", "servers"]);
+        let settings = super::settings::read(&mut reader, root);
+        let profile = match settings.get(Setting::PROFILE) {
+            Some(SettingValue::Profile(profile)) => Some(profile),
+            _ => "4+2".parse().ok(),
         };
         let commands = read_commands(&mut reader, root);
         let mut machines = Vec::new();
@@ -201,6 +201,7 @@ impl ClusterDescription {
         match profile {
             Some(profile) if mistakes.is_empty() => Ok(Self {
                 profile,
+                settings,
                 commands,
                 warnings: warnings(profile, &machines),
                 machines,

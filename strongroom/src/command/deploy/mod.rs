@@ -13,6 +13,7 @@ pub(super) mod perform;
 mod plan;
 mod remote;
 mod restore;
+mod settings;
 mod state;
 mod steps;
 mod toml_reader;

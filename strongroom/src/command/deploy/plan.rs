@@ -4,6 +4,7 @@
 //! no cluster yet       init, operator's files, then as below
 //! a server is missing  token, join, disks, start; a metadata server becomes a member
 //! a disk is missing    configuration, admit, restart, rebalance
+//! another setting      settings set
 //! `drain`              disk drain, disk remove once it is empty
 //! `leaving`            as above for all its disks, then server rm
 //! another certificate  copied to the gateway, which reads it by itself
@@ -12,8 +13,10 @@
 //! What the file does not name is never touched: a lost line must not cost a server. Such servers are only reported.
 
 use super::description::{ClusterDescription, CommandTemplates, Machine, ROLES, ports};
+use super::settings;
 use super::state::{ClusterState, KnownDisk, KnownServer};
 use super::steps::{Action, Input, NUMBER, Step, quoted};
+use metadata::feature_level;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use types::wire::admin::ServerRole;
@@ -61,6 +64,11 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
         }
     }
     planner.set_admin(wanted, state);
+    let of_new_cluster = settings::empty_report(feature_level::KNOWN);
+    let report = state.settings.as_ref().unwrap_or(&of_new_cluster);
+    let (steps, notes) = settings::plan(&wanted.settings, report);
+    planner.plan.steps.extend(steps);
+    planner.plan.notes.extend(notes);
     if !has_groups {
         planner.here("the data is laid out over all disks", &["group", "create"]);
     } else if slots_move {

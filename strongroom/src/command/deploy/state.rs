@@ -12,8 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_rustls::TlsConnector;
-use types::wire::AdminService;
+use types::cluster_settings::SettingsReport;
 use types::wire::admin::ServerRole;
+use types::wire::metadata::MetadataError;
+use types::wire::{AdminService, Approvals};
 use types::{DiskId, HostAddress, NodeId};
 
 /// How long a gateway may take to show its certificate.
@@ -26,6 +28,8 @@ pub(super) struct ClusterState {
     /// The metadata servers that are members.
     pub(super) members: BTreeSet<NodeId>,
     pub(super) disks: Vec<KnownDisk>,
+    /// `None`: there is no cluster yet.
+    pub(super) settings: Option<SettingsReport>,
     /// The admin addresses in the operator's profile.
     pub(super) admin: Vec<HostAddress>,
     /// Machines whose gateway shows another certificate than the file names.
@@ -74,18 +78,24 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
     if !target.file().exists() {
         return Ok(None);
     }
-    let (servers, members, slots) = target.ask(async |servers: &RemoteMetadata| {
+    let (servers, members, slots, settings) = target.ask(async |servers: &RemoteMetadata| {
         let all = AdminService::servers(servers).await;
         let all = all.context("asking for the servers")?;
         let members = servers.members().await;
         let members = members.context("asking for the metadata servers")?;
         let slots = AdminService::slots(servers).await;
-        Ok((all, members, slots.context("asking for the disks")?))
+        let slots = slots.context("asking for the disks")?;
+        let settings = match servers.cluster_settings().await {
+            Err(MetadataError::NoSuchCall) => super::settings::empty_report(0),
+            report => report.context("asking for the settings")?,
+        };
+        Ok((all, members, slots, settings))
     })?;
     let folders = folders(target);
     let mut state = ClusterState {
         members: members.iter().map(|member| member.node).collect(),
         admin: target.connection_file()?.admin,
+        settings: Some(settings),
         ..ClusterState::default()
     };
     for server in servers.into_iter().filter(|server| !server.removed) {

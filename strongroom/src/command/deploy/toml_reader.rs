@@ -96,6 +96,23 @@ impl<'a> TomlReader<'a> {
         }
     }
 
+    /// A text, a whole number or a flag, as a command line would have it.
+    pub(super) fn scalar(&mut self, table: &DeTable<'_>, key: &str) -> Option<Lined<String>> {
+        let entry = table.get(key)?;
+        let value = match entry.get_ref() {
+            DeValue::String(text) => text.to_string(),
+            DeValue::Boolean(flag) => flag.to_string(),
+            DeValue::Integer(number) => u64::from_str_radix(number.as_str(), number.radix())
+                .map_or_else(|_| number.to_string(), |number| number.to_string()),
+            _ => {
+                self.wrong_type(key, entry, "a text, a whole number, true or false");
+                return None;
+            }
+        };
+        let line = self.line(entry.span());
+        Some(Lined { line, value })
+    }
+
     /// A list of texts. Empty if the key is missing.
     pub(super) fn strings(&mut self, table: &DeTable<'_>, key: &str) -> Vec<Lined<String>> {
         let Some(value) = table.get(key) else {
