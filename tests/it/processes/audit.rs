@@ -1,6 +1,7 @@
 //! The audit trail: who read what, proven.
 
 mod readers;
+mod switch;
 
 use super::metadata::client_of;
 use super::{SOON, content};
@@ -52,10 +53,15 @@ fn has(rows: &[Value], fields: &[(&str, &str)]) -> bool {
 /// A gateway's refusals are recorded, with what is known of the sender: nothing but the key that it names if the
 /// signature is wrong. The owner of a bucket that is hidden from a user can see who has looked for it.
 /// Method: a wrong secret, a request without a signature, an object that a policy closes, and a bucket with a label above
-/// the user's.
+/// the user's. The audit is turned on and off by command.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_requests_are_recorded() {
-    let cluster = Joined::start_on("joined-audit-refused", AUDITED, 1, 1, 1).unwrap();
+    let unaudited = Machines {
+        keys: &["log_file_mib = 1"],
+        ..AUDITED
+    };
+    let cluster = Joined::start_on("joined-audit-refused", unaudited, 1, 1, 1).unwrap();
+    (cluster.command(&["settings", "set", "audit", "true"])).unwrap();
     let keys = cluster.credentials().unwrap();
     let client = client_of(&cluster, &cluster.gateway);
     make_bucket(&client, BUCKET).await;
@@ -152,6 +158,7 @@ async fn refused_requests_are_recorded() {
         assert!(has(&of_key, &wrong), "{of_key:#?}");
         let of_missing = report(&cluster, &["--dataset", "missing"]);
         assert_eq!(of_missing, [] as [Value; 0], "it exists for nobody");
+        switch::two_operators_turn_it_off(&cluster);
     });
 }
 

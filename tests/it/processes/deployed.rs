@@ -107,7 +107,9 @@ fn a_file_makes_a_cluster_and_changes_it() {
     );
     let d = machine(&hall, "d", address(&hosts, "d"), r#""storage""#, "");
     let c = machine(&hall, "c", address(&hosts, "c"), r#""storage""#, "");
-    let file = hall.describe(&[&*a, &leaving, &c, &d].concat());
+    let file = hall.describe(&[&*a, &leaving, &c, &d, "[settings]\nbackup_keep = 9\n"].concat());
+    let plan = hall.run(&["deploy", "plan", &file]);
+    assert!(plan.contains("settings set backup_keep 9"), "{plan}");
     wait_until("d takes the place of b", MOVED, || {
         hall.run(&["deploy", "apply", &file]);
         hall.run(&["deploy", "plan", &file]) == "the cluster is as the file says\n"
