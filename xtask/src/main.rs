@@ -12,7 +12,7 @@ mod conda;
 mod console;
 mod corpus;
 mod debian;
-mod expression;
+mod deny;
 mod faults;
 mod features;
 mod fips;
@@ -23,7 +23,6 @@ mod install;
 mod many;
 mod monitoring;
 mod npm;
-mod policy;
 mod programs;
 mod python;
 mod python_lint;
@@ -152,7 +151,7 @@ enum Command {
     Fips,
     /// Install the Python package with PyTorch and other libraries, and test it with them
     Python,
-    /// Check all packages against deny.toml, offline
+    /// Check all packages against deny.toml and the database of advisories, which it downloads
     Deny,
     /// Pack the sources of downloaded crates into WebDataset shards
     Corpus {
@@ -223,7 +222,7 @@ fn main() -> ExitCode {
         Command::RootKeys => root_keys::test(),
         Command::Fips => fips::test(),
         Command::Python => python_package::extras(),
-        Command::Deny => policy::check(),
+        Command::Deny => deny::everything(),
         Command::Corpus { out } => corpus::command(out),
         Command::Train => suite::train(),
     };

@@ -12,7 +12,7 @@ use crate::run::{self, cargo};
 use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{
-    bench, clients, console, features, fips, full_disk, fuzz, policy, python_lint, python_package,
+    bench, clients, console, deny, features, fips, full_disk, fuzz, python_lint, python_package,
     root_keys, training,
 };
 use anyhow::{Context, Result};
@@ -72,7 +72,6 @@ fn steps(report: &Report, all: bool) -> Result<()> {
     report.go_on(report.step("format", || {
         run::run(Command::new("cargo").args(["fmt", "--all", "--check"]))
     }));
-    report.go_on(report.step("deny.toml", policy::check));
     let python = thread::scope(|scope| {
         // These mostly wait for downloads, so they run beside the compiler.
         let prepared = scope.spawn(|| prepare(report, &workspace));
@@ -92,6 +91,7 @@ fn steps(report: &Report, all: bool) -> Result<()> {
 
 /// Checks what needs no build, and installs the Python environment. `None`: that failed.
 fn prepare(report: &Report, workspace: &Workspace) -> Option<Python> {
+    report.go_on(report.step("deny.toml", || deny::rules(workspace)));
     report.go_on(report.step("features", || features::check(workspace)));
     report.go_on(report.step("Python lint", || python_lint::check(workspace)));
     report.go_on(report.step("JavaScript lint", || console::lint(workspace)));
@@ -206,6 +206,7 @@ fn clients(report: &Report, workspace: &Workspace, python: Option<&Python>) {
 
 /// Runs what a commit hardly ever breaks.
 fn rarely_broken(report: &Report, workspace: &Workspace, python: Option<&Python>) {
+    report.go_on(report.step("advisories", || deny::advisories(workspace)));
     if has_nextest() {
         let mut planted = cargo("test");
         features::select(&mut planted, &[SIMULATION]).args([

@@ -21,10 +21,6 @@ pub(crate) struct Package {
     id: String,
     pub(crate) name: String,
     pub(crate) version: String,
-    /// An SPDX expression.
-    pub(crate) license: Option<String>,
-    /// The registry; `None` for our own packages.
-    pub(crate) source: Option<String>,
     manifest_path: PathBuf,
 }
 
@@ -40,24 +36,6 @@ impl Workspace {
     pub(crate) fn read() -> Result<Self> {
         let output = run_cargo(&["metadata", "--format-version", "1"])?;
         serde_json::from_slice(&output).context("reading the output of cargo metadata")
-    }
-
-    /// All packages that are built for any of `targets`, including tests and our own packages. `cargo metadata` alone
-    /// would include optional packages that nothing enables.
-    pub(crate) fn used(&self, targets: &[String]) -> Result<Vec<&Package>> {
-        let mut used = BTreeSet::new();
-        for target in targets {
-            for line in tree(&["--workspace", "--target", target], "{p}")? {
-                // Such as `bytes v1.12.0 (proc-macro)`.
-                if let Some((name, rest)) = line.split_once(" v") {
-                    let version = rest.split(' ').next().unwrap_or(rest);
-                    used.insert((name.to_owned(), version.to_owned()));
-                }
-            }
-        }
-        let is_used =
-            |package: &&Package| used.contains(&(package.name.clone(), package.version.clone()));
-        Ok(self.packages.iter().filter(is_used).collect())
     }
 
     pub(crate) fn members(&self) -> impl Iterator<Item = &Package> {
