@@ -1,5 +1,15 @@
 //! Queries of URLs, and percent-encoding.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+/// Everything except the unreserved characters of RFC 3986.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
+const ENCODED_IN_PATHS: &AsciiSet = &ENCODED.remove(b'/');
+
 /// The parameters of a query, decoded like a form: a plus is a space. Sorted by name, as signatures need them.
 #[derive(Debug, Default)]
 pub(crate) struct Query(Vec<(String, String)>);
@@ -43,41 +53,22 @@ impl Query {
 
 /// Undoes percent-encoding. Malformed sequences stay as they are.
 pub(crate) fn percent_decode(text: &str) -> String {
-    String::from_utf8_lossy(&percent_decode_bytes(text)).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// Like [`percent_decode`], for bytes that need not be UTF-8.
 pub(crate) fn percent_decode_bytes(text: &str) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&first, after)) = rest.split_first() {
-        let digits = (first == b'%').then(|| after.get(..2)).flatten();
-        match digits.and_then(|digits| hex::decode(digits).ok()) {
-            Some(byte) => {
-                bytes.extend(byte);
-                rest = &after[2..];
-            }
-            None => {
-                bytes.push(first);
-                rest = after;
-            }
-        }
-    }
-    bytes
+    percent_decode_str(text).collect()
 }
 
-/// Percent-encodes everything except the unreserved characters of RFC 3986 and those in `also`.
-pub(crate) fn percent_encode(text: &str, also: &str) -> String {
-    let mut encoded = String::with_capacity(text.len() + 16);
-    for byte in text.bytes() {
-        let c = char::from(byte);
-        if c.is_ascii_alphanumeric() || "-_.~".contains(c) || also.contains(c) {
-            encoded.push(c);
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
+/// Encodes a text for a query, or for one segment of a path.
+pub fn percent_encode(text: &str) -> String {
+    utf8_percent_encode(text, ENCODED).to_string()
+}
+
+/// Like [`percent_encode`], but slashes stay.
+pub(crate) fn percent_encode_path(text: &str) -> String {
+    utf8_percent_encode(text, ENCODED_IN_PATHS).to_string()
 }
 
 #[cfg(test)]
@@ -93,10 +84,10 @@ mod tests {
             ("a/b c", "a%2Fb%20c"),
             ("ä%2F+", "%C3%A4%252F%2B"),
         ] {
-            assert_eq!(percent_encode(text, ""), encoded);
+            assert_eq!(percent_encode(text), encoded);
             assert_eq!(percent_decode(encoded), text);
         }
-        assert_eq!(percent_encode("a/b c", "/"), "a/b%20c");
+        assert_eq!(percent_encode_path("a/b c"), "a/b%20c");
         for malformed in ["%", "%4", "%zz", "100%"] {
             assert_eq!(percent_decode(malformed), malformed);
         }

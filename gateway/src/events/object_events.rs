@@ -12,7 +12,7 @@ use super::rules::{NotificationRule, NotificationRules, unknown_target};
 use super::source::EventSource;
 use super::{EventConfig, EventTargets};
 use crate::iso_date::iso_date;
-use crate::query::percent_encode;
+use crate::query::percent_encode_path;
 use client::Client;
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use serde_json::{Value, json};
@@ -219,7 +219,7 @@ impl Reporter {
     fn record(&self, name: &str, id: &str, sequencer: &str, change: ObjectChange<'_>) -> Value {
         let mut object = json!({
             // As in a form: a space is a plus, and a plus is `%2B`.
-            "key": percent_encode(&self.key, "/ ").replace(' ', "+"),
+            "key": percent_encode_path(&self.key).replace("%20", "+"),
             "sequencer": sequencer,
         });
         if let ObjectChange::Created(_, state) = change {

@@ -101,7 +101,7 @@ impl Session {
         Ok(vec![
             text(parameter, holder),
             text("PolicyName", name),
-            text("PolicyDocument", percent_encode(&found.document, "")),
+            text("PolicyDocument", percent_encode(&found.document)),
         ])
     }
 

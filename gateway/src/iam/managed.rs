@@ -113,7 +113,7 @@ impl Session {
             return Err(IamError::no_such("policy version"));
         }
         let mut version = describe_version(&policy);
-        version.push(text("Document", percent_encode(&policy.document, "")));
+        version.push(text("Document", percent_encode(&policy.document)));
         Ok(vec![elements("PolicyVersion", version)])
     }
 

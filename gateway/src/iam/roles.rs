@@ -154,7 +154,7 @@ impl Session {
             described.push(text("Description", &*role.description));
         }
         if let Some(trust) = &role.trust {
-            described.push(text("AssumeRolePolicyDocument", percent_encode(trust, "")));
+            described.push(text("AssumeRolePolicyDocument", percent_encode(trust)));
         }
         described
     }

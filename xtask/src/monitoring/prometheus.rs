@@ -2,9 +2,9 @@
 
 use crate::{debian, run};
 use anyhow::{Context, Result, ensure};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
@@ -150,10 +150,7 @@ impl Prometheus {
 
     /// Evaluates an expression. It is an error if it is invalid, or cannot be evaluated with the present metrics.
     pub(super) fn query(&self, expression: &str) -> Result<()> {
-        let encoded = expression.bytes().fold(String::new(), |mut encoded, byte| {
-            write!(encoded, "%{byte:02X}").expect("writing to a string cannot fail");
-            encoded
-        });
+        let encoded = utf8_percent_encode(expression, NON_ALPHANUMERIC);
         self.get(&format!("query?query={encoded}")).map(drop)
     }
 

@@ -27,10 +27,7 @@ pub(crate) async fn of_new(
 ) -> Option<String> {
     let rules = rules(call, permit).await?;
     let (date, rule) = rules.expires(permit.key().as_str(), length.get(), &tags.0, modified.0)?;
-    let (date, rule) = (
-        http_date(&timestamp(WallTime(date))),
-        percent_encode(rule, ""),
-    );
+    let (date, rule) = (http_date(&timestamp(WallTime(date))), percent_encode(rule));
     Some(format!("expiry-date=\"{date}\", rule-id=\"{rule}\""))
 }
 
@@ -58,7 +55,7 @@ pub(crate) async fn abort_date(
     let rules = rules(call, permit).await?;
     let now = u64::try_from(UNIX_EPOCH.elapsed().ok()?.as_millis()).ok()?;
     let (date, rule) = rules.aborts(permit.key().as_str(), now)?;
-    Some((timestamp(WallTime(date)), percent_encode(rule, "")))
+    Some((timestamp(WallTime(date)), percent_encode(rule)))
 }
 
 async fn rules(call: &Call, permit: &Permit<Object>) -> Option<Arc<LifecycleRules>> {

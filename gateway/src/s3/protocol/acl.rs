@@ -377,7 +377,7 @@ mod tests {
             ("x-amz-grant-read", ME.to_owned(), Err("InvalidArgument")),
         ] {
             let in_header = Request::example("/b", &[(name, &value)]);
-            let encoded = crate::query::percent_encode(&value, "");
+            let encoded = crate::query::percent_encode(&value);
             let in_query = Request::example(&format!("/b?{}={encoded}", name.to_uppercase()), &[]);
             for mut request in [in_header, in_query] {
                 request.restore_headers().expect("a header");

@@ -1,6 +1,6 @@
 //! Pages of listings: their size, and how keys are written in them.
 
-use crate::query::percent_encode;
+use crate::query::percent_encode_path;
 use crate::s3::protocol::error::invalid_argument;
 use crate::xml;
 use s3s::S3Result;
@@ -56,7 +56,7 @@ impl KeyEncoding {
         if matches!(self, Self::Plain) {
             return xml::mask_control_characters(text);
         }
-        percent_encode(&text, "/")
+        percent_encode_path(&text)
     }
 
     /// Writes the prefix that ListObjects repeats. botocore asks for this encoding and decodes every field except this

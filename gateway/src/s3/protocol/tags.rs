@@ -63,7 +63,7 @@ pub(crate) fn document_to_header(document: &str) -> S3Result<String> {
     )?;
     let tags = tags.0.iter();
     let pairs = tags.map(|(name, value)| {
-        let (name, value) = (percent_encode(name, ""), percent_encode(value, ""));
+        let (name, value) = (percent_encode(name), percent_encode(value));
         format!("{name}={value}")
     });
     Ok(pairs.collect::<Vec<_>>().join("&"))

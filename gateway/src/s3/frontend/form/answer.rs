@@ -8,7 +8,7 @@
 //! | neither, or another value | 204 |
 
 use super::fields::Form;
-use crate::query::percent_encode;
+use crate::query::{percent_encode, percent_encode_path};
 use crate::s3::protocol::request::Request;
 use crate::xml;
 use http::{HeaderValue, StatusCode, Uri, header};
@@ -35,7 +35,7 @@ impl FormAnswer {
         let path = format!(
             "{}/{}",
             request.parts.uri.path().trim_end_matches('/'),
-            percent_encode(key, "/")
+            percent_encode_path(key)
         );
         Self {
             bucket: bucket.to_owned(),
@@ -56,8 +56,7 @@ impl FormAnswer {
                     ("key", self.key.as_str()),
                     ("etag", etag),
                 ];
-                let query =
-                    query.map(|(name, value)| format!("{name}={}", percent_encode(value, "")));
+                let query = query.map(|(name, value)| format!("{name}={}", percent_encode(value)));
                 let url = with_query(url, &query.join("&"));
                 (StatusCode::SEE_OTHER, url, Body::empty())
             }
