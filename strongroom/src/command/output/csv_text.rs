@@ -1,4 +1,7 @@
 //! Lines of CSV that are safe to open in a spreadsheet.
+//!
+//! The writer of the crate `csv` quotes either every field, or only for its one separator. It writes `a;=1` and
+//! `a\t=1` bare (the test shows it), and a spreadsheet that also splits at semicolons and tabs then calculates `=1`.
 
 /// What a spreadsheet takes for the beginning of a formula, also in the wide forms of East Asian keyboards.
 const FORMULA_STARTS: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠'];
@@ -22,6 +25,23 @@ pub(in crate::command) fn csv_line<'f>(fields: impl IntoIterator<Item = &'f str>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Quoting is that of the crate `csv`, except that semicolons and tabs are quoted too.
+    #[test]
+    fn every_separator_is_quoted() {
+        for field in ["plain", "", "a,b", "a\"b", "a\nb", "a\rb", "a;=1", "a\t=1"] {
+            let mut writer = csv::Writer::from_writer(Vec::new());
+            writer.write_record([field, "end"]).unwrap();
+            let theirs = String::from_utf8(writer.into_inner().unwrap()).unwrap();
+            let ours = csv_line([field, "end"]) + "\n";
+            if field.contains([';', '\t']) {
+                assert_eq!(theirs, format!("{field},end\n"));
+                assert_eq!(ours, format!("\"{field}\",end\n"));
+            } else {
+                assert_eq!(ours, theirs);
+            }
+        }
+    }
 
     /// No field is a formula, whatever users call their objects, and every field is read back whole.
     #[test]
