@@ -181,10 +181,17 @@ impl ErasureCoder {
                 sum ^ galois_8::mul(wanted[i], inverse[i][column])
             })
         };
-        from.iter()
+        let coefficients: RebuildCoefficients = from
+            .iter()
             .enumerate()
             .map(|(column, shard)| (*shard, coefficient(column)))
-            .collect()
+            .collect();
+        let mut rebuilt = vec![0; k];
+        for (shard, coefficient) in &coefficients {
+            galois_8::mul_slice_xor(*coefficient, &self.code_row(*shard), &mut rebuilt);
+        }
+        assert_eq!(rebuilt, wanted, "the sum is the wanted shard");
+        coefficients
     }
 
     /// How a shard depends on the k data shards.
@@ -208,6 +215,7 @@ fn parity_matrix(profile: Profile) -> Vec<Vec<u8>> {
         code.encode_sep(&data, &mut parity)
             .expect("k and m blocks of one byte");
         for (row, [coefficient]) in matrix.iter_mut().zip(parity) {
+            assert_ne!(coefficient, 0, "each parity shard protects each data shard");
             row[column] = coefficient;
         }
     }

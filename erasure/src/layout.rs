@@ -117,7 +117,7 @@ impl ChunkLayout {
 
     /// Sealed length of a segment, counted from the chunk's first.
     pub fn segment_length(&self, segment: usize) -> usize {
-        debug_assert!(segment < self.segments);
+        assert!(segment < self.segments, "the chunk ends before {segment}");
         if segment + 1 == self.segments {
             self.last_sealed
         } else {

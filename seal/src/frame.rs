@@ -15,7 +15,7 @@
 
 use crate::key::StorageKey;
 use crate::key_derivation::{self, KeyPurpose};
-use crate::provider::{OpenError, Opener, Provider, Sealer};
+use crate::provider::{CheckedSealer, OpenError, Opener, Provider, Sealer};
 
 /// Random bytes in a file's header.
 pub const SALT_BYTES: usize = 32;
@@ -27,7 +27,7 @@ pub struct FileId(pub [u8; 16]);
 /// The key of one file.
 pub struct FrameKey {
     file: FileId,
-    sealer: Box<dyn Sealer>,
+    sealer: CheckedSealer,
     opener: Box<dyn Opener>,
 }
 
@@ -42,7 +42,7 @@ impl FrameKey {
         let key = key_derivation::derive_key(storage.expose(), Some(salt), KeyPurpose::Frame);
         Self {
             file,
-            sealer: provider.sealer(&key),
+            sealer: CheckedSealer::new(provider.sealer(&key)),
             opener: provider.opener(&key),
         }
     }

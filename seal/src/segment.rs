@@ -12,7 +12,7 @@
 //! shards.
 
 use crate::SUITE;
-use crate::provider::{OpenError, Opener, Provider, Sealer};
+use crate::provider::{CheckedSealer, OpenError, Opener, Provider, Sealer};
 use bytes::Bytes;
 use types::BlobId;
 use types::block::{SEAL_OVERHEAD, SEGMENT_BYTES};
@@ -61,7 +61,7 @@ impl SegmentId {
 /// Seals the segments of one blob.
 pub struct SegmentSealer {
     blob: BlobId,
-    sealer: Box<dyn Sealer>,
+    sealer: CheckedSealer,
 }
 
 impl SegmentSealer {
@@ -69,7 +69,7 @@ impl SegmentSealer {
     pub fn new(provider: &dyn Provider, blob: BlobId, key: &DataKey) -> Self {
         Self {
             blob,
-            sealer: provider.sealer(key.expose()),
+            sealer: CheckedSealer::new(provider.sealer(key.expose())),
         }
     }
 

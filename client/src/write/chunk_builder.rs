@@ -51,6 +51,8 @@ pub(crate) struct ChunkBuilder {
 pub(crate) struct EncodedChunk {
     pub(crate) layout: ChunkLayout,
     pub(crate) description: ChunkDescription,
+    /// The place for which its checksums hold.
+    pub(crate) place: (GroupId, ChunkId),
     framed: buffer_pool::ChunkBuffer,
     memory: Reservation,
     more: Option<Reservation>,
@@ -130,6 +132,8 @@ impl ChunkBuilder {
 
     /// Seals the unsealed segment. `index` counts from the blob's first segment.
     pub(crate) fn seal(&mut self, sealer: &SegmentSealer, index: u64, last: LastSegment) {
+        let block = self.segments * FRAMED_BLOCK_BYTES;
+        assert_eq!(self.begins, block, "nothing follows a short segment");
         self.last_plain = self.unsealed().len();
         self.framed.extend_from_slice(&[0; TAG_BYTES]);
         sealer.seal_in_place(index, last, &mut self.framed[self.begins..]);
@@ -210,6 +214,7 @@ impl ChunkBuilder {
         first_segment: u64,
         place: (GroupId, ChunkId),
     ) -> EncodedChunk {
+        assert_eq!(self.framed.len(), self.begins, "no plaintext is left");
         let layout = self.layout();
         let mut framed = self.framed;
         let digests = encode_rows(&mut framed, &layout, coder, place);
@@ -217,6 +222,7 @@ impl ChunkBuilder {
         memory.shrink_to(framed.len());
         EncodedChunk {
             layout,
+            place,
             description: ChunkDescription {
                 blob,
                 first_segment,
@@ -241,6 +247,14 @@ fn encode_rows(
 ) -> Vec<ShardDigest> {
     let profile = layout.profile();
     let data_end = framed.len();
+    assert_eq!(coder.profile(), profile, "the parity is that of the layout");
+    let data_shards =
+        (0..profile.data_shards()).map(|shard| layout.framed_length(shard).as_usize());
+    assert_eq!(
+        data_end,
+        data_shards.sum::<usize>(),
+        "the data fills its shards"
+    );
     pad_with_zeros(framed, memory_footprint(layout));
     let (data, parity) = framed.split_at_mut(data_end);
 
@@ -305,6 +319,7 @@ fn data_block(layout: &ChunkLayout, shard: usize, row: usize) -> Range<usize> {
 impl EncodedChunk {
     /// Computes the checksums of all blocks for the shard keys of `chunk` in `group`.
     fn write_checksums(&mut self, group: GroupId, chunk: ChunkId) {
+        self.place = (group, chunk);
         for shard in 0..self.layout.profile().total_shards() {
             let key = ShardKey::new(group, chunk, shard);
             let range = self.shard_range(shard);
@@ -326,6 +341,7 @@ impl EncodedChunk {
             Ok(coded) => coded,
             Err(shared) => Self {
                 layout: shared.layout,
+                place: shared.place,
                 description: shared.description.clone(),
                 memory: budget.reserve_for_rescue(shared.framed.len()).await?,
                 more: None,
@@ -349,6 +365,7 @@ impl EncodedChunk {
         let digests = encode_rows(&mut framed, &layout, coder, place);
         Self {
             layout,
+            place,
             description: ChunkDescription {
                 profile: coder.profile(),
                 data_lengths: layout.data_lengths(),

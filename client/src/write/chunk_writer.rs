@@ -94,13 +94,20 @@ pub(crate) async fn write_chunk(
         let attempt = send_shards(&shared, &coded, &target).await;
         let durable = quorum::count_durable(&attempt.shards);
         let place = (target.group.id, target.group.epoch);
-        let written = |missing| WrittenChunk {
-            lease: Arc::clone(&target.lease),
-            group: target.group.id,
-            epoch: target.group.epoch,
-            chunk: target.chunk,
-            missing,
-            failed_groups: tried.groups.clone(),
+        let written = |missing: Vec<_>| {
+            let present = profile.total_shards() - missing.len();
+            assert!(
+                present >= profile.min_write_quorum(),
+                "enough shards are durable"
+            );
+            WrittenChunk {
+                lease: Arc::clone(&target.lease),
+                group: target.group.id,
+                epoch: target.group.epoch,
+                chunk: target.chunk,
+                missing,
+                failed_groups: tried.groups.clone(),
+            }
         };
         if let WriteDecision::Written(missing) = decide(&attempt.shards, profile.write_quorum()) {
             return Ok(written(missing));
@@ -211,6 +218,12 @@ async fn send_shards(
     let context = &shared.context;
     let groups = &context.groups;
     let profile = coded.layout.profile();
+    assert_eq!(profile, target.group.profile, "coded for this group");
+    assert_eq!(
+        coded.place,
+        (target.group.id, target.chunk),
+        "checksummed for this place"
+    );
     let enough_elsewhere = match groups.fallback_profiles(profile).is_empty() {
         true => profile.min_write_quorum(),
         false => profile.data_shards(),

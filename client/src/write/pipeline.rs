@@ -26,7 +26,8 @@ const MAX_CHUNKS_IN_FLIGHT: usize = 2;
 pub(crate) struct ChunkPipeline {
     shared: Arc<UploadContext>,
     place: Option<CurrentGroup>,
-    in_flight: VecDeque<OwnedTask<Result<WrittenChunk, PutError>>>,
+    /// Each with its first segment.
+    in_flight: VecDeque<(u64, OwnedTask<Result<WrittenChunk, PutError>>)>,
     runs: RunBuilder,
 }
 
@@ -66,7 +67,8 @@ impl ChunkPipeline {
         }
         let target = self.next_target(&filling, left).await?;
         let writing = write_chunk(Arc::clone(&self.shared), filling, first_segment, target);
-        self.in_flight.push_back(OwnedTask::spawn(writing));
+        self.in_flight
+            .push_back((first_segment, OwnedTask::spawn(writing)));
         Ok(())
     }
 
@@ -91,7 +93,7 @@ impl ChunkPipeline {
 
     /// Waits for the oldest chunk in flight.
     async fn finish_oldest(&mut self) -> Result<(), PutError> {
-        let Some(task) = self.in_flight.pop_front() else {
+        let Some((first_segment, task)) = self.in_flight.pop_front() else {
             return Ok(());
         };
         let written = task.join().await.ok_or(SlowDownCause::Stopping)??;
@@ -99,6 +101,8 @@ impl ChunkPipeline {
         if place.is_some_and(|place| written.failed_groups.contains(&place)) {
             self.place = None;
         }
+        let next = self.runs.chunks() * self.profile().segments_per_chunk() as u64;
+        assert_eq!(first_segment, next, "runs have the order of the blob");
         self.runs.push(written);
         Ok(())
     }

@@ -57,6 +57,10 @@ impl RunBuilder {
         }
     }
 
+    pub(crate) fn chunks(&self) -> u64 {
+        self.chunks
+    }
+
     /// The runs as they are committed. The leases are kept until `self` is dropped.
     pub(crate) fn take_runs(&mut self) -> Vec<WrittenRun> {
         std::mem::take(&mut self.runs)

@@ -325,6 +325,8 @@ impl Upload {
     }
 
     fn seal(&mut self, last: LastSegment) {
+        let end = self.sealed * SEGMENT_BYTES as u64 + self.unsealed().len() as u64;
+        assert_eq!(end, self.received, "a segment's number is its position");
         let filling = self.chunk.as_mut().expect("reserved before bytes came");
         filling.seal(&self.sealer, self.sealed, last);
         self.sealed += 1;
@@ -332,6 +334,7 @@ impl Upload {
 
     fn inline(&self) -> WrittenLocation {
         let plain = self.unsealed();
+        assert_eq!(plain.len() as u64, self.received, "all bytes are inline");
         let mut sealed = Vec::with_capacity(plain.len() + SEAL_OVERHEAD);
         self.sealer.seal(0, LastSegment::Yes, plain, &mut sealed);
         WrittenLocation::Inline {
@@ -352,6 +355,8 @@ impl Upload {
             (LastSegment::No, None) => u64::from(CHUNKS_PER_RUN),
         };
         let first_segment = self.sealed - filling.segments() as u64;
+        let full = self.profile().segments_per_chunk() as u64;
+        assert_eq!(first_segment, self.chunks * full, "earlier chunks are full");
         self.pipeline.dispatch(filling, first_segment, left).await?;
         self.chunks += 1;
         Ok(())

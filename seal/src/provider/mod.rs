@@ -10,6 +10,7 @@ mod ring;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use types::block::SEAL_OVERHEAD;
 
 /// Bytes of the nonce, the first part of sealed data.
@@ -59,6 +60,32 @@ pub trait Sealer: Send + Sync {
         out.extend_from_slice(plain);
         out.extend_from_slice(&[0; TAG_BYTES]);
         self.seal_in_place(associated, &mut out[start..]);
+    }
+}
+
+/// A sealer that asserts that each nonce was drawn anew. A nonce that is used twice under one key reveals plaintext, and
+/// lets others forge tags.
+pub(crate) struct CheckedSealer {
+    sealer: Box<dyn Sealer>,
+    /// The first 8 bytes of the last nonce. At first zeros, as in the room that a nonce has to fill.
+    last_nonce: AtomicU64,
+}
+
+impl CheckedSealer {
+    pub(crate) fn new(sealer: Box<dyn Sealer>) -> Self {
+        Self {
+            sealer,
+            last_nonce: AtomicU64::new(0),
+        }
+    }
+}
+
+impl Sealer for CheckedSealer {
+    fn seal_in_place(&self, associated: &[u8], room: &mut [u8]) {
+        self.sealer.seal_in_place(associated, room);
+        let nonce = u64::from_ne_bytes(*room.first_chunk().expect("room for a nonce"));
+        let last = self.last_nonce.swap(nonce, Ordering::Relaxed);
+        assert_ne!(nonce, last, "each nonce is drawn anew");
     }
 }
 
@@ -189,4 +216,20 @@ fn split(sealed: &[u8]) -> Result<Parts<'_>, OpenError> {
         ciphertext,
         tag,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A sealer that draws no nonce is stopped at its first segment.
+    #[test]
+    #[should_panic(expected = "each nonce is drawn anew")]
+    fn a_missing_nonce_is_noticed() {
+        struct Idle;
+        impl Sealer for Idle {
+            fn seal_in_place(&self, _: &[u8], _: &mut [u8]) {}
+        }
+        CheckedSealer::new(Box::new(Idle)).seal_into(&[], b"plain", &mut Vec::new());
+    }
 }
