@@ -86,6 +86,7 @@ impl VolumeAccounts {
     /// Marks a live record as dead. `by` is the volume with the record that made it so.
     pub(crate) fn mark_dead(&mut self, at: RecordLocation, by: VolumeId) {
         let (volume, length) = (at.volume, at.length());
+        assert!(by >= volume, "a volume shadows only older ones");
         let account = self.account_mut(volume);
         account.live_shards -= 1;
         account.live_bytes = account.live_bytes - length;

@@ -186,7 +186,13 @@ impl VolumeStore {
         let Some(volume) = batch.volume else {
             return removed;
         };
+        assert_eq!(
+            volume,
+            self.open_volume_mut().volume,
+            "batches go to the open volume"
+        );
         for write in &batch.writes {
+            assert_eq!(write.at, self.open_volume_mut().end, "records leave no gap");
             let header = &write.header;
             let payload = u32::try_from(header.payload().get()).expect("a shard is small");
             let kind = EntryKind::Shard {
@@ -198,6 +204,7 @@ impl VolumeStore {
             self.open_volume_mut().end = write.end();
         }
         for (at, record) in &batch.tombstones {
+            assert_eq!(*at, self.open_volume_mut().end, "records leave no gap");
             for range in &record.ranges {
                 removed.push(self.add_entry(
                     volume,
@@ -222,7 +229,15 @@ impl VolumeStore {
     ) -> DeletedShards {
         let entry = FooterEntry { at, sequence, kind };
         self.open_volume_mut().entries.push(entry);
-        self.apply_entry(volume, &entry)
+        let removed = self.apply_entry(volume, &entry);
+        let is_indexed = match kind {
+            EntryKind::Shard { key, payload, .. } => {
+                self.index.get(key) == Some(RecordLocation::new(volume, at, payload))
+            }
+            EntryKind::Tombstone(range) => !self.index.contains_any(&range),
+        };
+        assert!(is_indexed, "the index reads back what was acknowledged");
+        removed
     }
 
     /// The batch was not written. Its sequence numbers are used up. Its place will be written again: remains
@@ -245,6 +260,8 @@ impl VolumeStore {
 
     /// A new volume's name is durable.
     pub fn finish_create(&mut self, volume: VolumeId) {
+        assert!(self.open_volume.is_none(), "the volume before is sealed");
+        assert!(volume >= self.next_volume, "no volume id is used twice");
         self.next_volume = volume.next();
         self.volumes.add_volume(volume);
         self.open_volume = Some(OpenVolume::fresh(volume));
@@ -255,7 +272,16 @@ impl VolumeStore {
         let open = self.open_volume.as_ref().filter(|_| quiet);
         let open = open.filter(|open| !open.entries.is_empty());
         let open = open.map(|open| open.volume);
-        self.volumes.removable(open)
+        let removable = self.volumes.removable(open);
+        if !removable.is_empty() {
+            let counted = self.volumes.iter().map(|(_, account)| account.live_shards);
+            assert_eq!(
+                self.index.len(),
+                counted.sum::<u64>(),
+                "the accounts that free a volume know every live shard"
+            );
+        }
+        removable
     }
 
     /// Removes volumes that are no longer on the list of volumes. Their files will be deleted.

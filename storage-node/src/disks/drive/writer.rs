@@ -327,6 +327,16 @@ fn records<'a>(
 ) -> impl Iterator<Item = (ByteOffset, Buffer)> + Send + use<'a> {
     let disk = drive.id;
     let shards = batch.writes.iter().map(move |write| {
+        let key = waiting[write.request].shard().map(|put| put.key);
+        assert_eq!(
+            key,
+            Some(write.header.key),
+            "header and payload are of one shard"
+        );
+        assert_eq!(
+            write.at, write.header.position,
+            "a record names its position"
+        );
         let payload = waiting[write.request].take_payload();
         let record = match payload.expect("a payload is written once") {
             (payload, Some(buffer)) => {
@@ -383,6 +393,12 @@ async fn seal(
     at: ByteOffset,
     footer: Buffer,
 ) -> Result<(), DriveError> {
+    let last = drive.state().store.acknowledged_end();
+    assert_eq!(
+        (volume, at),
+        (last.volume, last.end),
+        "a footer follows the last record"
+    );
     let file = drive.file(volume);
     let end = (at + ByteCount::of(&footer)) - ByteOffset::ZERO;
     file.write(at, footer).await.map_err(DriveError::Write)?;

@@ -215,7 +215,44 @@ impl VolumeStore {
             batch.tombstones.push((end, record));
             end = end + tombstone::LENGTH;
         }
+        self.assert_appends(&batch);
         batch
+    }
+
+    /// A batch that breaks these rules would overwrite acknowledged records, or be dropped by the next start.
+    fn assert_appends(&self, batch: &Batch) {
+        let Some(open) = self.open_volume.as_ref().filter(|_| batch.volume.is_some()) else {
+            return;
+        };
+        let shards = batch.writes.iter();
+        let shards = shards.map(|write| (write.at, write.end(), write.header.sequence));
+        let tombstones = batch.tombstones.iter();
+        let tombstones =
+            tombstones.map(|(at, record)| (*at, *at + tombstone::LENGTH, record.sequence));
+        let (mut free, mut unused) = (open.end, open.next_sequence);
+        for (at, end, sequence) in shards.chain(tombstones) {
+            assert!(at >= free, "no position is written twice");
+            assert!(sequence >= unused, "no sequence number is used twice");
+            (free, unused) = (end, sequence + 1);
+        }
+        assert!(
+            free - ByteOffset::ZERO <= open.allocated,
+            "the space is reserved"
+        );
+        let mut ranges = batch
+            .tombstones
+            .iter()
+            .flat_map(|(_, record)| &record.ranges);
+        let is_written = |range: &Tombstone| {
+            batch
+                .writes
+                .iter()
+                .any(|write| range.covers(write.header.key))
+        };
+        assert!(
+            !ranges.any(is_written),
+            "no key is both written and deleted"
+        );
     }
 
     /// Finds room for a record of this length after the batch.
