@@ -247,6 +247,11 @@ fn apply_entry(
     at: LogId,
     what: EntryContent,
 ) -> io::Result<ProposalReply> {
+    let applied = mark.applied.map(|last| last.index);
+    assert!(
+        applied.is_none_or(|last| at.index > last),
+        "each entry is applied once, in order: {at} after {applied:?}"
+    );
     let (membership, proposal) = match what {
         EntryContent::Nothing => (mark.membership(), None),
         EntryContent::Servers(servers) => (StoredMembership::new(Some(at), servers), None),
@@ -316,6 +321,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let loaded = rebuild::load(&self.store, &gate, &file).await;
         loaded.map_err(io::Error::other)?;
         feature_level::check_known(&*self.store).map_err(io::Error::other)?;
+        let stored = rebuild::mark_of(&self.store)?;
+        assert_eq!(stored, file.label, "the rows are those of the snapshot");
         self.mark = file.label.clone();
         Ok(())
     }

@@ -125,7 +125,12 @@ impl RowSnapshotBuilder {
             scan.writer.add(&snapshot::encode_rows(&rows)).await?;
             *likely = scan.writer.bytes().max(*likely);
         }
+        let begun = label.applied;
         let label = scan.end().await?;
+        assert!(
+            label.applied >= begun,
+            "the rows never go back during a scan"
+        );
         let RowScan { writer, .. } = scan;
         let rests = Throttle::new(&self.gate.served);
         let file = self.snapshots.finish_scan(writer, &label, rests).await?;
@@ -310,6 +315,10 @@ impl<'a> RowScan<'a> {
             return Err(SnapshotError::Superseded);
         }
         self.write_kept().await?;
+        assert!(
+            self.recorded.is_empty(),
+            "the file has every change up to its label"
+        );
         Ok(rebuild::mark_of(&of.store)?)
     }
 }

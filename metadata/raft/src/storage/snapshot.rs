@@ -462,6 +462,10 @@ impl SnapshotStore {
         unfinished.published();
         self.disk.sync_folder().await?;
         let published = SnapshotFile::open(&self.disk, CURRENT, &self.sealing).await?;
+        // The log is purged up to this label.
+        if published.label != file.label {
+            return Err(SnapshotError::Damaged("its label"));
+        }
         let published = Arc::new(published);
         if let Some(at) = published.label.applied {
             self.verified.raise(at.index);

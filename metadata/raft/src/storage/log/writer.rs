@@ -224,6 +224,7 @@ impl LogWriter {
     }
 
     async fn write_and_settle(&mut self, items: Vec<(Vec<u8>, RecordEffect)>) -> io::Result<()> {
+        assert_no_gap(self.state.last, items.iter().map(|(_, effect)| effect));
         let plain: Vec<u8> = items
             .iter()
             .flat_map(|(record, _)| record)
@@ -252,6 +253,10 @@ impl LogWriter {
         };
         let length = buffer.len() as u64;
         let file = &self.end.file.file;
+        assert!(
+            self.end.at.is_multiple_of(BLOCK as u64),
+            "no write touches the block of an earlier frame"
+        );
         let frame = vec![(ByteOffset::new(self.end.at), buffer)];
         Arc::clone(file).write_and_sync(frame).await?;
         if file.link_count().await? == 0 {
@@ -400,6 +405,25 @@ impl RecordEffect {
                 drop(answer.send(result));
             }
             Self::Committed(_) => {}
+        }
+    }
+}
+
+/// A gap in the files would make the next start refuse the whole log. The log in memory has refused any gap from outside.
+fn assert_no_gap<'a>(last: Option<LogPosition>, effects: impl Iterator<Item = &'a RecordEffect>) {
+    let mut last = last.map(|at| at.index);
+    for effect in effects {
+        match effect {
+            RecordEffect::Entry { at, .. } => {
+                assert!(
+                    last.is_none_or(|last| at.index == last + 1),
+                    "entry {at} follows {last:?}"
+                );
+                last = Some(at.index);
+            }
+            RecordEffect::Truncated(end, _) => last = end.map(|at| at.index),
+            RecordEffect::Purged(upto, _) => last = last.max(Some(upto.index)),
+            RecordEffect::Vote(..) | RecordEffect::Committed(_) => {}
         }
     }
 }
