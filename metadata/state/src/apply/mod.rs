@@ -6,6 +6,9 @@
 //!
 //! A command decides first and writes afterwards, so a refused command has changed nothing. The one exception is the
 //! stored answer of a numbered request. An error means that the store is broken, and never that a command is invalid.
+//!
+//! An assertion here would stop every server at the same entry. So it states only what the code before it has ensured,
+//! whatever the command and the rows contain.
 
 mod cluster;
 mod destruction_targets;
@@ -116,7 +119,13 @@ fn take_ids(incarnation: u8, next: Option<u64>, count: u64) -> Result<(u64, u64)
     let first = next.unwrap_or(1);
     let after = first.checked_add(count).ok_or(Refusal::IdsExhausted)?;
     id_of(incarnation, after)?;
-    Ok((id_of(incarnation, first)?, after))
+    let id = id_of(incarnation, first)?;
+    assert!(!was_issued(incarnation, next, id), "no id is issued twice");
+    assert!(
+        count == 0 || was_issued(incarnation, Some(after), id),
+        "commits recognise the id"
+    );
+    Ok((id, after))
 }
 
 /// The first id that a counter has not issued yet. `next` is the counter's next value.

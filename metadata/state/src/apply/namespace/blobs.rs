@@ -87,6 +87,12 @@ pub(in crate::apply) fn write_blob(
     born: u64,
 ) {
     let blob = new.id;
+    let is_inline = matches!(new.place, CommittedLocation::Inline { .. });
+    assert_eq!(
+        is_inline,
+        matches!(place, BlobRowLocation::Inline),
+        "the row says where the bytes are"
+    );
     if let CommittedLocation::Inline { sealed } = new.place {
         INLINE_BLOBS.put(txn, &blob, sealed);
     }

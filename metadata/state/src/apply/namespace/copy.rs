@@ -173,6 +173,7 @@ fn add_references(
 
 fn write_blob_rows(txn: &mut Txn<'_>, blobs: &BTreeMap<BlobId, BlobRow>) {
     for (id, blob) in blobs {
+        assert!(blob.references >= 2, "{id}: a count never rises from zero");
         BLOBS.put(txn, id, blob);
     }
 }

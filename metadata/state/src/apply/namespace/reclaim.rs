@@ -64,8 +64,9 @@ fn condemn_blob(
         return Ok(false);
     }
     *rows_left -= ROWS_OF_BLOB;
-    let blob = BLOBS.get(txn, &id)?.ok_or(StoreError::Damaged)?;
-    assert_eq!(blob.references, 0, "{id}: a count never rises from zero");
+    // A count never rises from zero.
+    let blob = BLOBS.get(txn, &id)?.filter(|blob| blob.references == 0);
+    let blob = blob.ok_or(StoreError::Damaged)?;
     let condemned = Some(died_ms);
     let blob = BlobRow { condemned, ..blob };
     BLOBS.put(txn, &id, &blob);

@@ -169,6 +169,10 @@ pub(in crate::apply) fn remove(
     if found.is_current()
         && let Some(next) = next
     {
+        assert!(
+            next.key == found.key && next.born < found.born,
+            "an older version of the key becomes current"
+        );
         take_out(txn, &next);
         match next.version {
             KeptVersion::Object(head) => {
@@ -215,6 +219,10 @@ fn put_old(
     superseded: Option<u64>,
     version: KeptVersion,
 ) {
+    assert!(
+        superseded.is_some() || version.is_marker(),
+        "a current object is a head"
+    );
     if version.is_null() {
         NULL_VERSIONS.put(txn, key, &born);
     }
@@ -290,6 +298,7 @@ pub(in crate::apply) fn release(
     version: VersionRow,
     revision: u64,
 ) -> Result<(), StoreError> {
+    assert_eq!(version.kept, 0, "no version of a data set has the data");
     let now_ms = cluster_time_ms(txn)?;
     record_readable(txn, now_ms, head, version);
     if head.manifest.is_some() {
