@@ -10,7 +10,7 @@
 //! gateway computes it. The storage server checks it on each write and read, and the gateway checks it when it rebuilds
 //! a range. Any range of blocks is one read. Only the last block of a shard may be short.
 
-use crate::shard::ShardKey;
+use crate::shard_key::ShardKey;
 use crate::size::ByteCount;
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};

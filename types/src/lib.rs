@@ -41,6 +41,7 @@ pub mod placement;
 pub mod profile;
 pub mod secret;
 pub mod shard;
+mod shard_key;
 pub mod size;
 pub mod wire;
 
