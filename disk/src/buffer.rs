@@ -6,11 +6,13 @@
 //! the copy into them. [`free_idle_buffers`] frees what was not needed for a while. Pooled memory holds earlier
 //! contents, so only [`Buffer::recycled`] returns it as it is.
 
-use crate::device::BLOCK;
 use crate::pool::Pool;
 use bytes::Bytes;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
+
+/// Alignment of every offset, length and buffer.
+pub const BLOCK: usize = 4096;
 
 /// Limit of the idle memory in the pool.
 const POOL_BYTES: usize = 64 << 20;

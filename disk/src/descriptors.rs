@@ -1,7 +1,7 @@
 //! How many files the process may have open. Each volume of a disk takes one, and each connection. A process often
 //! starts with a limit of 1024 and may raise it far above that.
 
-use crate::engine::folder::check_errno;
+use crate::errno::check_errno;
 use std::io;
 
 /// Raises the limit as far as the process may. Returns the new limit.

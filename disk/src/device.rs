@@ -19,9 +19,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use types::{ByteCount, ByteOffset};
 
-/// Alignment of every offset, length and buffer.
-pub const BLOCK: usize = 4096;
-
 /// An operation under way.
 pub type IoFuture<T> = BoxFuture<'static, io::Result<T>>;
 

@@ -23,13 +23,14 @@ pub mod descriptors;
 pub mod device;
 mod engine;
 pub mod engine_choice;
+mod errno;
 pub mod meter;
 mod pool;
 mod sync;
 
-pub use buffer::{Buffer, free_idle_buffers};
+pub use buffer::{BLOCK, Buffer, free_idle_buffers};
 pub use device::{
-    BLOCK, Disk, File, FileEntry, IoFuture, SyncedWriteError, is_full, is_read_only, is_unreadable,
+    Disk, File, FileEntry, IoFuture, SyncedWriteError, is_full, is_read_only, is_unreadable,
 };
 pub use engine::sim;
 pub use engine_choice::{EngineChoice, open};

@@ -348,7 +348,7 @@ impl File for MeteredFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::device::BLOCK;
+    use crate::buffer::BLOCK;
     use crate::sim::{Call, CallOutcome, Operation as Simulated, SimDisk};
     use futures::executor::block_on;
     use futures::poll;

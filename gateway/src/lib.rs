@@ -61,7 +61,6 @@ pub use http::limits::Limits;
 pub use http::listener::StartError;
 pub use http::tls_endpoint::TlsEndpoint;
 pub use policy::{Finding, FindingKind};
-pub use query::percent_encode;
 pub use s3::operations::operation_names;
 pub use server::{AdminServer, Gateway, GatewayAddresses};
 pub use text::{TextError, TextReader, decode_text};

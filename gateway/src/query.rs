@@ -62,7 +62,7 @@ pub(crate) fn percent_decode_bytes(text: &str) -> Vec<u8> {
 }
 
 /// Encodes a text for a query, or for one segment of a path.
-pub fn percent_encode(text: &str) -> String {
+pub(crate) fn percent_encode(text: &str) -> String {
     utf8_percent_encode(text, ENCODED).to_string()
 }
 

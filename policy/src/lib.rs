@@ -44,11 +44,12 @@ pub use error::PolicyError;
 pub use request::{ANONYMOUS, Context, Decision, NoKeys, Principal, Request};
 pub use review::{Finding, FindingKind};
 
+use crate::request::Effect;
 use document::Node;
 use lookup::{Keys, Lookup};
 use pattern_lists::Compared;
 use resource::ResourceNames;
-use statement::{Asked, Effect, Shared, Statement};
+use statement::{Asked, Shared, Statement};
 
 /// The longest document, in bytes.
 pub const MAX_POLICY_BYTES: usize = 20 * 1024;
@@ -162,7 +163,7 @@ impl Policy {
             ..
         } = &self.shared;
         let action = request.action.to_ascii_lowercase();
-        let short = resource::without_account(request.resource);
+        let short = value::without_account(request.resource);
         let asked = Asked {
             principal: request.principal,
             action: Compared::new(&action, actions),

@@ -14,7 +14,7 @@
 use crate::document::Node;
 use crate::error::{PolicyError, Within};
 use crate::request::Principal;
-use crate::resource::without_account;
+use crate::value::without_account;
 
 /// `Principal` or `NotPrincipal` of a statement.
 #[derive(Debug, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use crate::condition::{Condition, Quantifier};
 use crate::lookup::Keys;
 use crate::operand::{ArnPattern, Network, Operands};
 use crate::pattern::Pattern;
-use crate::request::ANONYMOUS;
-use crate::statement::{Effect, Statement};
+use crate::request::{ANONYMOUS, Effect};
+use crate::statement::Statement;
 
 /// The condition keys that can limit a statement to somebody.
 const LIMITING_KEYS: [&str; 12] = [

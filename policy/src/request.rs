@@ -101,3 +101,10 @@ impl Decision {
         combined
     }
 }
+
+/// What a statement does if it applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Allow,
+    Deny,
+}

@@ -11,10 +11,10 @@
 use crate::lookup::Lookup;
 use crate::pattern::Pattern;
 use crate::pattern_lists::{Compared, ListIndex, PatternLists};
-use crate::statement::Effect;
+use crate::request::Effect;
+use crate::value::OF_IAM;
 
 const OF_S3: &str = "arn:aws:s3:::";
-const OF_IAM: &str = "arn:aws:iam::";
 /// Between the name of a bucket and the number of its version.
 const VERSION: &str = "--v";
 /// The digits of the highest number of a version.
@@ -57,12 +57,6 @@ impl<'r> ResourceNames<'r> {
             || self.in_version.as_ref().is_some_and(is_version_listed);
         listed != negated
     }
-}
-
-/// An ARN of IAM without its account. `None`: it is no such ARN.
-pub(crate) fn without_account(arn: &str) -> Option<String> {
-    let (_, rest) = arn.strip_prefix(OF_IAM)?.split_once(':')?;
-    Some(format!("{OF_IAM}:{rest}"))
 }
 
 /// Whether a pattern is for ARNs of IAM, and leaves out the account.

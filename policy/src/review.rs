@@ -9,8 +9,8 @@ use crate::lookup::{Key, Lookup};
 use crate::pattern::Pattern;
 use crate::pattern_lists::{Compared, PatternList};
 use crate::principal::{Named, Principals};
-use crate::request::{Context, NoKeys};
-use crate::statement::{Effect, Statement};
+use crate::request::{Context, Effect, NoKeys};
+use crate::statement::Statement;
 use crate::{Policy, action, resource};
 use serde::{Deserialize, Serialize};
 

@@ -9,17 +9,10 @@ use crate::lookup::{Key, Keys, Lookup};
 use crate::pattern::{Pattern, Syntax};
 use crate::pattern_lists::{Compared, ListIndex, PatternList, PatternLists};
 use crate::principal::{self, Principals};
-use crate::request::{NoKeys, Principal};
+use crate::request::{Effect, NoKeys, Principal};
 use crate::resource::{self, ResourceNames};
 use crate::text::Text;
 use std::collections::BTreeSet;
-
-/// What a statement does if it applies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
-    Allow,
-    Deny,
-}
 
 /// One statement.
 #[derive(Debug)]

@@ -1,6 +1,5 @@
 //! A value of the request, as the types that conditions compare.
 
-use crate::resource::without_account;
 use crate::text::Text;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -132,4 +131,12 @@ pub(crate) fn arn_fields(text: &str) -> Option<[&str; 6]> {
     }
     fields.push(&text[start..]);
     fields.try_into().ok()
+}
+
+pub(crate) const OF_IAM: &str = "arn:aws:iam::";
+
+/// An ARN of IAM without its account. `None`: it is no such ARN.
+pub(crate) fn without_account(arn: &str) -> Option<String> {
+    let (_, rest) = arn.strip_prefix(OF_IAM)?.split_once(':')?;
+    Some(format!("{OF_IAM}:{rest}"))
 }

@@ -8,9 +8,9 @@
 use crate::context::ClientContext;
 use crate::error::GetError;
 use crate::nodes::disk_health::DiskUse;
-use crate::read::extent::{ChunkLocation, Extent};
+use crate::read::extent::Extent;
 use crate::read::fetch::{ReadPath, fetch_blocks, on_unhealthy_disk};
-use crate::read::plan::{ReadPlan, ShardRead};
+use crate::read::plan::{ChunkLocation, ReadPlan, ShardRead};
 use std::collections::HashSet;
 use std::sync::Arc;
 use types::manifest::ChunkRun;

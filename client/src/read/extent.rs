@@ -3,16 +3,15 @@
 use crate::buffer_pool::SegmentBuffer;
 use crate::context::ClientContext;
 use crate::error::GetError;
-use crate::read::plan::{ChunkLayouts, ReadPlan, segment_slice};
+use crate::read::plan::{ChunkLayouts, ChunkLocation, ReadPlan, segment_slice};
 use bytes::Bytes;
-use erasure::{BlobLayout, ChunkLayout, ErasureCoder};
+use erasure::{BlobLayout, ErasureCoder};
 use seal::OpenError;
 use seal::binding::BindingKey;
 use seal::segment::SegmentOpener;
 use std::ops::Range;
 use std::sync::Arc;
 use types::block::{SEALED_SEGMENT_BYTES, SEGMENT_BYTES};
-use types::id::ChunkId;
 use types::manifest::{BlobLocation, ChunkRun, LocatedExtent};
 use types::profile::Profile;
 use types::size::{ByteCount, ByteOffset};
@@ -189,14 +188,6 @@ impl Extent {
     pub(crate) fn wanted_of(&self, segment: u64, plain: &Bytes) -> Bytes {
         plain.slice(segment_slice(segment, &self.wanted))
     }
-}
-
-/// One chunk of an extent's blob.
-pub(crate) struct ChunkLocation<'a> {
-    pub(crate) coder: &'a ErasureCoder,
-    pub(crate) run: &'a ChunkRun,
-    pub(crate) id: ChunkId,
-    pub(crate) layout: ChunkLayout,
 }
 
 /// How far the extents cover the requested range, in order and without a gap. They must cover some of it, but not all.

@@ -9,8 +9,8 @@
 use crate::context::ClientContext;
 use crate::error::GetError;
 use crate::nodes::disk_health::DiskUse;
-use crate::read::extent::{ChunkLocation, Extent};
-use crate::read::plan::ShardRead;
+use crate::read::extent::Extent;
+use crate::read::plan::{ChunkLocation, ShardRead};
 use crate::read::read_cache::CachedRead;
 use crate::read::shared_reads::SharedShardReads;
 

@@ -6,10 +6,11 @@
 //! - a read stays within one data shard of one chunk, so that it is one request to one disk;
 //! - a plan holds two positions only, so that one for terabytes is as small as one for bytes.
 
-use erasure::{BlobLayout, ChunkLayout};
+use erasure::{BlobLayout, ChunkLayout, ErasureCoder};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use types::block::SEGMENT_BYTES;
+use types::id::ChunkId;
 use types::manifest::ChunkRun;
 use types::profile::Profile;
 use types::size::{ByteCount, ByteOffset};
@@ -141,6 +142,14 @@ pub(crate) fn segment_slice(segment: u64, wanted: &Range<u64>) -> Range<usize> {
         usize::try_from(distance).expect("at most a segment")
     };
     within(wanted.start)..within(wanted.end)
+}
+
+/// One chunk of an extent's blob.
+pub(crate) struct ChunkLocation<'a> {
+    pub(crate) coder: &'a ErasureCoder,
+    pub(crate) run: &'a ChunkRun,
+    pub(crate) id: ChunkId,
+    pub(crate) layout: ChunkLayout,
 }
 
 #[cfg(test)]

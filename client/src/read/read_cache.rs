@@ -10,8 +10,7 @@
 //!
 //! `quick_cache` keeps what is used again, however much is read once meanwhile.
 
-use crate::read::extent::ChunkLocation;
-use crate::read::plan::ShardRead;
+use crate::read::plan::{ChunkLocation, ShardRead};
 use bytes::Bytes;
 use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};

@@ -12,8 +12,7 @@
 //! clients may hold; a download shares the shards of one chunk at a time.
 
 use crate::budget::{BufferBudget, Reservation};
-use crate::read::extent::ChunkLocation;
-use crate::read::plan::ShardRead;
+use crate::read::plan::{ChunkLocation, ShardRead};
 use bytes::Bytes;
 use std::future::Future;
 use std::ops::Range;

@@ -8,14 +8,13 @@
 //! renewed by themselves: their session keeps them alive.
 
 use crate::lock::lock;
-use crate::session::gateway_session::{Session, SessionManager};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{ChunkId, LeaseId};
 
-use types::wire::metadata::{MetadataError, WriteLease};
+use types::wire::metadata::WriteLease;
 
 /// One lease. It is not returned while another reference to it exists.
 #[derive(Debug)]
@@ -36,15 +35,15 @@ pub(crate) struct ChunkIds {
 /// The leases of one session.
 #[derive(Debug, Default)]
 pub(crate) struct LeasePool {
-    all: Mutex<LeaseStates>,
-    opening: tokio::sync::Mutex<()>,
+    pub(super) all: Mutex<LeaseStates>,
+    pub(super) opening: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
-struct LeaseStates {
-    open: Option<Arc<Lease>>,
-    next: Option<Arc<Lease>>,
-    retired: Vec<Arc<Lease>>,
+pub(super) struct LeaseStates {
+    pub(super) open: Option<Arc<Lease>>,
+    pub(super) next: Option<Arc<Lease>>,
+    pub(super) retired: Vec<Arc<Lease>>,
 }
 
 impl Iterator for ChunkIds {
@@ -57,7 +56,7 @@ impl Iterator for ChunkIds {
 
 impl Lease {
     /// `requested` is when the call was sent. The lease's time runs from then on at the latest.
-    fn new(lease: WriteLease, requested: Instant) -> Self {
+    pub(super) fn new(lease: WriteLease, requested: Instant) -> Self {
         let first = lease.first.get();
         // The last tenth is not used, because clocks run at different speeds.
         let opens_for = Duration::from_millis(lease.opens_for_ms) * 9 / 10;
@@ -70,7 +69,7 @@ impl Lease {
     }
 
     /// Up to `most` ids. `None` if the lease accepts no more uploads.
-    fn take(self: &Arc<Self>, most: u32) -> Option<ChunkIds> {
+    pub(super) fn take(self: &Arc<Self>, most: u32) -> Option<ChunkIds> {
         let mut free = lock(&self.free);
         if free.is_empty() || Instant::now() >= self.takes_until {
             return None;
@@ -89,13 +88,13 @@ impl Lease {
         free.end - free.start
     }
 
-    fn is_low(&self) -> bool {
+    pub(super) fn is_low(&self) -> bool {
         self.left() < self.size / 4
     }
 }
 
 impl LeaseStates {
-    fn take(&mut self, most: u32) -> Option<ChunkIds> {
+    pub(super) fn take(&mut self, most: u32) -> Option<ChunkIds> {
         loop {
             let open = self.open.as_ref()?;
             if let Some(ids) = open.take(most) {
@@ -104,106 +103,6 @@ impl LeaseStates {
             self.retired.extend(self.open.take());
             self.open = self.next.take();
         }
-    }
-}
-
-impl LeasePool {
-    /// Takes 1 to `most` consecutive ids. Opens a lease if none has any left.
-    pub(crate) async fn take(
-        &self,
-        sessions: &SessionManager,
-        session: &Session,
-        most: u32,
-    ) -> Result<ChunkIds, MetadataError> {
-        loop {
-            if let Some(ids) = self.try_take(sessions, most) {
-                return Ok(ids);
-            }
-            let _one_at_a_time = sessions.metadata.wait_for_turn(&self.opening).await?;
-            if let Some(ids) = self.try_take(sessions, most) {
-                return Ok(ids);
-            }
-            let lease = Self::open(sessions, session).await?;
-            lock(&self.all).open = Some(lease);
-        }
-    }
-
-    fn try_take(&self, sessions: &SessionManager, most: u32) -> Option<ChunkIds> {
-        let mut all = lock(&self.all);
-        let ids = all.take(most)?;
-        if all.next.is_none() && ids.lease.is_low() {
-            sessions.restock.notify_one();
-        }
-        Some(ids)
-    }
-
-    async fn open(
-        sessions: &SessionManager,
-        session: &Session,
-    ) -> Result<Arc<Lease>, MetadataError> {
-        let requested = Instant::now();
-        let metadata = &sessions.metadata;
-        let answer = metadata.call(|| metadata.open_lease(session.id)).await;
-        sessions.note_expiry(session, &answer);
-        let lease = answer?;
-        if lease.count == 0 {
-            return Err(MetadataError::Malformed("a lease of no chunk ids".into()));
-        }
-        Ok(Arc::new(Lease::new(lease, requested)))
-    }
-
-    /// Opens the next lease before the open one runs out, and returns unused ones.
-    pub(crate) async fn restock(
-        &self,
-        sessions: &SessionManager,
-        session: &Session,
-    ) -> Result<(), MetadataError> {
-        let wanted = {
-            let all = lock(&self.all);
-            all.next.is_none() && all.open.as_ref().is_some_and(|lease| lease.is_low())
-        };
-        if wanted {
-            let lease = Self::open(sessions, session).await?;
-            lock(&self.all).next = Some(lease);
-        }
-        self.return_unused(sessions, session).await
-    }
-
-    /// Returns every lease that no upload uses.
-    pub(crate) async fn close(
-        &self,
-        sessions: &SessionManager,
-        session: &Session,
-    ) -> Result<(), MetadataError> {
-        {
-            let mut all = lock(&self.all);
-            let last = [all.open.take(), all.next.take()];
-            all.retired.extend(last.into_iter().flatten());
-        }
-        self.return_unused(sessions, session).await
-    }
-
-    /// Returns retired leases that no upload uses. If that fails, the next call tries again. A lease that is never
-    /// returned lives as long as its session, and keeps abandoned shards from being collected.
-    async fn return_unused(
-        &self,
-        sessions: &SessionManager,
-        session: &Session,
-    ) -> Result<(), MetadataError> {
-        while let Some(id) = self.unused_lease() {
-            let metadata = &sessions.metadata;
-            metadata
-                .call(|| metadata.close_lease(session.id, id))
-                .await?;
-            lock(&self.all).retired.retain(|lease| lease.id != id);
-        }
-        Ok(())
-    }
-
-    fn unused_lease(&self) -> Option<LeaseId> {
-        let all = lock(&self.all);
-        let unused = |lease: &&Arc<Lease>| Arc::strong_count(lease) == 1;
-        all.retired.iter().find(unused).map(|lease| lease.id)
     }
 }
 

@@ -10,4 +10,5 @@ pub(crate) mod lease;
 pub(crate) mod lookup_batcher;
 pub(crate) mod metadata_router;
 pub(crate) mod named_keys;
+mod restock;
 mod server_directory;

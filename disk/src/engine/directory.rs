@@ -3,7 +3,7 @@
 //! A folder is flat: names that could lead out of it are refused.
 
 use crate::device::FileEntry;
-use crate::engine::folder::{check_errno, retry_interrupted};
+use crate::errno::{check_errno, retry_interrupted};
 use std::ffi::{CStr, CString};
 use std::fs::File;
 use std::io;

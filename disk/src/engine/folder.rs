@@ -7,9 +7,10 @@
 //! Files are opened with O_DIRECT. On a file system without direct I/O they go through the page cache, which changes
 //! the speed and not the promises.
 
-use crate::buffer::Buffer;
-use crate::device::{BLOCK, FileEntry, SyncedWriteError};
+use crate::buffer::{BLOCK, Buffer};
+use crate::device::{FileEntry, SyncedWriteError};
 use crate::engine::directory;
+use crate::errno::{check_errno, retry_interrupted};
 use bytes::Bytes;
 use std::fs;
 use std::io::{self, IoSlice};
@@ -301,24 +302,6 @@ pub(crate) fn advance_transfer(
 /// An offset or a length as the kernel takes it.
 fn signed(value: u64) -> io::Result<i64> {
     i64::try_from(value).map_err(|_| io::ErrorKind::InvalidInput.into())
-}
-
-/// Repeats a call that a signal interrupts.
-pub(crate) fn retry_interrupted<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    loop {
-        match call() {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            other => return other,
-        }
-    }
-}
-
-/// Converts a C result: -1 stands for the error in errno.
-pub(crate) fn check_errno(result: i32) -> io::Result<()> {
-    if result == -1 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(())
 }
 
 #[cfg(test)]

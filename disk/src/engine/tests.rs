@@ -2,8 +2,8 @@
 
 use super::folder::Folder;
 use super::{threads, uring};
-use crate::buffer::Buffer;
-use crate::device::{BLOCK, Disk};
+use crate::buffer::{BLOCK, Buffer};
+use crate::device::Disk;
 use futures::executor::block_on;
 use futures::future::maybe_done;
 use io_uring::IoUring;

@@ -14,11 +14,10 @@
 //! that keeps failing is tried less and less often, but not one whose folder goes and comes back. Until then it can
 //! be read, if possible. A test file tells whether it accepts writes again (`stamp::probe_write`).
 
-use crate::disks::drive::disk_metrics;
 use crate::disks::drive::latency;
 use crate::disks::drive::latency::{IoKind, LatencySample};
-use crate::disks::drive::writer;
 use crate::disks::drive::{Drive, DriveHandle};
+use crate::disks::drive::{disk_metrics, unlinked};
 use crate::disks::manager::DiskManager;
 use crate::format::stamp;
 use crate::volumes::error::DriveError;
@@ -190,7 +189,7 @@ async fn check_presence(drive: &Drive, own: (ClusterId, DiskId)) -> Result<(), D
         }
         Err(error) => return lost(format!("reading its stamp: {error}")),
     }
-    match writer::check_all_linked(drive).await {
+    match unlinked::check_all_linked(drive).await {
         // The disk accepts no writes, and its files are out of reach. They may belong to another disk by now.
         Err(DriveError::Sync(error)) if drive.check_writable().is_err() => {
             return lost(format!("finding its files: {error}"));

@@ -14,7 +14,6 @@
 //! `docs/reference/formats/storage.md` draws every byte.
 
 use crate::format::fields::{CHECKSUM_BYTES, FieldReader, FieldWriter, record_checksum};
-use crate::format::tombstone;
 use crate::format::volume::VolumeId;
 use bytes::Bytes;
 use disk::{BLOCK, Buffer};
@@ -31,6 +30,7 @@ pub const HEADER_BYTES: usize = 1024;
 pub const VERSION: u16 = 1;
 
 const MAGIC: &[u8; 8] = b"STRSHARD";
+pub(super) const TOMBSTONE_MAGIC: &[u8; 8] = b"STRTOMBS";
 const LENGTHS_AT: usize = 96;
 const DIGESTS_AT: usize = LENGTHS_AT + 4 * MAX_SHARDS;
 const OPENED_AT: usize = DIGESTS_AT + 32 * MAX_SHARDS;
@@ -162,7 +162,7 @@ fn contains_magic(payload: &[u8], form: u8) -> bool {
     };
     let blocks = payload.get(BLOCK - HEADER_BYTES..).unwrap_or_default();
     let mut blocks = blocks.chunks(BLOCK);
-    blocks.any(|block| begins(block, MAGIC) || begins(block, tombstone::MAGIC))
+    blocks.any(|block| begins(block, MAGIC) || begins(block, TOMBSTONE_MAGIC))
 }
 
 impl RecordHeader {

@@ -9,7 +9,7 @@
 //! `docs/reference/formats/storage.md` draws every byte.
 
 use crate::format::fields::{CHECKSUM_BYTES, FieldReader, FieldWriter, record_checksum};
-use crate::format::record::RecordDecodeError;
+use crate::format::record::{self, RecordDecodeError};
 use crate::format::volume::VolumeId;
 use disk::{BLOCK, Buffer};
 use types::{ByteCount, ByteOffset, ChunkId, DiskId, GroupId, ShardKey};
@@ -21,7 +21,7 @@ pub const MAX_RANGES: usize = 125;
 /// Length of a record: one block.
 pub const LENGTH: ByteCount = ByteCount::new(BLOCK as u64);
 
-pub(crate) const MAGIC: &[u8; 8] = b"STRTOMBS";
+const MAGIC: &[u8; 8] = record::TOMBSTONE_MAGIC;
 const HEADER_BYTES: usize = 64;
 const RANGE_BYTES: usize = 32;
 const CHECKSUM_AT: usize = BLOCK - 2 * CHECKSUM_BYTES;

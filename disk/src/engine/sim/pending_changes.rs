@@ -1,6 +1,6 @@
 //! Changes that are not durable yet, and what a power cut leaves of them.
 
-use crate::device::BLOCK;
+use crate::buffer::BLOCK;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

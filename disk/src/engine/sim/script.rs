@@ -1,6 +1,6 @@
 //! What a script gets and returns: each call before it acts, and its outcome.
 
-use crate::device::BLOCK;
+use crate::buffer::BLOCK;
 use types::{ByteCount, ByteOffset};
 
 /// The function that was called.

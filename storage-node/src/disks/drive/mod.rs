@@ -17,6 +17,7 @@ mod reads;
 mod reclaim;
 pub(crate) mod state_file;
 pub(crate) mod throttle;
+pub(crate) mod unlinked;
 pub(crate) mod writer;
 
 use crate::disks::drive::disk_metrics::disk_label;

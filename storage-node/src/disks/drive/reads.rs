@@ -1,8 +1,7 @@
 //! Reads from one disk: blocks, descriptions, whole records.
 
-use crate::disks::drive::Drive;
 use crate::disks::drive::throttle::BackgroundThrottle;
-use crate::disks::drive::writer;
+use crate::disks::drive::{Drive, unlinked};
 use crate::format::record;
 use crate::format::record::RecordHeader;
 use crate::volumes::index::RecordLocation;
@@ -186,7 +185,7 @@ impl Drive {
         let Some(file) = self.find_file(location.volume) else {
             return Ok(RecordComparison::Gone);
         };
-        let named = writer::check_linked(self, location.volume, &file).await;
+        let named = unlinked::check_linked(self, location.volume, &file).await;
         if let Err(why) = named.and_then(|()| self.check_writable()) {
             self.fail(why);
             return Err(PutError::DiskFailed { disk });
