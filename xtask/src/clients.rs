@@ -11,9 +11,10 @@
 //! If a client cannot be installed, the results contain the error. `cargo xtask test` runs a few of the clients, too.
 
 use crate::python::Python;
-use crate::run;
+use crate::s3_tests::kept;
 use crate::workspace::Workspace;
-use crate::{go, npm, report, suite};
+use crate::{build, run};
+use crate::{go, npm, report};
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -106,7 +107,7 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
         !keep || names.is_empty(),
         "only results of all clients are kept"
     );
-    suite::programs()?;
+    build::programs()?;
     let suite = Python::ready(&workspace)?;
     let mut cluster = Cluster::start("clients")?;
     let chosen = CLIENTS
@@ -128,7 +129,7 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
     };
     cluster.stop()?;
     if keep {
-        let kept = workspace.root().join(report::KEPT);
+        let kept = workspace.root().join(kept::KEPT);
         for name in ["clients.json", "operations.json"] {
             fs::copy(folder(&workspace).join(name), kept.join(name))
                 .with_context(|| format!("keeping {name}"))?;

@@ -7,10 +7,9 @@
 //! ```
 
 use crate::python::Python;
-use crate::run;
 use crate::steps::Report;
-use crate::suite;
 use crate::workspace::Workspace;
+use crate::{build, python, run};
 use crate::{debian, npm};
 use anyhow::{Context, Result};
 use std::fs;
@@ -30,7 +29,7 @@ pub(crate) fn check() -> Result<()> {
         .and_then(|()| {
             let python = Python::ready(&workspace)?;
             let chromium = chromium()?;
-            suite::program()?;
+            build::program()?;
             test(&report, &workspace, &python, &chromium)
         });
     eprint!("{report}");
@@ -78,5 +77,5 @@ pub(crate) fn test(
         .env("CHROMIUM", chromium)
         .env("PICTURES", workspace.target().join("console/pictures"))
         .arg(workspace.root().join(TESTS));
-    report.tests("console", suite::quietly(&mut tests))
+    report.tests("console", python::quietly(&mut tests))
 }

@@ -3,7 +3,7 @@
 use crate::python::Python;
 use crate::run::{cargo, run, run_counted};
 use crate::workspace::Workspace;
-use crate::{debian, suite};
+use crate::{debian, python};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use strongroom_tests::{Cluster, Shape};
@@ -37,5 +37,5 @@ pub(crate) fn test() -> Result<()> {
     }
     let python = Python::ready(&workspace)?;
     let cluster = Cluster::start_program(&program, "fips", Shape::default(), &[])?;
-    run_counted(&mut suite::pytest(&python, &cluster, "test_boto3.py")).1
+    run_counted(&mut python::pytest(&python, &cluster, "test_boto3.py")).1
 }

@@ -5,6 +5,7 @@
 //! `target/`, nowhere else.
 
 mod bench;
+mod build;
 mod bundle;
 mod chart;
 mod clients;

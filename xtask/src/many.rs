@@ -4,7 +4,7 @@
 use crate::python::Python;
 use crate::run::{cargo, print_command, run};
 use crate::workspace::Workspace;
-use crate::{features, suite};
+use crate::{features, python};
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -17,7 +17,7 @@ const BUCKET: &str = "proposed";
 
 /// Lists a bucket that the client fills through S3.
 pub(crate) fn through_s3(python: &Python, cluster: &Cluster, objects: u64) -> Command {
-    let mut pytest = suite::pytest(python, cluster, "test_many.py");
+    let mut pytest = python::pytest(python, cluster, "test_many.py");
     pytest
         .arg("-s")
         .env("STRONGROOM_OBJECTS", objects.to_string());
@@ -72,7 +72,7 @@ impl Proposed {
     /// Lists the bucket.
     pub(crate) fn listings(&self, python: &Python) -> Command {
         let mut pytest = python.program_at("pytest", self.s3, &self.folder);
-        suite::quietly(&mut pytest)
+        python::quietly(&mut pytest)
             .arg("-s")
             .arg(python.script("test_many.py"))
             .env("STRONGROOM_OBJECTS", self.objects.to_string())

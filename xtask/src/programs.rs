@@ -12,8 +12,9 @@
 //! their error says so in the results, and goes away by itself when that changes.
 
 use crate::python::Python;
+use crate::s3_tests::kept;
 use crate::workspace::Workspace;
-use crate::{conda, report, run, suite};
+use crate::{build, conda, report, run};
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -100,7 +101,7 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
     fs::write(&list, serde_json::to_vec_pretty(&installations)?)
         .context("writing the list of programs")?;
 
-    suite::program()?;
+    build::program()?;
     let suite = Python::ready(&workspace)?;
     // Buckets name it as a target of their events. It only has to be there, until the end.
     let target = TcpListener::bind("127.0.0.1:0").context("listening")?;
@@ -127,7 +128,7 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
     cluster.stop()?;
     public.stop()?;
     if keep {
-        let kept = workspace.root().join(report::KEPT).join(report::PROGRAMS);
+        let kept = workspace.root().join(kept::KEPT).join(report::PROGRAMS);
         fs::copy(folder.join(report::PROGRAMS), kept).context("keeping the results")?;
         report::write(workspace.root())?;
     }

@@ -139,3 +139,15 @@ impl Python {
         Path::new(&self.scripts).join(name)
     }
 }
+
+/// The Python tests in one file, or all of them if `file` is empty.
+pub(crate) fn pytest(python: &Python, cluster: &Cluster, file: &str) -> Command {
+    let mut command = python.program_on("pytest", cluster);
+    quietly(&mut command).arg(python.scripts.join(file));
+    command
+}
+
+/// Has pytest print little, and leave no cache.
+pub(crate) fn quietly(pytest: &mut Command) -> &mut Command {
+    pytest.args(["-q", "-p", "no:cacheprovider", "--durations=5"])
+}

@@ -6,7 +6,7 @@
 
 use crate::python::Python;
 use crate::workspace::Workspace;
-use crate::{conda, run, suite};
+use crate::{build, conda, python, run};
 use anyhow::Result;
 use std::process::Command;
 use strongroom_tests::Cluster;
@@ -35,7 +35,7 @@ const EXTRAS: [&str; 14] = [
 pub(crate) fn quick(workspace: &Workspace, python: &Python, cluster: &Cluster) -> Command {
     let package = workspace.root().join("python");
     let mut tests = python.program_on("pytest", cluster);
-    suite::quietly(&mut tests)
+    python::quietly(&mut tests)
         .arg("--ignore")
         .arg(package.join("tests/extras"))
         .arg(package.join("tests"))
@@ -60,9 +60,9 @@ pub(crate) fn installed(workspace: &Workspace) -> Result<Python> {
 /// Runs the tests in `extras/`.
 pub(crate) fn extras() -> Result<()> {
     let python = installed(&Workspace::read()?)?;
-    suite::program()?;
+    build::program()?;
     let mut cluster = Cluster::start("python-package")?;
-    let (_, outcome) = run::run_counted(&mut suite::pytest(&python, &cluster, "extras"));
+    let (_, outcome) = run::run_counted(&mut python::pytest(&python, &cluster, "extras"));
     cluster.stop()?;
     outcome
 }

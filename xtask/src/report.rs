@@ -1,7 +1,7 @@
 //! Writes `docs/reference/s3-compatibility.md` from the kept results of `cargo xtask clients`, `programs` and `s3-tests`. Nobody
 //! edits that page by hand: a test writes it again and compares.
 
-use crate::s3_tests::kept::Kept;
+use crate::s3_tests::kept::{KEPT, Kept};
 use anyhow::{Context, Result};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -9,8 +9,6 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-/// The folder of the kept results.
-pub(crate) const KEPT: &str = "docs/reference/s3-compatibility";
 /// The results of `cargo xtask programs`.
 pub(crate) const PROGRAMS: &str = "programs.json";
 const DOCUMENT: &str = "docs/reference/s3-compatibility.md";

@@ -4,7 +4,7 @@
 
 use crate::python::Python;
 use crate::workspace::Workspace;
-use crate::{conda, debian, run, suite};
+use crate::{build, conda, debian, python, run};
 use anyhow::Result;
 
 const VAULT: &str = "vault=1.21";
@@ -19,9 +19,9 @@ pub(crate) fn test() -> Result<()> {
     let vault = conda::environment(workspace.target(), "vault", &[VAULT])?;
     debian::program("softhsm2-util", &["softhsm2"])?;
     debian::program("pkcs11-tool", &["opensc"])?;
-    suite::program()?;
+    build::program()?;
     let mut pytest = python.program("pytest");
-    suite::quietly(&mut pytest)
+    python::quietly(&mut pytest)
         .arg(tests)
         .env("STRONGROOM", strongroom_tests::program()?)
         .env("VAULT", vault.join("bin/vault"))

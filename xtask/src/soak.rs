@@ -1,11 +1,11 @@
 //! Runs some whole-system tests for longer, and the tests of one disk with more seeds.
 
-use crate::Soak;
+use crate::features;
 use crate::many::{self, Proposed};
 use crate::python::Python;
 use crate::run::{self, cargo};
 use crate::workspace::Workspace;
-use crate::{features, suite};
+use crate::{Soak, build};
 use anyhow::Result;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -82,7 +82,7 @@ pub(crate) fn repair() -> Result<()> {
 
 /// One whole-system test, with its output.
 fn system(test: &str) -> Result<Command> {
-    suite::program()?;
+    build::program()?;
     let mut command = cargo("test");
     features::select(&mut command, &["strongroom-tests"]).args([
         "--test",
@@ -99,7 +99,7 @@ fn system(test: &str) -> Result<Command> {
 fn listing(objects: u64) -> Result<()> {
     let workspace = Workspace::read()?;
     let python = Python::ready(&workspace)?;
-    suite::program()?;
+    build::program()?;
     let mut cluster = Cluster::start("listing")?;
     let (_, loaded) = run::run_counted(&mut many::through_s3(&python, &cluster, objects));
     cluster.stop()?;

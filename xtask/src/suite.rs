@@ -6,8 +6,9 @@
 //!
 //! Checks that a commit hardly ever breaks run only with `--all`. Each of them also has its own command.
 
+use crate::build::{BUILT, PROGRAMS, program};
 use crate::many::Proposed;
-use crate::python::Python;
+use crate::python::{Python, pytest};
 use crate::run::{self, cargo};
 use crate::steps::Report;
 use crate::workspace::Workspace;
@@ -24,17 +25,6 @@ use strongroom_tests::Cluster;
 const SYSTEM: &str = "strongroom-tests";
 const MODEL: &str = "strongroom-model";
 const SIMULATION: &str = "strongroom-sim";
-/// What is built and tested. Clippy alone checks the benchmarks here: `cargo xtask bench` builds them, in release mode.
-const BUILT: [&str; 3] = ["--workspace", "--exclude", "strongroom-benches"];
-/// The programs that tests start.
-const PROGRAMS: [&str; 6] = [
-    "--bin",
-    "strongroom",
-    "--example",
-    "with_aws_sdk_s3",
-    "--example",
-    "with_object_store",
-];
 /// Whole-system tests that are not part of the step of that name.
 const APART: [&str; 2] = [
     // It needs an earlier build: `cargo xtask upgrade`.
@@ -121,11 +111,6 @@ fn reuse_clippy(doc: &mut Command) {
         doc.env("RUSTC_WORKSPACE_WRAPPER", driver)
             .env("CLIPPY_ARGS", warnings);
     }
-}
-
-/// Builds the programs that tests start, and no tests.
-pub(crate) fn programs() -> Result<()> {
-    run::run(cargo("build").args(BUILT).args(PROGRAMS))
 }
 
 /// Runs the tests of single crates, and the simulation.
@@ -275,30 +260,11 @@ fn inner_loop(report: &Report, package: &str) -> Result<()> {
     report.tests("tests", features::select(&mut tests, &[package]))
 }
 
-/// Builds `strongroom` with the features of the whole workspace.
-pub(crate) fn program() -> Result<()> {
-    let mut build = cargo("build");
-    // There is no example. The flag makes cargo resolve dev-dependencies, which carry the features.
-    run::run(features::select(&mut build, &["strongroom"]).args(["--bins", "--examples"]))
-}
-
 /// Builds the program and trains.
 pub(crate) fn train() -> Result<()> {
     let workspace = Workspace::read()?;
     program()?;
     training::run(&workspace)
-}
-
-/// The Python tests in one file, or all of them if `file` is empty.
-pub(crate) fn pytest(python: &Python, cluster: &Cluster, file: &str) -> Command {
-    let mut command = python.program_on("pytest", cluster);
-    quietly(&mut command).arg(python.scripts.join(file));
-    command
-}
-
-/// Has pytest print little, and leave no cache.
-pub(crate) fn quietly(pytest: &mut Command) -> &mut Command {
-    pytest.args(["-q", "-p", "no:cacheprovider", "--durations=5"])
 }
 
 fn has_nextest() -> bool {

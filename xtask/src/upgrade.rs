@@ -1,8 +1,8 @@
 //! `cargo xtask upgrade`: runs servers of this build and of earlier ones as one cluster. Earlier programs are built
 //! from their commits.
 
+use crate::build;
 use crate::run::{cargo, run, run_counted};
-use crate::suite;
 use crate::workspace::Workspace;
 use anyhow::{Context, Result};
 use std::fs;
@@ -24,7 +24,7 @@ pub(crate) fn test() -> Result<()> {
     let folder = workspace.target().join("earlier");
     let programs = EARLIER.iter().map(|commit| program(&folder, commit));
     let programs: Vec<PathBuf> = programs.collect::<Result<_>>()?;
-    suite::program()?;
+    build::program()?;
     for program in programs {
         let mut test = cargo("test");
         test.args(["--workspace", "--test", "system", "--", "--nocapture"]);

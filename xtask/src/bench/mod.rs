@@ -45,9 +45,9 @@ mod workload;
 
 pub(crate) use workload::exercise;
 
-use crate::run as command;
 use crate::workspace::Workspace;
-use crate::{features, soak, suite};
+use crate::{build, run as command};
+use crate::{features, soak};
 use anyhow::Result;
 use clap::Subcommand;
 use std::path::PathBuf;
@@ -119,7 +119,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Metadata { options } => program("metadata", &options),
         Bench::Repair => soak::repair(),
         Bench::S3(options) if options.short => {
-            suite::program()?;
+            build::program()?;
             short(&Workspace::read()?, options.keep)
         }
         Bench::S3(options) => s3::run(&Workspace::read()?, &options),
@@ -169,7 +169,7 @@ fn build(name: &str) -> Result<()> {
 /// Builds the load program with the dev profile, as the tests do.
 fn build_dev_load() -> Result<()> {
     let mut build = command::cargo("build");
-    // `--examples`: see `suite::program`.
+    // `--examples`: see `build::program`.
     let load = ["--bin", "load", "--examples"];
     command::run(features::select(&mut build, &["strongroom-benches"]).args(load))
 }

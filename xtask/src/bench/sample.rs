@@ -1,11 +1,12 @@
 //! One measurement by the load program in `benches/`.
 
-use super::servers::Server;
+use super::servers::{READY_WITHIN, Server};
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 /// The results of one measurement. `benches/src/load/job.rs` explains them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -92,4 +93,24 @@ pub(crate) fn take(
         why.trim()
     );
     serde_json::from_slice(&done.stdout).context("reading the results of the load program")
+}
+
+impl Server {
+    /// Creates the bucket as soon as the server answers.
+    pub(crate) fn prepare(&self, load: &Path) -> Result<()> {
+        let scheme = if self.http.is_some() { "http" } else { "https" };
+        let begun = Instant::now();
+        loop {
+            let attempt = take(load, self, scheme, 1, &json!("bucket"));
+            match attempt {
+                Ok(_) => return Ok(()),
+                // A server that the user has started keeps its bucket from one case to the next.
+                Err(error) if format!("{error:#}").contains("BucketAlreadyOwnedByYou") => {
+                    return Ok(());
+                }
+                Err(error) if begun.elapsed() > READY_WITHIN => return Err(error),
+                Err(_) => std::thread::sleep(Duration::from_millis(200)),
+            }
+        }
+    }
 }

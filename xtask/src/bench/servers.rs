@@ -1,8 +1,6 @@
 //! The servers that are measured: child processes, which end with this process, or an endpoint that the user names.
 
-use super::sample;
 use anyhow::{Context, Result, bail, ensure};
-use serde_json::json;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
@@ -15,12 +13,12 @@ use strongroom_tests::{Cluster, Credentials, Joined, Keeper, Shape};
 pub(crate) const STRONGROOM: &str = "strongroom";
 pub(crate) const REFERENCE: &str = "reference";
 /// From the start of a server to its first answer.
-const READY_WITHIN: Duration = Duration::from_secs(90);
+pub(super) const READY_WITHIN: Duration = Duration::from_secs(90);
 
 /// A server and its endpoints.
 pub(crate) struct Server {
     pub(crate) name: String,
-    http: Option<String>,
+    pub(super) http: Option<String>,
     https: Option<String>,
     pub(crate) ca: Option<PathBuf>,
     pub(crate) access_key: String,
@@ -153,24 +151,6 @@ impl Server {
             Behind::Cluster(cluster) => Some(cluster.pid()),
             Behind::Child(guarded) => Some(guarded.child.id()),
             Behind::Somebody => None,
-        }
-    }
-
-    /// Creates the bucket as soon as the server answers.
-    pub(crate) fn prepare(&self, load: &Path) -> Result<()> {
-        let scheme = if self.http.is_some() { "http" } else { "https" };
-        let begun = Instant::now();
-        loop {
-            let attempt = sample::take(load, self, scheme, 1, &json!("bucket"));
-            match attempt {
-                Ok(_) => return Ok(()),
-                // A server that the user has started keeps its bucket from one case to the next.
-                Err(error) if format!("{error:#}").contains("BucketAlreadyOwnedByYou") => {
-                    return Ok(());
-                }
-                Err(error) if begun.elapsed() > READY_WITHIN => return Err(error),
-                Err(_) => std::thread::sleep(Duration::from_millis(200)),
-            }
         }
     }
 

@@ -16,10 +16,9 @@ mod prometheus;
 mod rules;
 
 use crate::python::Python;
-use crate::run;
 use crate::steps::Report;
-use crate::suite;
 use crate::workspace::Workspace;
+use crate::{build, run};
 use anyhow::{Context, Result, bail, ensure};
 use dashboards::Dashboard;
 use prometheus::{Prometheus, Tools};
@@ -91,7 +90,7 @@ fn steps(report: &Report) -> Result<()> {
     report.step("Grafana's schema", || {
         dashboards::check_schema(&workspace, &folder, &dashboards)
     })?;
-    suite::program()?;
+    build::program()?;
     let (cluster, prometheus) = report.step("cluster", || {
         let cluster = Joined::start("monitoring", 1, 2, 1)?;
         prepare(&cluster, &python, &folder)?;

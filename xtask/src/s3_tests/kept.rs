@@ -12,6 +12,9 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// The folder of the kept results.
+pub(crate) const KEPT: &str = "docs/reference/s3-compatibility";
+
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Kept {
     /// The commit of ceph/s3-tests.
@@ -128,7 +131,7 @@ impl Kept {
 }
 
 fn path(root: &Path) -> PathBuf {
-    root.join(crate::report::KEPT).join("s3-tests.json")
+    root.join(KEPT).join("s3-tests.json")
 }
 
 impl Failing {

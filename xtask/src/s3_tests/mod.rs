@@ -14,7 +14,7 @@ mod results;
 
 use crate::python::Python;
 use crate::workspace::Workspace;
-use crate::{report, run, suite};
+use crate::{build, report, run};
 use anyhow::{Context, Result, ensure};
 use kept::Kept;
 use results::Test;
@@ -97,7 +97,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let folder = workspace.target().join("s3-tests");
     fs::create_dir_all(&folder).context("making target/s3-tests")?;
     let python = environment(&checkout, &folder)?;
-    suite::programs()?;
+    build::programs()?;
     let mut cluster = Cluster::start_with("s3-tests", Shape::default(), &OPTIONS)?;
     let tests = measure(
         &checkout,
