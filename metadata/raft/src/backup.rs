@@ -22,8 +22,8 @@ pub use restore::Restore;
 pub use ring_sealer::RingSealer;
 
 use super::node::RaftNode;
-use super::rebuild::RebuildError;
 use crate::replicated_log::LogError;
+use crate::start_error::RebuildError;
 use crate::state_machine::snapshot_schedule::take_snapshot;
 use crate::storage::blocking::BlockingMode;
 use crate::storage::frame_file::FrameSealer;

@@ -8,6 +8,7 @@
 //! state_machine/       entries as transactions of the store; builds snapshots        a cache
 //! storage/             write-ahead log and snapshot files, made of sealed frames      the truth
 //! rebuild.rs           at the start: uses the stored rows, or rebuilds them
+//! start_error.rs       why a server does not start
 //! trail/               the audit trail, beside the log
 //! backup.rs            writes backups, and makes a server of one
 //! type_config.rs       openraft's parameters, and how its values are stored
@@ -28,6 +29,7 @@ mod openraft_suite;
 mod peers;
 mod rebuild;
 pub mod replicated_log;
+mod start_error;
 mod state_machine;
 mod storage;
 pub mod time;
@@ -40,9 +42,9 @@ pub use backup::{
 };
 pub use config::NodeConfig;
 pub use network::{MessageFaults, Network, PeerChannel, RaftCallHandler};
-pub use node::{InitializeError, NodeStatus, RaftNode, StartError};
+pub use node::{InitializeError, NodeStatus, RaftNode};
 pub use peers::membership::MembershipError;
-pub use rebuild::RebuildError;
+pub use start_error::{RebuildError, StartError};
 pub use storage::log::LogOpenError;
 #[cfg(debug_assertions)]
 pub use storage::log::{LoggedEntry, LoggedPayload};

@@ -15,7 +15,7 @@ mod message;
 mod wire_client;
 mod wire_server;
 
-use crate::peers::audit::AuditRecords;
+use crate::peers::audit_records::{AuditDigest, AuditRecords};
 use crate::state_machine::{OpenraftSnapshot, StateMachine};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::snapshot::{SnapshotFile, SnapshotStore};
@@ -39,7 +39,7 @@ use types::ClusterId;
 use wire_client::{WireLink, WireNetwork};
 
 pub use in_process::MessageFaults;
-pub(crate) use message::{AuditDigest, LogRestart, LostData, ServerCondition};
+pub(crate) use message::{LogRestart, LostData, ServerCondition};
 pub use wire_server::RaftCallHandler;
 
 pub(crate) type RaftHandle = Raft<TypeConfig, StateMachine>;

@@ -2,11 +2,13 @@
 
 use crate::config::NodeConfig;
 use crate::network::{LocalRaft, Network, PeerChannel, RaftHandle};
-use crate::peers::audit::{AuditRecords, Auditor};
+use crate::peers::audit::Auditor;
+use crate::peers::audit_records::AuditRecords;
 use crate::peers::peer_health::PeerMonitor;
 use crate::peers::read_rounds::{ReadIndexSource, ReadRounds};
-use crate::rebuild::{self, RebuildError};
+use crate::rebuild;
 use crate::replicated_log::{LogError, ReplicatedLog, RowRead};
+use crate::start_error::{RebuildError, StartError};
 use crate::state_machine::snapshot_schedule::{SnapshotScheduler, take_snapshot};
 use crate::state_machine::{ApplyLock, StateMachine};
 use crate::storage::blocking::BlockingMode;
@@ -16,7 +18,7 @@ use crate::storage::log;
 use crate::storage::log::{LogConfig, LogOpenError, LogTask, VerifiedSnapshot};
 #[cfg(debug_assertions)]
 use crate::storage::log::{LogView, LoggedEntry};
-use crate::storage::snapshot::{SnapshotError, SnapshotStore};
+use crate::storage::snapshot::SnapshotStore;
 use crate::type_config::{EncodedProposal, Runtime, TypeConfig};
 use bytes::Bytes;
 use disk::Disk;
@@ -44,30 +46,6 @@ use types::wire::metadata::WallTime;
 const READ_AGAIN: Duration = Duration::from_secs(1);
 /// Between two attempts to propose while a quorum has yet to confirm this leader. One round trip confirms it.
 const LEASE_POLL: Duration = Duration::from_millis(10);
-
-/// Why a server does not start.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum StartError {
-    /// The timings contradict each other.
-    #[error("the configuration of Raft is not valid: {0}")]
-    Config(String),
-    /// The log cannot be opened.
-    #[error("opening the metadata log")]
-    Log(#[from] LogOpenError),
-    /// The snapshot file cannot be opened.
-    #[error("opening the metadata snapshot")]
-    Snapshot(#[from] SnapshotError),
-    /// The state cannot be rebuilt.
-    #[error("bringing the metadata store up to date")]
-    Rebuild(#[from] RebuildError),
-    /// The store cannot be used.
-    #[error("reading the metadata store")]
-    Store(#[source] io::Error),
-    /// Raft has refused the log or the store.
-    #[error("Raft did not start: {0}")]
-    Raft(String),
-}
 
 /// Why a new cluster was not initialized.
 #[derive(Debug, thiserror::Error)]

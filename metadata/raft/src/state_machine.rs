@@ -11,12 +11,12 @@
 //! store. A snapshot that finds no room is no such error.
 
 mod snapshot_builder;
+pub(crate) mod snapshot_loader;
 pub(crate) mod snapshot_schedule;
 
 pub(crate) use snapshot_builder::RowSnapshotBuilder;
 
-use crate::peers::audit::AuditRecords;
-use crate::rebuild;
+use crate::peers::audit_records::AuditRecords;
 use crate::storage::blocking::BlockingMode;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log::LogProgress;
@@ -169,7 +169,7 @@ impl StateMachine {
         room: Arc<DiskSpace>,
         audits: Arc<AuditRecords>,
     ) -> io::Result<Self> {
-        let mark = rebuild::mark_of(&store)?;
+        let mark = snapshot_loader::mark_of(&store)?;
         Ok(Self {
             store,
             gate,
@@ -318,10 +318,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let mut changing = gate.changing.lock().await;
         // A running scan has seen rows that no longer exist.
         *changing = None;
-        let loaded = rebuild::load(&self.store, &gate, &file).await;
+        let loaded = snapshot_loader::load(&self.store, &gate, &file).await;
         loaded.map_err(io::Error::other)?;
         feature_level::check_known(&*self.store).map_err(io::Error::other)?;
-        let stored = rebuild::mark_of(&self.store)?;
+        let stored = snapshot_loader::mark_of(&self.store)?;
         assert_eq!(stored, file.label, "the rows are those of the snapshot");
         self.mark = file.label.clone();
         Ok(())

@@ -4,8 +4,7 @@
 //! is new.
 
 use super::{BackupDescription, BackupError, RingSealer, folder_disk, open};
-use crate::rebuild;
-use crate::state_machine::ApplyLock;
+use crate::state_machine::{ApplyLock, snapshot_loader};
 use crate::storage::blocking::BlockingMode;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::{self, LogConfig, VerifiedSnapshot};
@@ -106,7 +105,7 @@ impl<'a> Restore<'a> {
         let file = backup.verify_current().await?.ok_or(missing)?;
         let (store, _) = Store::open(self.store)?;
         let store = Arc::new(store);
-        rebuild::load(&store, &Arc::new(ApplyLock::of(apart)), &file).await?;
+        snapshot_loader::load(&store, &Arc::new(ApplyLock::of(apart)), &file).await?;
         feature_level::check_known(&*store)?;
         // A backup from the middle of a destruction opens under the new ring key, and still has rows under erased ones.
         let oldest = self.rings.iter().map(RingKey::version).min().unwrap_or(0);

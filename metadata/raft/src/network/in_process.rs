@@ -4,8 +4,9 @@
 //! is unreachable. Snapshots are copied frame by frame: opened under the sender's storage key, and sealed again under
 //! the receiver's.
 
-use super::message::{AuditDigest, AuditVerdict, DigestQuery};
+use super::message::{AuditVerdict, DigestQuery};
 use super::{LocalRaft, PeerQueries, ServerCondition, read_index};
+use crate::peers::audit_records::AuditDigest;
 use crate::state_machine::OpenraftSnapshot;
 use crate::storage::snapshot::SnapshotStore;
 use crate::type_config::{LogPosition, TypeConfig, Vote};

@@ -5,7 +5,7 @@
 //! | `/raft/append` | [`AppendCall`] | [`AppendResult`] |
 //! | `/raft/vote`, `/raft/pre-vote` | [`VoteCall`] | [`VoteResult`] |
 //! | `/raft/transfer` | [`TransferCall`] | [`TransferResult`] |
-//! | `/raft/digest` | [`DigestQuery`] | [`AuditDigest`], or none if it comes too late |
+//! | `/raft/digest` | [`DigestQuery`] | `AuditDigest`, or none if it comes too late |
 //! | `/raft/verdict` | [`AuditVerdict`] | nothing |
 //! | `/raft/level` | nothing | the highest feature level that the server knows |
 //! | `/raft/read-index` | nothing | [`LogPosition`]: the entry that rows must have reached to be read from now on |
@@ -262,14 +262,6 @@ pub(crate) struct DigestQuery {
     pub(crate) within_ms: u64,
 }
 
-/// The digest of a server's rows at an audit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AuditDigest {
-    pub(crate) digest: [u8; 32],
-    /// How long ago its stored rows were verified.
-    pub(crate) examined_ms: Option<u64>,
-}
-
 /// The digest that most servers have at an audit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AuditVerdict {
@@ -323,6 +315,7 @@ pub(crate) struct LogRestart {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peers::audit_records::AuditDigest;
     use crate::type_config::{EncodedProposal, Membership, Payload, Vote};
     use openraft::BasicNode;
     use serde::de::DeserializeOwned;

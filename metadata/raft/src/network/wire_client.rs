@@ -1,12 +1,13 @@
 //! Raft over the network, the calling end. All calls to a peer share one channel.
 
 use super::message::{
-    APPEND_PATH, AppendCall, AppendResult, AuditDigest, AuditVerdict, CONDITION_PATH, DIGEST_PATH,
-    DigestQuery, LEVEL_PATH, LogRestart, PRE_VOTE_PATH, READ_INDEX_PATH, RECEIVED_PATH,
-    RESTORE_ALL_PATH, RESTORE_PATH, SNAPSHOT_PATH, ServerCondition, SnapshotFileId, TRANSFER_PATH,
-    TransferCall, TransferResult, VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
+    APPEND_PATH, AppendCall, AppendResult, AuditVerdict, CONDITION_PATH, DIGEST_PATH, DigestQuery,
+    LEVEL_PATH, LogRestart, PRE_VOTE_PATH, READ_INDEX_PATH, RECEIVED_PATH, RESTORE_ALL_PATH,
+    RESTORE_PATH, SNAPSHOT_PATH, ServerCondition, SnapshotFileId, TRANSFER_PATH, TransferCall,
+    TransferResult, VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
 };
 use super::{LocalRaft, PeerQueries, RaftCallHandler};
+use crate::peers::audit_records::AuditDigest;
 use crate::state_machine::OpenraftSnapshot;
 use crate::storage::snapshot::{ResumePoint, SnapshotFile};
 use crate::type_config::{LogPosition, StoredVote, TypeConfig, Vote};

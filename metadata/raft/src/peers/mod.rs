@@ -1,6 +1,8 @@
 //! The other servers: membership, their health, and whether their rows are equal.
 
 pub(crate) mod audit;
+pub(crate) mod audit_records;
+mod members;
 pub(crate) mod membership;
 pub(crate) mod peer_health;
 pub(crate) mod read_rounds;

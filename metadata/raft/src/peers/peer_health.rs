@@ -15,7 +15,7 @@
 //! compares clocks, and the majority is right. A voter that does not answer counts against the majority.
 
 use crate::network::{LogRestart, LostData, PeerLinks, RaftHandle, ServerCondition, read_index};
-use crate::peers::membership::{best_successor, current_members};
+use crate::peers::members::{best_successor, current_members};
 use crate::state_machine::snapshot_schedule::take_snapshot;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::snapshot::SnapshotStore;

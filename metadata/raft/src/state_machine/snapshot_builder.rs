@@ -11,8 +11,7 @@
 //! for a disk. A batch waits for the scan only if many of its changes are still unprocessed. The scan always ends,
 //! however fast new rows arrive.
 
-use crate::rebuild;
-use crate::state_machine::{ApplyLock, OpenraftSnapshot, into_openraft_snapshot};
+use crate::state_machine::{ApplyLock, OpenraftSnapshot, into_openraft_snapshot, snapshot_loader};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log::LogProgress;
 use crate::storage::snapshot;
@@ -101,7 +100,7 @@ impl RowSnapshotBuilder {
     ) -> Result<Arc<SnapshotFile>, SnapshotError> {
         let (label, recorded) = {
             let mut changing = self.gate.changing.lock().await;
-            let label = rebuild::mark_of(&self.store)?;
+            let label = snapshot_loader::mark_of(&self.store)?;
             if let Some(current) = self.snapshots.current().await
                 && current.label == label
             {
@@ -319,7 +318,7 @@ impl<'a> RowScan<'a> {
             self.recorded.is_empty(),
             "the file has every change up to its label"
         );
-        Ok(rebuild::mark_of(&of.store)?)
+        Ok(snapshot_loader::mark_of(&of.store)?)
     }
 }
 

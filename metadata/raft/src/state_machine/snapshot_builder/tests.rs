@@ -1,6 +1,7 @@
 //! Snapshots of rows that change during the scan.
 
 use super::*;
+use crate::state_machine::snapshot_loader;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::VerifiedSnapshot;
 use crate::storage::snapshot::contents;
@@ -135,11 +136,11 @@ async fn a_snapshot_is_of_one_entry() {
         let folder = TempDir::new().unwrap();
         let (other, _) = Store::open(folder.path()).unwrap();
         let other = Arc::new(other);
-        let loaded = rebuild::load(&other, &Arc::default(), &file).await;
+        let loaded = snapshot_loader::load(&other, &Arc::default(), &file).await;
         loaded.unwrap();
         assert_eq!(other.running_digest(), digests[&at], "at entry {at}");
         assert_eq!(other.digest().unwrap(), digests[&at]);
-        assert_eq!(rebuild::mark_of(&other).unwrap(), file.label);
+        assert_eq!(snapshot_loader::mark_of(&other).unwrap(), file.label);
     }
     assert!(changed > 20, "{changed} rows changed under a scan");
 }

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::storage::frame_file::FrameSealer;
-use crate::storage::snapshot::{RowChanges, encode_mutations, encode_rows};
-use crate::type_config::StoredMembership;
+use crate::storage::snapshot::{RowChanges, SnapshotStore, encode_mutations, encode_rows};
+use crate::type_config::{LogPosition, StoredMembership};
 use disk::sim::SimDisk;
 use futures::FutureExt;
 use seal::StorageKey;
