@@ -2,9 +2,7 @@
 
 use crate::lock::lock;
 use crate::session::gateway_session::{Session, SessionManager};
-use crate::session::issued_blobs::{
-    BATCH_SIZE, BucketBlobs, IssuedBlobPool, LOW_WATERMARK, MAX_AGE,
-};
+use crate::session::issued_blobs::{BATCH_SIZE, BucketBlobs, IssuedBlobPool, LOW_WATERMARK};
 use crate::session::lease::{ChunkIds, Lease, LeasePool};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -143,7 +141,7 @@ impl IssuedBlobPool {
     ) -> Result<IssuedBlob, MetadataError> {
         let stock = Arc::clone(lock(&self.buckets).entry(bucket).or_default());
         loop {
-            if let Some((blob, left)) = stock.take() {
+            if let Some((blob, left)) = stock.take(sessions.issued_keys_last) {
                 if left == LOW_WATERMARK {
                     sessions.restock.notify_one();
                 }
@@ -171,7 +169,7 @@ impl IssuedBlobPool {
             let mut buckets = lock(&self.buckets);
             buckets.retain(|_, stock| {
                 let mut blobs = lock(&stock.blobs);
-                blobs.retain(|(since, _)| since.elapsed() < MAX_AGE);
+                blobs.retain(|(since, _)| since.elapsed() < sessions.issued_keys_last);
                 !blobs.is_empty() || Arc::strong_count(stock) > 1
             });
             buckets

@@ -8,6 +8,7 @@
 //! Proposals are stored for ever. A variant or a field (with `#[serde(default)]`) may be added, and none may change.
 //! Golden files hold one of each.
 
+mod arguments;
 mod cluster;
 mod lifecycle;
 mod namespace;
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use types::wire::metadata::WallTime;
 
 pub use crate::tables::{LabelWord, SealedTags};
+pub use arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
 pub use cluster::{
     ApprovalCommand, BeginMove, CertificateCommand, CertificateEvidence, ClusterCommand,
     DeleteTarget, DestructionCommand, EndMove, MemberSwap, NamedKeyCommand, RecoveryCommand,
@@ -28,9 +30,9 @@ pub use cluster::{
 };
 pub use lifecycle::{Expire, ExpiredKind, ExpiredVersion};
 pub use namespace::{
-    Commit, CommittedLocation, CopiedManifest, CopiedVersion, CopyObject, CopyPart, Delete,
-    ExpectedVersion, GroupSummary, MakeBucket, NamespaceCommand, ResealRows, ResealedRow,
-    SetAttributes, SetBucketSetting, SetBucketTags, SetTags,
+    Commit, CopiedManifest, CopyObject, CopyPart, Delete, GroupSummary, MakeBucket,
+    NamespaceCommand, ResealRows, ResealedRow, SetAttributes, SetBucketSetting, SetBucketTags,
+    SetTags,
 };
 pub use policies::{PolicyCommand, RoleCommand, SealedPolicy};
 pub use relabel::RelabelBucket;

@@ -4,7 +4,6 @@
 //! Replies to numbered requests are stored until their session confirms them, so their encoding has to stay stable, as
 //! that of commands.
 
-use crate::apply::{MAX_DATASETS, MAX_EARLIER_LABELS, MIN_TRAIL_DAYS};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use types::Label;
@@ -18,6 +17,15 @@ use types::wire::metadata::{
 };
 use types::wire::policies::PolicyRefusal;
 use types::wire::usage::{ExceededQuota, Quota};
+
+/// How often a bucket may get another label.
+pub const MAX_EARLIER_LABELS: usize = 100;
+
+/// Days for which every record is kept.
+pub const MIN_TRAIL_DAYS: u64 = types::cluster_settings::MIN_AUDIT_DAYS;
+
+/// Most data set versions of one bucket.
+pub const MAX_DATASETS: u32 = 1000;
 
 /// What applying a proposal answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,6 +10,7 @@ pub(crate) mod join_tokens;
 pub(crate) mod label_names;
 mod named_keys;
 pub(crate) mod policies;
+pub(crate) mod policy_rows;
 mod recovery;
 pub(in crate::apply) mod revoked_operators;
 mod ring_key;

@@ -88,7 +88,7 @@ fn approve(txn: &mut Txn<'_>, by: u64, number: u64) -> ApplyResult {
     }
     revoked_operators::check(txn, row.proposed_by)?;
     // What exists by now is as old as before the downtime, and older than what is written after it.
-    hours::mark(txn)?;
+    hours::mark(txn, clock.now_ms)?;
     let now_ms = clock.now_ms.saturating_add(row.length_ms);
     let moved = ClockRow {
         now_ms,

@@ -10,8 +10,10 @@ mod copy_records;
 pub(crate) mod datasets;
 mod deletion_hold;
 pub(crate) mod hours;
+mod kept_heads;
 pub(crate) mod key_rotation;
 pub(crate) mod lifecycle;
+pub(crate) mod locking;
 mod object_lock;
 mod objects;
 mod past_versions;
@@ -22,6 +24,7 @@ pub(crate) mod runs;
 pub(crate) mod sessions;
 mod settings;
 pub(crate) mod sweep;
+mod tagging;
 mod tags;
 pub(crate) mod target_deletion;
 pub(crate) mod uploads;
@@ -146,12 +149,14 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceComman
         } => sweep::sweep(txn, *kind, *since_ms, *version),
         NamespaceCommand::SetTags(set) => {
             let asked = RequestDigest::set_tags(set.bucket, &set.key);
-            request_deduplication::apply_once(txn, &set.request, asked, |txn| tags::set(txn, set))
+            request_deduplication::apply_once(txn, &set.request, asked, |txn| {
+                tagging::set(txn, set)
+            })
         }
         NamespaceCommand::SetBucketTags(set) => {
             let asked = RequestDigest::set_bucket_tags(set.bucket);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                tags::set_of_bucket(txn, set)
+                tagging::set_of_bucket(txn, set)
             })
         }
         NamespaceCommand::SetBucketSetting(set) => {
@@ -194,7 +199,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceComman
         NamespaceCommand::SetBucketLock(set) => {
             let asked = RequestDigest::set_bucket_lock(set);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                object_lock::set_of_bucket(txn, set)
+                locking::set_of_bucket(txn, set)
             })
         }
         NamespaceCommand::NameDataset(name) => {
@@ -217,7 +222,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceComman
         NamespaceCommand::SetObjectLock(set) => {
             let asked = RequestDigest::set_object_lock(set);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                object_lock::set(txn, set)
+                locking::set(txn, set)
             })
         }
     }

@@ -15,7 +15,7 @@ use super::namespace::{sessions, uploads};
 use super::{ApplyResult, cluster, level_checks};
 use crate::command::RelabelBucket;
 use crate::feature_level;
-use crate::reply::{Refusal, Reply};
+use crate::reply::{MAX_EARLIER_LABELS, Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
@@ -25,9 +25,6 @@ use types::BucketName;
 use types::id::BucketId;
 use types::wire::approvals::ApprovalSubject;
 use types::wire::labels::{MAX_REASON, Relabel};
-
-/// How often a bucket may get another label.
-pub const MAX_EARLIER_LABELS: usize = 100;
 
 /// Idempotent: a bucket that has the label already keeps it.
 pub(super) fn apply(txn: &mut Txn<'_>, command: &RelabelBucket) -> ApplyResult {

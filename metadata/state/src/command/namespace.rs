@@ -1,6 +1,7 @@
 //! Commands of the namespace half: sessions, buckets, objects.
 
 use super::{CommitPart, CompleteUpload, CreateUpload, DeleteVersion, Expire, SetObjectLock};
+use crate::command::arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
 use crate::tables::{LockRow, SealedRow, SealedTags, SweepKind};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,7 @@ use types::placement::{Epoch, Slot};
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{
     AbortUpload, BucketSetting, CreateBucket, DeleteBucket, DropDataset, NameDataset,
-    SetBucketLock, SetVersioning, WrittenRun,
+    SetBucketLock, SetVersioning,
 };
 use types::wire::upkeep::{CompletedRepair, RunSlot};
 use types::wire::usage::{QuotaChange, QuotaHolder};
@@ -315,17 +316,6 @@ pub struct Delete {
     pub expected: Option<ExpectedVersion>,
 }
 
-/// What a key must show for a command to take effect: a compare-and-set on the version id. The proposer has judged
-/// conditions that `apply` cannot judge, since it opens no attributes (`docs/design/metadata.md`, "Conditional writes
-/// and copies by reference").
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ExpectedVersion {
-    /// No version.
-    Absent,
-    /// This version.
-    Version(VersionId),
-}
-
 /// Sets the tags of a version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetTags {
@@ -386,17 +376,6 @@ pub struct SetAttributes {
     pub kek_version: u32,
     /// `types::Attributes`, sealed for this bucket, key and version.
     pub attributes: Bytes,
-}
-
-/// The version to copy.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CopiedVersion {
-    /// The bucket.
-    pub bucket: BucketId,
-    /// The object's key.
-    pub key: ObjectKey,
-    /// The version.
-    pub version: VersionId,
 }
 
 /// Makes an object version visible that refers to exactly the blobs of another version.
@@ -466,24 +445,6 @@ pub struct CopyPart {
     pub sealed: Bytes,
     /// For each piece in the range, in order, its data key wrapped for this reference.
     pub wraps: Vec<Bytes>,
-}
-
-/// Where a blob's bytes are stored.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum CommittedLocation {
-    /// Sealed as one segment.
-    Inline {
-        /// nonce ‖ ciphertext ‖ tag.
-        sealed: Bytes,
-    },
-    /// In chunks.
-    Runs {
-        /// How the chunks are coded.
-        profile: Profile,
-        /// Sorted by `first_index`, without gaps.
-        runs: Vec<WrittenRun>,
-    },
 }
 
 /// Replaces rows by the same content under the bucket's current key. Each replaces only the exact row that it was made

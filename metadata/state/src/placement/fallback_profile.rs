@@ -15,6 +15,7 @@
 
 use crate::placement::disk_weights::DiskWeights;
 use crate::placement::group_planner;
+use crate::placement::group_planner::can_hold_group;
 use crate::placement::racks::{Rack, Racks};
 use std::collections::BTreeMap;
 use types::id::DiskId;
@@ -60,12 +61,6 @@ impl<'d> FailureDomains<'d> {
             .map(|disk| (*disk).clone())
             .collect()
     }
-}
-
-/// Whether domains of these sizes can hold a group of k + m disks, with at most m of them in one domain.
-pub(super) fn can_hold_group(domains: &[usize], data: usize, parity: usize) -> bool {
-    let disks = domains.iter().map(|disks| disks.min(&parity));
-    disks.sum::<usize>() >= data + parity
 }
 
 /// The profiles that may replace one. Those that tolerate as many losses come first, then those that tolerate fewer;

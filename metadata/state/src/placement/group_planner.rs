@@ -8,7 +8,6 @@
 //! A disk of twice the size has twice the slots, but never two slots of one group.
 
 use crate::placement::disk_weights::DiskWeights;
-use crate::placement::fallback_profile::can_hold_group;
 use crate::placement::racks::Racks;
 use std::collections::{BTreeMap, HashMap};
 use types::id::{DiskId, GroupId, NodeId};
@@ -242,6 +241,12 @@ fn shuffle_rank(round: u64, id: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     z ^ (z >> 31)
+}
+
+/// Whether domains of these sizes can hold a group of k + m disks, with at most m of them in one domain.
+pub(super) fn can_hold_group(domains: &[usize], data: usize, parity: usize) -> bool {
+    let disks = domains.iter().map(|disks| disks.min(&parity));
+    disks.sum::<usize>() >= data + parity
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 //! be lost.
 
 use crate::placement::disk_weights::{DiskLoad, DiskWeights};
-use crate::placement::fallback_profile::can_hold_group;
+use crate::placement::group_planner::can_hold_group;
 use crate::placement::racks::{Rack, Racks};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use types::id::{DiskId, GroupId, NodeId};

@@ -13,7 +13,6 @@
 //! The age of an object in cluster time follows from the revision that created it (table `hours`). It may seem up to an
 //! hour younger than it is.
 
-use crate::apply::MAX_EXPIRED;
 use crate::command::{ExpiredKind, ExpiredVersion};
 use crate::queries::listing::row_key_prefix;
 use crate::queries::versions::{self, FoundVersion, VersionCursor, newest_before};
@@ -29,6 +28,9 @@ use types::id::{BucketId, VersionId};
 use types::lifecycle::{DAY_MS, Expiration, LifecycleRule, LifecycleRules, due_ms};
 use types::name::ObjectKey;
 use types::wire::metadata::{Tags, WallTime};
+
+/// Most versions that one command removes.
+pub const MAX_EXPIRED: usize = 100;
 
 /// Most versions and uploads that a page reads. No log entry is applied meanwhile.
 const MAX_READ: usize = 1000;

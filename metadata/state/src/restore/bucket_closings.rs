@@ -12,6 +12,7 @@ use super::bucket_report::{BucketChange, ClosedBecause, RestoredBucket};
 use super::bucket_sealer::BucketSealer;
 use super::noted_buckets::{NotedBucket, NotedBuckets, SettingDocuments};
 use super::object_locks;
+use crate::restore::bucket_in_restore::{BucketInRestore, remove_setting};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
@@ -19,19 +20,13 @@ use crate::tables::{
     REVISION, TableKey,
 };
 use std::collections::BTreeSet;
-use types::wire::metadata::{Bucket, BucketSetting, StoredSetting};
+use types::wire::metadata::{BucketSetting, StoredSetting};
 
 /// The part of a list that is about buckets.
 #[derive(Clone, Copy)]
 pub(super) struct BucketNotes<'a> {
     pub(super) buckets: &'a NotedBuckets,
     pub(super) documents: &'a SettingDocuments,
-}
-
-/// A bucket of the backup while it is changed.
-pub(super) struct BucketInRestore {
-    pub(super) row: BucketRow,
-    pub(super) report: RestoredBucket,
 }
 
 /// Changes a backup's buckets by the lists from after it, the newest first. Older ones matter if another backup was
@@ -147,11 +142,6 @@ fn restore_settings(
         row.bucket.settings.sort_by_key(|setting| setting.kind);
     }
     Ok(())
-}
-
-pub(super) fn remove_setting(txn: &mut Txn<'_>, bucket: &mut Bucket, kind: BucketSetting) {
-    BUCKET_SETTINGS.delete(txn, &(bucket.id, kind.number()));
-    bucket.settings.retain(|setting| setting.kind != kind);
 }
 
 /// Closes a bucket for each change after revision `backed_up` that cannot be repeated.

@@ -2,10 +2,10 @@
 //!
 //! A label is never lowered here. The backup may have objects that were deleted before two operators lowered it.
 
-use super::bucket_closings::{BucketInRestore, remove_setting};
 use super::bucket_report::{BucketChange, ClosedBecause};
 use super::bucket_sealer::BucketSealer;
 use crate::apply::fence_uploads;
+use crate::restore::bucket_in_restore::{BucketInRestore, remove_setting};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{

@@ -3,6 +3,7 @@
 pub mod access_list;
 pub mod archived_group_table;
 mod bucket_closings;
+mod bucket_in_restore;
 mod bucket_labels;
 pub mod bucket_report;
 pub mod bucket_sealer;

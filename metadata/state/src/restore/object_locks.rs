@@ -1,9 +1,9 @@
 //! Gives restored buckets and versions the locks that they got after the backup. No lock gets weaker here.
 
-use super::bucket_closings::BucketInRestore;
 use super::bucket_report::{BucketChange, ClosedBecause};
 use crate::apply::restore_lock;
 use crate::queries::versions::{self, VersionCursor};
+use crate::restore::bucket_in_restore::BucketInRestore;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{

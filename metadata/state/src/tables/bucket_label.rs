@@ -1,18 +1,8 @@
 //! The labels that a bucket had, for what was sealed under them.
 
 use super::BucketRow;
-use serde::{Deserialize, Serialize};
+use crate::tables::namespace::EarlierLabel;
 use types::Label;
-
-/// A label that a bucket had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EarlierLabel {
-    /// The last version of the bucket's key that was used under it.
-    pub last_kek: u32,
-    /// The label's digest.
-    #[serde(with = "serde_bytes")]
-    pub digest: [u8; 32],
-}
 
 /// Digests of all labels of a bucket. The key of a piece is wrapped for the label that the bucket had then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -43,7 +43,7 @@ use types::wire::certificates::{CertificateRole, KeyDigest};
 use types::wire::policies::PolicyHolder;
 use types::wire::trail::TrailHead;
 
-pub use bucket_label::{EarlierLabel, LabelDigests};
+pub use bucket_label::LabelDigests;
 pub use closings::{BucketChangesRow, ChangeMarks, LockChangeRow};
 pub use cluster::{
     AccessKeyRow, ApprovalRow, CertificateRow, DestructionRow, DrainRow, KekRow, LabelNamesRow,
@@ -59,8 +59,8 @@ pub use key::{
 pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk};
 pub use namespace::{
     BlobRow, BlobRowLocation, BucketIdRow, BucketRow, ClockRow, DeadBlobRow, DeletionHoldRow,
-    DowntimeRow, ExtentRow, GroupEpochRow, GroupRunRow, HeadRow, LeaseRow, PastVersionRow,
-    RepairRow, ReplyRow, RequestDigest, SessionRow, ShardDeletionRow, VersionRow,
+    DowntimeRow, EarlierLabel, ExtentRow, GroupEpochRow, GroupRunRow, HeadRow, LeaseRow,
+    PastVersionRow, RepairRow, ReplyRow, RequestDigest, SessionRow, ShardDeletionRow, VersionRow,
 };
 pub use object_lock::{LockRow, RetentionRow};
 pub use policies::{PolicyRow, RoleRow, UserGroupRow};

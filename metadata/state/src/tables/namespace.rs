@@ -1,6 +1,6 @@
 //! Rows of the namespace half: sessions, buckets, objects, blobs, groups as commits see them.
 
-use super::{EarlierLabel, LockRow, ManifestHead};
+use super::{LockRow, ManifestHead};
 use crate::reply::Reply;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -311,4 +311,14 @@ pub struct PastVersionRow {
 pub struct ShardDeletionRow {
     /// How many chunks the run has.
     pub chunks: u32,
+}
+
+/// A label that a bucket had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierLabel {
+    /// The last version of the bucket's key that was used under it.
+    pub last_kek: u32,
+    /// The label's digest.
+    #[serde(with = "serde_bytes")]
+    pub digest: [u8; 32],
 }

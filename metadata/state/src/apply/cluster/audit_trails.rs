@@ -6,17 +6,15 @@
 use crate::apply::ApplyResult;
 use crate::apply::level_checks::require_cluster_level;
 use crate::feature_level;
-use crate::reply::{Refusal, Reply};
+use crate::reply::{MIN_TRAIL_DAYS, Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{CLOCK, CLUSTER_SETTINGS, TRAIL_ANCHORS, TRAIL_DAYS, TableKey, TrailAnchorRow};
 use types::NodeId;
-use types::cluster_settings::{MIN_AUDIT_DAYS, Setting, SettingValue};
+use types::cluster_settings::{Setting, SettingValue};
 use types::wire::metadata::WallTime;
 use types::wire::trail::TrailHead;
 
-/// Days for which every record is kept.
-pub const MIN_TRAIL_DAYS: u64 = MIN_AUDIT_DAYS;
 /// Milliseconds of a day.
 pub const DAY_MS: u64 = 24 * 3_600_000;
 

@@ -13,6 +13,7 @@ use super::revoked_operators;
 use crate::apply::{ApplyResult, level_checks};
 use crate::command::{CertificateCommand, CertificateEvidence};
 use crate::feature_level;
+use crate::queries::certificates::{CertificateHolder, certificates_of};
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -57,19 +58,6 @@ pub(in crate::apply) fn apply(
         }
         CertificateCommand::Withdraw { role, number } => withdraw(txn, wall, (role, number)),
     }
-}
-
-type CertificateHolder = (Role, u64);
-
-/// The registered certificates of a holder, with their keys.
-pub fn certificates_of(
-    rows: &impl Rows,
-    holder: CertificateHolder,
-) -> Result<Vec<(KeyDigest, CertificateRow)>, StoreError> {
-    CERTIFICATES
-        .entries(rows, &holder.bytes())
-        .map(|row| row.map(|((_, key), row)| (key, row)))
-        .collect()
 }
 
 /// Whether a genuine certificate that its holder shows counts.

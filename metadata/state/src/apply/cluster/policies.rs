@@ -4,6 +4,7 @@
 //! while it is attached. The documents that apply to a user have at most 100 KiB together.
 
 use super::roles;
+use crate::apply::cluster::policy_rows::{forget_policies, refused};
 use crate::apply::level_checks::require_cluster_level;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{PolicyCommand, SealedPolicy};
@@ -80,18 +81,6 @@ pub(crate) fn forget_user(txn: &mut Txn<'_>, name: &String) -> Result<(), StoreE
     forget_policies(txn, &PolicyHolder::User(name.clone()))
 }
 
-/// Removes the policies of a user or role, and detaches those of the tenant.
-pub(crate) fn forget_policies(txn: &mut Txn<'_>, holder: &PolicyHolder) -> Result<(), StoreError> {
-    for policy in policies_of(txn, holder)? {
-        let key = (holder.clone(), policy.name);
-        match policy.attached {
-            true => ATTACHED_POLICIES.delete(txn, &key),
-            false => POLICIES.delete(txn, &key),
-        }
-    }
-    Ok(())
-}
-
 fn no_such(holder: &PolicyHolder) -> ApplyError {
     match holder {
         PolicyHolder::User(_) => Refusal::NoSuchUser.into(),
@@ -100,10 +89,6 @@ fn no_such(holder: &PolicyHolder) -> ApplyError {
         }
         PolicyHolder::Role(_) => refused(PolicyRefusal::NoSuchRole),
     }
-}
-
-pub(super) fn refused(refusal: PolicyRefusal) -> ApplyError {
-    Refusal::Policy(refusal).into()
 }
 
 fn existing(txn: &Txn<'_>, holder: &PolicyHolder) -> Result<(String, TenantId), ApplyError> {

@@ -6,9 +6,9 @@
 //! what two operators have done                           stays
 //! ```
 
-use super::certificates::certificates_of;
 use crate::apply::ApplyError;
 use crate::feature_level;
+use crate::queries::certificates::certificates_of;
 use crate::reply::Refusal;
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};

@@ -1,6 +1,6 @@
 //! Roles. Like that of a user, the id of a role is never used again, and its name can be.
 
-use super::policies::{forget_policies, refused};
+use crate::apply::cluster::policy_rows::{forget_policies, refused};
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::RoleCommand;
 use crate::queries::policies::policies_of;

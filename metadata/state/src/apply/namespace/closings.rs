@@ -7,17 +7,16 @@
 //! Nothing here grows with the number of objects: a bucket has one row, and the cluster keeps its last
 //! [`MAX_LOCK_CHANGES`] changes of locks.
 
-use super::{next_revision, tags, versions};
+use super::{next_revision, tags};
 use crate::apply::{ApplyError, ApplyResult, level_checks};
 use crate::command::{SetBucketSetting, SetObjectLock};
 use crate::feature_level;
-use crate::queries::versions::FoundVersion;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BUCKET_CHANGES, BUCKETS, BucketChangesRow, BucketRow, Descending, KeptVersion, LOCK_CHANGES,
-    LockChangeRow, LockRow, REVISION,
+    LockChangeRow, REVISION,
 };
 use types::id::BucketId;
 
@@ -116,14 +115,6 @@ pub(super) fn note_deletion(txn: &mut Txn<'_>, bucket: &BucketRow) -> Result<(),
         BUCKET_CHANGES.put(txn, &bucket.bucket.id, &row);
     }
     Ok(())
-}
-
-/// Gives a version the lock that it got after the backup.
-pub(crate) fn restore_lock(txn: &mut Txn<'_>, mut found: FoundVersion, lock: LockRow) {
-    if let KeptVersion::Object(head) = &mut found.version {
-        head.lock = lock;
-        versions::update(txn, found);
-    }
 }
 
 fn change(

@@ -8,6 +8,7 @@ use super::{uploads, versioning, versions};
 use crate::apply::{ApplyError, ApplyResult, level_checks};
 use crate::command::{DeleteVersion, ExpectedVersion, Expire, ExpiredKind, ExpiredVersion};
 use crate::feature_level;
+use crate::queries::expiry::MAX_EXPIRED;
 use crate::queries::versions::{FoundVersion, find_named, newest_before};
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
@@ -17,9 +18,6 @@ use crate::tables::{
 };
 use types::id::{BucketId, RequestId, SessionId};
 use types::wire::metadata::{AbortUpload, Bucket, BucketSetting, ObjectVersion, WallTime};
-
-/// Most versions that one command removes.
-pub const MAX_EXPIRED: usize = 100;
 
 /// No gateway asked for it, and nobody asks for the answer again.
 const NO_REQUEST: RequestId = RequestId {

@@ -46,7 +46,7 @@ pub(in crate::apply) fn tick(txn: &mut Txn<'_>, tick: &Tick) -> ApplyResult {
     let before_ms = now_ms;
     let now_ms = now_ms.saturating_add(tick.elapsed_ms.min(MAX_TICK_MS));
     CLOCK.put(txn, &(), &ClockRow { now_ms, ..clock });
-    hours::mark_new_hour(txn, before_ms)?;
+    hours::mark_new_hour(txn, before_ms, now_ms)?;
     expire(txn, now_ms)?;
     Ok(Reply::Time { now_ms })
 }

@@ -19,7 +19,7 @@
 
 use super::object_lock::RemovableVersion;
 use super::sessions::cluster_time_ms;
-use super::{blobs, datasets, past_versions, tags};
+use super::{blobs, kept_heads, past_versions, tags};
 use crate::queries::versions::{FoundVersion, find_old_null, newest_before};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -86,7 +86,7 @@ pub(in crate::apply) fn end_current(
             _ => supersede_marker(txn, key, revision),
         };
     };
-    datasets::keep(txn, rules.named, key, &head, revision)?;
+    kept_heads::keep(txn, rules.named, key, &head, revision)?;
     super::closings::note_removal(txn, key.0, revision)?;
     set_head(txn, key, None);
     if is_kept(versioning, &head) {
@@ -163,7 +163,7 @@ pub(in crate::apply) fn remove(
     if found.is_current()
         && let KeptVersion::Object(head) = &found.version
     {
-        datasets::keep(txn, named, &found.key, head, revision)?;
+        kept_heads::keep(txn, named, &found.key, head, revision)?;
     }
     take_out(txn, &found);
     if found.is_current()
@@ -195,7 +195,7 @@ pub(in crate::apply) fn keep_unchanged(
 ) -> Result<(), StoreError> {
     if found.is_current()
         && let KeptVersion::Object(head) = &mut found.version
-        && datasets::keep(txn, named, &found.key, head, revision)?
+        && kept_heads::keep(txn, named, &found.key, head, revision)?
     {
         head.since = Some(revision);
     }
@@ -260,7 +260,7 @@ fn let_go(
         }
     };
     let version = VERSION_IDS.get(txn, &head.version)?.unwrap_or_default();
-    datasets::keep_last_guards(txn, key, &head, version.kept, revision)?;
+    kept_heads::keep_last_guards(txn, key, &head, version.kept, revision)?;
     tags::drop(txn, &head);
     let version = VersionRow {
         superseded: Some(revision),
@@ -351,7 +351,7 @@ pub(in crate::apply) fn usage_kept(
 ) -> Result<Usage, StoreError> {
     Ok(match &found.version {
         KeptVersion::Object(head)
-            if datasets::will_be_kept(rows, named, &found.key, head, found.is_current())? =>
+            if kept_heads::will_be_kept(rows, named, &found.key, head, found.is_current())? =>
         {
             Usage::of_kept(head.length)
         }

@@ -1,0 +1,25 @@
+//! What commands about policies and about roles have in common.
+
+use crate::apply::ApplyError;
+use crate::queries::policies::policies_of;
+use crate::reply::Refusal;
+use crate::store::StoreError;
+use crate::store::txn::Txn;
+use crate::tables::{ATTACHED_POLICIES, POLICIES};
+use types::wire::policies::{PolicyHolder, PolicyRefusal};
+
+pub(super) fn refused(refusal: PolicyRefusal) -> ApplyError {
+    Refusal::Policy(refusal).into()
+}
+
+/// Removes the policies of a user or role, and detaches those of the tenant.
+pub(crate) fn forget_policies(txn: &mut Txn<'_>, holder: &PolicyHolder) -> Result<(), StoreError> {
+    for policy in policies_of(txn, holder)? {
+        let key = (holder.clone(), policy.name);
+        match policy.attached {
+            true => ATTACHED_POLICIES.delete(txn, &key),
+            false => POLICIES.delete(txn, &key),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,47 @@
+//! What commands about objects, versions and uploads have in common.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use types::id::{BucketId, VersionId};
+use types::wire::metadata::WrittenRun;
+use types::{ObjectKey, Profile};
+
+/// Where a blob's bytes are stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum CommittedLocation {
+    /// Sealed as one segment.
+    Inline {
+        /// nonce ‖ ciphertext ‖ tag.
+        sealed: Bytes,
+    },
+    /// In chunks.
+    Runs {
+        /// How the chunks are coded.
+        profile: Profile,
+        /// Sorted by `first_index`, without gaps.
+        runs: Vec<WrittenRun>,
+    },
+}
+
+/// The version to copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopiedVersion {
+    /// The bucket.
+    pub bucket: BucketId,
+    /// The object's key.
+    pub key: ObjectKey,
+    /// The version.
+    pub version: VersionId,
+}
+
+/// What a key must show for a command to take effect: a compare-and-set on the version id. The proposer has judged
+/// conditions that `apply` cannot judge, since it opens no attributes (`docs/design/metadata.md`, "Conditional writes
+/// and copies by reference").
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExpectedVersion {
+    /// No version.
+    Absent,
+    /// This version.
+    Version(VersionId),
+}
