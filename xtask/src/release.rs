@@ -10,9 +10,10 @@
 //! The counts only decide what the compiler inlines and where it puts code. They differ a little from run to run, so
 //! they are taken again only when the program has changed.
 
+use crate::bench::workload;
+use crate::debian;
 use crate::run::{cargo, run};
 use crate::workspace::Workspace;
-use crate::{bench, debian};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -43,7 +44,7 @@ pub(crate) fn build(workspace: &Workspace) -> Result<PathBuf> {
         if counts.exists() {
             fs::remove_dir_all(&counts).context("removing old counts")?;
         }
-        bench::exercise(workspace, &counting)?;
+        workload::exercise(workspace, &counting)?;
         run(Command::new(&compiler.profdata)
             .args(["merge", "--output"])
             .args([&merged, &counts]))?;

@@ -5,7 +5,8 @@
 //! then all others share a sync, so half of the writers on average. The goal is a quarter.
 
 use crate::Options;
-use crate::world::{GATEWAY, Running, Service, clean};
+use crate::fixed::GATEWAY;
+use crate::world::{Running, Service, clean};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -4,8 +4,9 @@
 //! page of it reads the rows of the bucket and, next to them, the few that were kept: at most 1.2 times as long.
 
 use crate::Options;
+use crate::fixed::GATEWAY;
 use crate::list::{Kind, pages, read_all};
-use crate::world::{CACHES, GATEWAY, Running, cache, filled, log_of, rows_of};
+use crate::world::{CACHES, Running, cache, filled, log_of, rows_of};
 use anyhow::{Result, bail};
 use std::path::Path;
 use std::time::{Duration, Instant};

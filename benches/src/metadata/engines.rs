@@ -6,8 +6,9 @@
 //! half second, which is sufficient for a cache. Each has 128 MiB of memory, and each step has its own process.
 
 use crate::fill::Filler;
+use crate::fixed::prefix_of;
 use crate::redb::Redb;
-use crate::world::{cache, clean, filled, prefix_of, random, rows_of, size, whole};
+use crate::world::{cache, clean, filled, random, rows_of, size, whole};
 use crate::{FEW, Options, child};
 use anyhow::{Context, Result, bail, ensure};
 use metadata::store::{ReplacementPart, SledConfig, StartEngine};

@@ -4,7 +4,7 @@
 //! Only the log is missing. The store keeps the number of its last applied entry. So a server that starts on it later
 //! does not notice that there are more rows.
 
-use crate::world::{GATEWAY, name, scatter, slot};
+use crate::fixed::{GATEWAY, name, scatter, slot};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use metadata::apply::{self, LEASE_CHUNKS};

@@ -5,9 +5,8 @@
 //! time, or 50 000 lookups per second on two idle cores. To show the limiting part, the benchmark repeats the
 //! measurement without the network, then without Raft, then with only the rows.
 
-use crate::world::{
-    CLUSTER, GATEWAY, SERVER, filled, log_of, profile, random, rows_of, slot, whole,
-};
+use crate::fixed::{GATEWAY, slot};
+use crate::world::{CLUSTER, SERVER, filled, log_of, profile, random, rows_of, whole};
 use crate::{FEW, Options};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;

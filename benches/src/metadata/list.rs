@@ -4,7 +4,8 @@
 //! many names, the tree is deeper and fewer pages are in sled's cache, so it takes at most 1.3 times as long. With a
 //! delimiter, there is a search for each of a thousand prefixes with ten names each.
 
-use crate::world::{CACHES, Running, cache, filled, log_of, name, prefix_of, random, rows_of};
+use crate::fixed::{name, prefix_of};
+use crate::world::{CACHES, Running, cache, filled, log_of, random, rows_of};
 use crate::{FEW, Options};
 use anyhow::{Result, ensure};
 use metadata::store::SledConfig;

@@ -27,6 +27,7 @@ mod commits;
 mod datasets;
 mod engines;
 mod fill;
+mod fixed;
 mod gateway;
 mod list;
 mod lookup;

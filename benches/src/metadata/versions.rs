@@ -4,7 +4,8 @@
 
 use crate::Options;
 use crate::fill::Filler;
-use crate::world::{CACHES, GATEWAY, Running, cache, clean, log_of, name, random, rows_of};
+use crate::fixed::{GATEWAY, name};
+use crate::world::{CACHES, Running, cache, clean, log_of, random, rows_of};
 use anyhow::{Result, ensure};
 use metadata::{OpenOutcome, Store};
 use std::fs;

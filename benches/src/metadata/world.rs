@@ -1,13 +1,12 @@
 //! A single metadata server in a folder. `log/` contains its log and its snapshot, `rows/` its row store.
 
 use crate::fill::Filler;
+use crate::fixed::{GATEWAY, name, scatter, slot};
 use anyhow::{Context, Result, ensure};
 use disk::{Disk, EngineChoice};
 use metadata::raft::{Network, NodeConfig, RaftNode};
-use metadata::server_secrets::ServerSecrets;
 use metadata::store::SledConfig;
 use metadata::{Keyring, MetadataServer, OpenOutcome, ServerConfig, Store};
-use seal::{RingKey, StorageKey};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -22,11 +21,10 @@ use types::profile::{DiskClass, Profile};
 use types::size::MIB;
 use types::wire::MetadataService;
 use types::wire::metadata::{Bucket, CreateBucket, Lookup, LookupRange};
-use types::{ByteCount, ClusterId, Label, NodeId, ObjectKey, RequestId, TenantId};
+use types::{ByteCount, ClusterId, Label, NodeId, RequestId, TenantId};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::new([0x5e; 16]);
 pub(crate) const SERVER: NodeId = NodeId::new(1);
-pub(crate) const GATEWAY: NodeId = NodeId::new(101);
 const BUCKET: &str = "training";
 /// The default size of sled's cache, and a larger one.
 pub(crate) const CACHES: [SledConfig; 2] = [
@@ -44,36 +42,8 @@ const FILLS_WITH: u64 = 4 << 30;
 
 pub(crate) type Service = Arc<MetadataServer>;
 
-/// The same secrets in every process, so that each can read the data of the others.
-pub(crate) fn slot() -> ServerSecrets {
-    ServerSecrets {
-        authority: None,
-        storage: StorageKey::new([7; 32]),
-        rings: vec![RingKey::new(1, [8; 32])],
-    }
-}
-
 pub(crate) fn profile() -> Profile {
     "4+2".parse().expect("a profile")
-}
-
-/// The name with this number. Successive names share a folder, ten in each.
-pub(crate) fn name(number: u64) -> ObjectKey {
-    let name = format!("{}sample-{number:08}.tar", prefix_of(number));
-    name.try_into().expect("a key")
-}
-
-/// The folder of the name with this number.
-pub(crate) fn prefix_of(number: u64) -> String {
-    format!("train/{:07}/", number / 10)
-}
-
-/// Scatters numbers (SplitMix64).
-pub(crate) fn scatter(number: u64) -> u64 {
-    let mut mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
 }
 
 /// A different number below `below` at each call.

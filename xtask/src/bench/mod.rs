@@ -41,13 +41,11 @@ mod seaweedfs;
 mod servers;
 mod table;
 mod training;
-mod workload;
+pub(crate) mod workload;
 
-pub(crate) use workload::exercise;
-
+use crate::run as command;
 use crate::workspace::Workspace;
-use crate::{build, run as command};
-use crate::{features, soak};
+use crate::{build, features, soak};
 use anyhow::Result;
 use clap::Subcommand;
 use std::path::PathBuf;
