@@ -12,7 +12,7 @@ use crate::server::{MetadataServer, lock, unavailable, unexpected_reply};
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::policies::{AppliedPolicy, policies_for_user};
+use metadata_state::queries::policies::{AppliedPolicy, all_groups, policies_for_user};
 use metadata_state::reply::{Refusal, Reply, not_approved};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -68,7 +68,7 @@ impl MetadataServer {
     }
 
     async fn groups(&self) -> Result<Vec<UserGroup>, MetadataError> {
-        self.read(crate::policies::all_groups).await
+        self.read(all_groups).await
     }
 
     /// Gives every bucket of `from` to `to`, and returns how many there were. Both are values of `Bucket::owner`.

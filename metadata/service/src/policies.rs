@@ -8,13 +8,12 @@ use metadata_state::queries::policies::{
     AppliedPolicy, attachments_of, policies_of, policy_holder,
 };
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{GROUP_MEMBERS, USER_GROUPS};
 use seal::access_key::PolicyContext;
 use std::collections::BTreeMap;
 use types::wire::metadata::MetadataError;
 use types::wire::policies::{
     HeldPolicy, MAX_DESCRIPTION_BYTES, MAX_USER_POLICY_BYTES, PolicyChange, PolicyHolder,
-    PolicyRefusal, UserGroup, is_policy_name, is_provider_name,
+    PolicyRefusal, is_policy_name, is_provider_name,
 };
 
 impl MetadataServer {
@@ -206,25 +205,4 @@ fn checked_provider(name: String) -> Result<String, MetadataError> {
             Err(MetadataError::Malformed(text.to_owned()))
         }
     }
-}
-
-pub(crate) fn all_groups(store: &Store) -> Result<Vec<UserGroup>, StoreError> {
-    let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for row in GROUP_MEMBERS.entries(store, &[]) {
-        let ((user, group), ()) = row?;
-        members.entry(group).or_default().push(user);
-    }
-    USER_GROUPS
-        .entries(store, &[])
-        .map(|row| {
-            let (name, row) = row?;
-            Ok(UserGroup {
-                members: members.remove(&name).unwrap_or_default(),
-                name,
-                id: row.id,
-                tenant: row.tenant,
-                created: row.created,
-            })
-        })
-        .collect()
 }

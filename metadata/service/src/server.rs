@@ -10,12 +10,10 @@
 use crate::audit::CallAudit;
 use crate::cluster_settings::KnownSettings;
 use crate::keyring::{BucketKey, KeyError, Keyring};
-use crate::leader::{self, clock::ClockReading};
-use crate::objects::datasets::DatasetSearches;
-use crate::objects::object_lock::ConfirmedClock;
+use crate::remembered::{CachedAccessList, ClockReading, ConfirmedClock, DatasetSearches};
+use crate::upkeep::disk_reports::DiskReports;
 use crate::upkeep::placement_index::PlacementIndex;
-use crate::upkeep::slot_moves::DiskReports;
-use crate::upkeep::{self, health::RepairTally};
+use crate::upkeep::repair_tally::RepairTally;
 use ca::Credentials;
 use metadata_raft::replicated_log::{LogError, ReplicatedLog};
 use metadata_state::command::{Command, Proposal};
@@ -112,7 +110,7 @@ pub struct MetadataServer {
     pub(crate) tally: Arc<tokio::sync::Mutex<Option<Arc<RepairTally>>>>,
     pub(crate) disk_reports: Mutex<DiskReports>,
     /// Held while the list is read again.
-    pub(crate) access: tokio::sync::Mutex<Option<crate::upkeep::sealed_access::CachedAccessList>>,
+    pub(crate) access: tokio::sync::Mutex<Option<CachedAccessList>>,
     /// The state of this server's backups. None if it has no folder for them.
     pub(crate) backups: Mutex<Option<ServerBackups>>,
     /// The last reading of the leader's clock.
@@ -133,15 +131,13 @@ pub struct MetadataServer {
 }
 
 impl MetadataServer {
-    /// Starts the service on a running log. Cluster time moves on while this server leads.
-    pub fn start(log: impl ReplicatedLog, keys: Keyring, config: ServerConfig) -> Arc<Self> {
-        Self::start_on(Arc::new(log), keys, config)
-    }
-
-    /// This is not generic, so that the tasks are compiled once.
-    fn start_on(log: Arc<dyn ReplicatedLog>, keys: Keyring, config: ServerConfig) -> Arc<Self> {
-        let (stop, stopped) = watch::channel(false);
-        let server = Arc::new_cyclic(|this| Self {
+    /// A server whose periodic tasks do not run yet.
+    pub(crate) fn new(
+        log: Arc<dyn ReplicatedLog>,
+        keys: Keyring,
+        config: ServerConfig,
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
             log,
             keys: Arc::new(keys),
             settings: Arc::new(KnownSettings::new(&config)),
@@ -163,16 +159,10 @@ impl MetadataServer {
             credentials: OnceLock::new(),
             audit: OnceLock::new(),
             replacing: Arc::default(),
-            stop,
+            stop: watch::Sender::new(false),
             tasks: Mutex::default(),
             this: Weak::clone(this),
-        });
-        lock(&server.tasks).extend([
-            tokio::spawn(leader::clock::run(server.clone(), stopped.clone())),
-            tokio::spawn(leader::lifecycle::run(server.clone(), stopped.clone())),
-            tokio::spawn(upkeep::slot_moves::run(server.clone(), stopped)),
-        ]);
-        server
+        })
     }
 
     /// The log under the service, for tests that look into theirs. `None`: it is of another type.

@@ -6,8 +6,12 @@
 
 mod chunk_coverage;
 mod disk_replacement;
+pub(crate) mod disk_reports;
+pub(crate) mod disks_of_servers;
 pub(crate) mod health;
+mod placed_reads;
 pub(crate) mod placement_index;
+pub(crate) mod repair_tally;
 mod repair_tasks;
 pub(crate) mod sealed_access;
 pub(crate) mod slot_moves;

@@ -7,6 +7,7 @@
 use super::destruction_targets::TargetSearch;
 use super::key_rotation::KeyRotationState;
 use crate::named_keys::DueRemovals;
+use crate::remembered::ClockReading;
 use crate::server::{MetadataServer, Pace, lock};
 use bytes::Bytes;
 use metadata_state::command::{Command, Proposal, Tick};
@@ -21,13 +22,6 @@ use tokio::time::{Instant, MissedTickBehavior};
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Leftover keys are destroyed every this many ticks.
 const TICKS_PER_ROUND: u32 = 10;
-
-/// Cluster time at a moment of the local clock.
-#[derive(Clone, Copy)]
-pub(crate) struct ClockReading {
-    pub(crate) cluster_ms: u64,
-    pub(crate) at: Instant,
-}
 
 pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
     let mut interval = tokio::time::interval(INTERVAL);

@@ -6,7 +6,7 @@
 use super::conditional_writes::WriteTarget;
 use super::tags::{self, MAX_TAGS};
 use super::uploads::bounded_part;
-use super::write::{algorithms, bounded_attributes};
+use super::write::{algorithms, bounded_attributes, copied};
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::PartFacts;
 use crate::server::{MetadataServer, report_damaged, unexpected_reply};
@@ -30,7 +30,7 @@ use std::sync::Arc;
 use types::codec;
 use types::id::{BucketId, RequestId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{CopyObject, CopyPart, CopySource, MetadataError, WallTime};
+use types::wire::metadata::{CopyObject, CopyPart, MetadataError, WallTime};
 
 /// Longest encoded copy. One with so many long checksums that it is longer is not shared. The rest of the limit is for
 /// the proposal around it, and for the expected version.
@@ -48,8 +48,8 @@ enum CopyLookup {
 struct CopyDestination<'a> {
     row: Arc<BucketRow>,
     sealer: Arc<BucketKey>,
-    key: &'a ObjectKey,
-    version: VersionId,
+    pub(super) key: &'a ObjectKey,
+    pub(super) version: VersionId,
 }
 
 impl MetadataServer {
@@ -302,14 +302,6 @@ impl MetadataServer {
             length: piece.within(&source.range).length,
         };
         Ok(to.sealer.wrap_reference(&data_key, &to_context))
-    }
-}
-
-pub(super) fn copied(source: &CopySource) -> CopiedVersion {
-    CopiedVersion {
-        bucket: source.bucket,
-        key: source.key.clone(),
-        version: source.version,
     }
 }
 

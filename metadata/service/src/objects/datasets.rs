@@ -11,7 +11,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     BUCKET_USAGE, BUCKETS, DATASETS, DatasetRow, HeadRow, NAMED_REVISIONS, TableKey,
 };
-use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::Label;
@@ -21,25 +20,6 @@ use types::wire::metadata::{Dataset, DropDataset, ListObjects, MetadataError, Na
 
 /// Longest search for the next object of a data set version. A client asks again, and the search goes on.
 const SEARCH_BUDGET: Duration = Duration::from_secs(2);
-/// Most searches that are remembered.
-const MAX_SEARCHES: usize = 10_000;
-
-/// A listing of a data set version: its id, the prefix, the delimiter, and where the page begins.
-type Listing = (BucketId, String, Option<String>, Option<String>);
-
-/// Row keys up to which searches have found no object, because all that is there came later. That never changes.
-#[derive(Debug, Default)]
-pub(crate) struct DatasetSearches(HashMap<Listing, Vec<u8>>);
-
-impl DatasetSearches {
-    fn note(&mut self, listing: Listing, reached: Vec<u8>) {
-        if self.0.len() >= MAX_SEARCHES {
-            self.0.clear();
-        }
-        self.0.insert(listing, reached);
-    }
-}
-
 type ObjectPage = RowPage<(ObjectKey, HeadRow)>;
 
 impl MetadataServer {

@@ -10,7 +10,7 @@
 //! every retention at once. A leader whose clock contradicts those of the other servers converts no date.
 
 use super::conditional_writes::WriteTarget;
-use crate::leader::clock::ClockReading;
+use crate::remembered::{ClockReading, ConfirmedClock};
 use crate::server::{MetadataServer, lock};
 use metadata_raft::time::millis;
 use metadata_state::command::request_digest::RequestDigest;
@@ -37,21 +37,6 @@ const TICK_LAG_MS: u64 = 1500;
 /// How often such a deletion is tried, and the pause between.
 const LAG_ATTEMPTS: usize = 10;
 const LAG_PAUSE: Duration = Duration::from_millis(250);
-
-/// When the other servers' clocks have confirmed this server's.
-#[derive(Clone, Copy)]
-pub(crate) struct ConfirmedClock {
-    at: Instant,
-    wall: WallTime,
-}
-
-impl ConfirmedClock {
-    /// The time at another moment, even if the wall clock was set between.
-    fn at(self, moment: Instant) -> WallTime {
-        let passed = millis(moment.duration_since(self.at));
-        WallTime(self.wall.0.saturating_add(passed))
-    }
-}
 
 impl MetadataServer {
     pub(crate) async fn create_locked_bucket(

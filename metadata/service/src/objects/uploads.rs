@@ -4,9 +4,10 @@
 //! draws up the manifest from the part rows, and makes its MACs.
 
 use super::conditional_writes::WriteTarget;
-use super::copy::copied;
 use super::tags::{self, MAX_TAGS};
-use super::write::{MAX_OWNER, algorithms, bounded_attributes, bounded_place, committed_place};
+use super::write::{
+    MAX_OWNER, algorithms, bounded_attributes, bounded_place, committed_place, copied,
+};
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::{PartFacts, UploadFacts};
 use crate::server::{MetadataServer, lock, unexpected_reply};

@@ -1,14 +1,14 @@
 //! Writes: sessions, leases, issued blobs, buckets, objects.
 
 use super::conditional_writes::WriteTarget;
-use super::copy::copied;
 use super::tags::{self, MAX_TAGS};
 use crate::server::{MetadataServer, lock, unexpected_reply};
 use metadata_raft::time::millis;
 use metadata_state::apply::{MAX_RUNS, known_reply};
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{
-    ClusterCommand, Command, Commit, CommittedLocation, Delete, MakeBucket, NamespaceCommand,
+    ClusterCommand, Command, Commit, CommittedLocation, CopiedVersion, Delete, MakeBucket,
+    NamespaceCommand,
 };
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
@@ -26,8 +26,8 @@ use types::manifest::INLINE_LIMIT;
 use types::profile::MAX_SHARDS;
 use types::secret::DataKey;
 use types::wire::metadata::{
-    Bucket, CommitObject, CreateBucket, DeleteBucket, DeleteObject, IssuedBlob, MetadataError,
-    Session, WallTime, WriteLease, WrittenLocation, WrittenRun,
+    Bucket, CommitObject, CopySource, CreateBucket, DeleteBucket, DeleteObject, IssuedBlob,
+    MetadataError, Session, WallTime, WriteLease, WrittenLocation, WrittenRun,
 };
 
 /// Most blobs that are issued in one call.
@@ -472,4 +472,12 @@ fn take(ids: &mut Range<u64>, count: u32) -> Option<Range<u64>> {
     let taken = (end <= ids.end).then_some(ids.start..end)?;
     ids.start = end;
     Some(taken)
+}
+
+pub(super) fn copied(source: &CopySource) -> CopiedVersion {
+    CopiedVersion {
+        bucket: source.bucket,
+        key: source.key.clone(),
+        version: source.version,
+    }
 }

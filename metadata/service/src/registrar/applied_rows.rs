@@ -1,12 +1,12 @@
 //! What a server learns from the rows that it has applied: which servers and certificates count, and how fast cluster
 //! time passes.
 
+use super::POLL_INTERVAL;
 use super::clock_drift::{ClockDrift, ClockDriftMonitor};
 use super::readmission::ReadmissionGate;
-use super::{POLL_INTERVAL, certificates, read_servers};
+use crate::registrar::certificates::refresh_trust;
 use ca::TrustList;
 use metadata_raft::RaftNode;
-use metadata_state::store::StoreError;
 use metadata_state::tables::CLOCK;
 use std::sync::{Arc, Weak};
 use tokio::time::Instant;
@@ -35,26 +35,6 @@ pub(super) async fn watch_applied_rows(
         }
         drop(node);
         tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Updates a list from the rows that a server has applied: removed servers, and which certificates count if metadata
-/// servers make them.
-pub(super) fn refresh_trust(node: &RaftNode, trust: &TrustList, with_certificates: bool) {
-    let rows = node.applied_rows();
-    let read = || -> Result<(), StoreError> {
-        let servers = read_servers(&rows)?;
-        let gone = servers.into_iter().filter(|server| server.removed);
-        trust.remove(gone.map(|server| server.node));
-        if with_certificates
-            && let Some(told) = certificates::read_admitted(&*rows, trust.version())?
-        {
-            trust.update(told);
-        }
-        Ok(())
-    };
-    if let Err(error) = read() {
-        tracing::debug!(%error, "the servers cannot be read now");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Sets up a cluster: admits servers and disks, and lays out groups. Operators call this, and so does `strongroom dev`.
 
 use crate::server::{MetadataServer, unexpected_reply};
-use crate::upkeep::unreadable_objects::disks_of_removed_servers;
+use crate::upkeep::disks_of_servers::disks_of_removed_servers;
 use metadata_state::apply::MAX_GROUPS;
 use metadata_state::command::{
     ClusterCommand, Command, GroupSummary, MAX_COMMAND_BYTES, NamespaceCommand, RaiseLevel,

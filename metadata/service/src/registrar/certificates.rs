@@ -1,8 +1,9 @@
 //! Which certificates count. They are registered in the log, every server learns them, and operators can list them.
 
-use super::{CallerEnrolment, Registrar};
+use super::{CallerEnrolment, Registrar, read_servers};
 use crate::server::unexpected_reply;
-use ca::{JoinToken, PeerCertificate, Role, TrustStatus, registered_role};
+use ca::{JoinToken, PeerCertificate, Role, TrustList, TrustStatus, registered_role};
+use metadata_raft::RaftNode;
 use metadata_state::command::{CertificateCommand, CertificateEvidence, ClusterCommand};
 use metadata_state::feature_level;
 use metadata_state::reply::Refusal;
@@ -21,7 +22,7 @@ use types::wire::metadata::MetadataError;
 impl Registrar {
     /// Updates the list from the rows that are applied here.
     pub(super) fn learn(&self) {
-        super::applied_rows::refresh_trust(self.node(), &self.trust, self.config.is_some());
+        refresh_trust(self.node(), &self.trust, self.config.is_some());
     }
 
     async fn certificate(&self, command: CertificateCommand) -> Result<(), MetadataError> {
@@ -146,10 +147,7 @@ impl CallerEnrolment {
 
 /// Which certificates count by these rows, if the rows are newer than the known list. Before level 7 every genuine one
 /// counts.
-pub(super) fn read_admitted(
-    rows: &impl Rows,
-    known: u64,
-) -> Result<Option<VersionedAllowlist>, StoreError> {
+fn read_admitted(rows: &impl Rows, known: u64) -> Result<Option<VersionedAllowlist>, StoreError> {
     // Read first, so that everything read afterwards is at least as new.
     let trust = CERTIFICATE_TRUST.get(rows, &())?.unwrap_or_default();
     // 0 means that nothing is known.
@@ -234,4 +232,22 @@ fn all(rows: &impl Rows) -> impl Iterator<Item = Result<CertificateInfo, StoreEr
             withdrawn: row.withdrawn,
         })
     })
+}
+
+/// Updates a list from the rows that a server has applied: removed servers, and which certificates count if metadata
+/// servers make them.
+pub(super) fn refresh_trust(node: &RaftNode, trust: &TrustList, with_certificates: bool) {
+    let rows = node.applied_rows();
+    let read = || -> Result<(), StoreError> {
+        let servers = read_servers(&rows)?;
+        let gone = servers.into_iter().filter(|server| server.removed);
+        trust.remove(gone.map(|server| server.node));
+        if with_certificates && let Some(told) = read_admitted(&*rows, trust.version())? {
+            trust.update(told);
+        }
+        Ok(())
+    };
+    if let Err(error) = read() {
+        tracing::debug!(%error, "the servers cannot be read now");
+    }
 }

@@ -1,7 +1,7 @@
 //! Removes servers and their disks. Checks the request before the log decides, and explains a refusal.
 
 use crate::server::MetadataServer;
-use crate::upkeep::unreadable_objects::disks_of_removed_servers;
+use crate::upkeep::disks_of_servers::disks_of_removed_servers;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};

@@ -4,11 +4,11 @@
 //! pages, and no read delays `apply` for long. Beyond the first page the tally says which groups are worth reading. It
 //! may be some seconds old.
 
-use super::health::RepairTally;
 use super::placement_index::PlacementIndex;
 use super::slot_moves::closing_epoch;
 use crate::server::MetadataServer;
 use crate::upkeep::first_behind;
+use crate::upkeep::repair_tally::{PAGE_ROWS, RepairTally};
 use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{ClusterCommand, EndMove};
 use metadata_state::store::{Store, StoreError};
@@ -17,9 +17,6 @@ use std::sync::Arc;
 use types::id::{ChunkId, DiskId, GroupId};
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{MAX_TASKS, RepairTask, RunSlot};
-
-/// Most rows that one read looks at.
-pub(crate) const PAGE_ROWS: usize = 4096;
 
 /// The progress of the search for a disk's tasks.
 struct RepairSearch {

@@ -1,7 +1,8 @@
 //! Seals the list of who has access. Storage servers keep it for a restore.
 
+use crate::remembered::CachedAccessList;
 use crate::server::{MetadataServer, unexpected_reply};
-use metadata_state::restore::access_list::{AccessHolders, AccessList};
+use metadata_state::restore::access_list::AccessList;
 use metadata_state::restore::noted_buckets::{SettingDocuments, WantedSetting};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,19 +14,6 @@ use types::wire::upkeep::SealedAccess;
 /// How long a list is used before the rows are read again. Longer, if reading them takes long.
 const READ_AGAIN: Duration = Duration::from_secs(1);
 const READ_AGAIN_FACTOR: u32 = 20;
-
-/// The list at the last read.
-#[derive(Debug)]
-pub(crate) struct CachedAccessList {
-    who: AccessHolders,
-    /// Kept so that each document is opened once.
-    documents: Arc<SettingDocuments>,
-    version: u64,
-    /// The ring key under which it was sealed. A list under an erased one opens nowhere.
-    ring: u32,
-    read: Instant,
-    took: Duration,
-}
 
 impl MetadataServer {
     /// The sealed list, if it differs from the one that the caller knows.

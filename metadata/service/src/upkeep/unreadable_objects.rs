@@ -3,22 +3,22 @@
 //! The tally says which groups may lack too much. Only objects with a run in one of these are checked closely. The
 //! search goes page by page, since there may be many millions of objects.
 
-use super::health::{SlotSet, slot_bit};
 use crate::server::{MetadataServer, lock};
+use crate::upkeep::disks_of_servers::{disks_in, disks_of_removed_servers};
+use crate::upkeep::repair_tally::{SlotSet, slot_bit};
 use metadata_state::queries::datasets::{self, KeptObject};
 use metadata_state::queries::object_lookup::runs_covering;
 use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BLOBS, BUCKETS, BlobRowLocation, DATASETS, DISKS, HeadRow, KeptVersion, MANIFESTS, NODES,
-    REPAIRS, TableKey,
+    BLOBS, BUCKETS, BlobRowLocation, DATASETS, HeadRow, KeptVersion, MANIFESTS, REPAIRS, TableKey,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::id::{BlobId, BucketId, DiskId, GroupId, NodeId};
+use types::id::{BlobId, BucketId, GroupId, NodeId};
 use types::manifest::ChunkRun;
 use types::name::ObjectKey;
 use types::wire::admin::{UnreadableObject, UnreadablePage};
@@ -44,32 +44,6 @@ struct UnreachableSlots {
     away: SlotSet,
     /// How many shards a run can lack.
     parity: u32,
-}
-
-/// Disks in servers that were removed or are locked out. Nobody can read from them.
-///
-/// # Errors
-/// When the store is broken.
-pub(crate) fn disks_of_removed_servers(store: &Store) -> Result<BTreeSet<DiskId>, StoreError> {
-    let mut removed = BTreeSet::new();
-    for row in NODES.entries(store, &[]) {
-        let (node, row) = row?;
-        if row.removed.is_some() || row.held {
-            removed.insert(node);
-        }
-    }
-    disks_in(store, |node| removed.contains(&node))
-}
-
-fn disks_in(store: &Store, is: impl Fn(NodeId) -> bool) -> Result<BTreeSet<DiskId>, StoreError> {
-    let mut disks = BTreeSet::new();
-    for row in DISKS.scan(store, &[]) {
-        let (_, disk) = row?;
-        if is(disk.node) {
-            disks.insert(disk.id);
-        }
-    }
-    Ok(disks)
 }
 
 impl MetadataServer {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::id::TenantId;
 use types::label::LengthPrefixedHasher;
-use types::wire::policies::PolicyHolder;
+use types::wire::policies::{PolicyHolder, UserGroup};
 
 /// A policy with what its document is sealed for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -192,4 +192,29 @@ fn add_policies(hash: &mut LengthPrefixedHasher, policies: &[AppliedPolicy]) {
         hash.field(policy.name.as_bytes());
         hash.field(&policy.row.sealed);
     }
+}
+
+/// All groups of users, with their members.
+///
+/// # Errors
+/// When the store is broken.
+pub fn all_groups(rows: &impl Rows) -> Result<Vec<UserGroup>, StoreError> {
+    let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for row in GROUP_MEMBERS.entries(rows, &[]) {
+        let ((user, group), ()) = row?;
+        members.entry(group).or_default().push(user);
+    }
+    USER_GROUPS
+        .entries(rows, &[])
+        .map(|row| {
+            let (name, row) = row?;
+            Ok(UserGroup {
+                members: members.remove(&name).unwrap_or_default(),
+                name,
+                id: row.id,
+                tenant: row.tenant,
+                created: row.created,
+            })
+        })
+        .collect()
 }

@@ -1,0 +1,26 @@
+//! Starts the service and its periodic tasks.
+
+use crate::keyring::Keyring;
+use crate::server::{MetadataServer, ServerConfig, lock};
+use crate::{leader, upkeep};
+use metadata_raft::replicated_log::ReplicatedLog;
+use std::sync::Arc;
+
+impl MetadataServer {
+    /// Starts the service on a running log. Cluster time moves on while this server leads.
+    pub fn start(log: impl ReplicatedLog, keys: Keyring, config: ServerConfig) -> Arc<Self> {
+        Self::start_on(Arc::new(log), keys, config)
+    }
+
+    /// This is not generic, so that the tasks are compiled once.
+    fn start_on(log: Arc<dyn ReplicatedLog>, keys: Keyring, config: ServerConfig) -> Arc<Self> {
+        let server = Self::new(log, keys, config);
+        let stopped = server.stop.subscribe();
+        lock(&server.tasks).extend([
+            tokio::spawn(leader::clock::run(server.clone(), stopped.clone())),
+            tokio::spawn(leader::lifecycle::run(server.clone(), stopped.clone())),
+            tokio::spawn(upkeep::slot_moves::run(server.clone(), stopped)),
+        ]);
+        server
+    }
+}
