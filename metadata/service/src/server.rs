@@ -7,7 +7,7 @@
 //! Every answer is linearizable. `apply` decides what is allowed, in the same way on every server. Apart from keys,
 //! this module only caches data that can be lost at any time: buckets' labels, reserved ids, the group table.
 
-use crate::audit::CallAudit;
+use crate::audit::state::CallAudit;
 use crate::cluster_settings::KnownSettings;
 use crate::keyring::{BucketKey, KeyError, Keyring};
 use crate::remembered::{CachedAccessList, ClockReading, ConfirmedClock, DatasetSearches};

@@ -1,36 +1,17 @@
 //! Finds the name and the label of the bucket that a call is about.
 
-use super::CallAudit;
 use super::subject::CallSubject;
+use crate::audit::state::{CallAudit, NamedBucket};
 use crate::server::{MetadataServer, lock};
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::store::Store;
 use std::collections::HashMap;
 use std::sync::Arc;
-use types::wire::metadata::{Bucket, MetadataError};
+use types::wire::metadata::MetadataError;
 use types::{BucketId, BucketName, Label};
 
 /// Buckets whose names are remembered. Then all are forgotten, and read again.
 const MAX_NAMES: usize = 10_000;
-
-/// What a record says of a bucket.
-pub(super) struct NamedBucket {
-    pub(super) id: BucketId,
-    pub(super) name: String,
-    pub(super) label: Label,
-    pub(super) dataset_of: Option<BucketId>,
-}
-
-impl From<Bucket> for NamedBucket {
-    fn from(bucket: Bucket) -> Self {
-        Self {
-            id: bucket.id,
-            name: bucket.name.into(),
-            label: bucket.label,
-            dataset_of: bucket.dataset.map(|source| source.bucket),
-        }
-    }
-}
 
 /// Finds the buckets of one call. It may have thousands of subjects, so no row is read twice.
 pub(super) struct BucketFinder<'a> {

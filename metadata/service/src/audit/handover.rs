@@ -7,7 +7,7 @@
 //! The frames stay as they are, so their chain and their anchor still verify them. They now leave with the leader's own
 //! trail, and expire with it. A server that does not answer is removed without its trail; reports name the gap.
 
-use super::CallAudit;
+use crate::audit::state::{CallAudit, HandoverProgress};
 use crate::peer_calls::{PeerPage, TRAIL_PAGE_PATH, TrailPageRequest};
 use crate::server::{MetadataServer, lock};
 use metadata_raft::RaftNode;
@@ -36,17 +36,6 @@ const EXPORT_WAIT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Bytes of frames in one record, unless one frame is larger.
 const RECORD_BYTES: usize = 512 << 10;
-
-/// How far a trail was copied.
-pub(super) struct HandoverProgress {
-    server: NodeId,
-    page: Option<TrailPosition>,
-    records: u64,
-    /// The damage that was copied.
-    damage: HashSet<String>,
-    /// When the last page was first reached.
-    caught_up: Option<Instant>,
-}
 
 impl MetadataServer {
     /// Copies the trail of a member for a while. Returns how it ends, once the member has stopped to answer.

@@ -24,6 +24,7 @@ mod handover;
 mod outcome;
 mod reading;
 mod selection;
+pub(crate) mod state;
 mod subject;
 mod switch;
 
@@ -31,14 +32,14 @@ pub use export::AuditSink;
 pub use reading::{TrailCheck, TrailReading};
 pub use selection::RecordSelection;
 pub(crate) use subject::{audit_kind, audit_rule};
+pub(crate) use state::CallAudit;
 
 use crate::server::{MetadataServer, lock};
-use buckets::{BucketFinder, NamedBucket};
+use buckets::BucketFinder;
 use ca::{Identity, Role};
-use handover::HandoverProgress;
 use metadata_raft::trail::{AuditTrail, TrailError};
 use serde::Deserialize;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -49,7 +50,7 @@ use types::wire::find_call;
 use types::wire::metadata::MetadataError;
 use types::wire::service::AuditRule;
 use types::wire::trail::{AuditKind, AuditRecord};
-use types::{BucketId, ByteCount, ByteOffset, NodeId, VersionId, codec};
+use types::{ByteCount, ByteOffset, NodeId, VersionId, codec};
 
 /// Disclosures of access keys that are remembered. Then all are forgotten, and recorded again.
 const MAX_DISCLOSURES: usize = 10_000;
@@ -59,28 +60,6 @@ const DISCLOSURE_INTERVAL: Duration = Duration::from_secs(3600);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a command waits for the cluster's settings. Some commands of operators have to work without a quorum.
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Records calls.
-pub(crate) struct CallAudit {
-    trail: AuditTrail,
-    node: NodeId,
-    /// Whether the server may have answered calls in an earlier run.
-    has_run: bool,
-    /// Whether the audit was on when this run last looked.
-    noted_on: Mutex<Option<bool>>,
-    /// Forgotten together with [`MetadataServer::buckets`], because labels can change.
-    names: Arc<Mutex<HashMap<BucketId, Arc<NamedBucket>>>>,
-    /// Since when, and which gateway has got which access key since.
-    disclosed: Mutex<(Instant, HashSet<(String, String)>)>,
-    /// The number of the next command of this run.
-    commands: AtomicU64,
-    /// Until when no call is answered that needs a record, because the trail is handed over.
-    closed_until: watch::Sender<Option<Instant>>,
-    /// How many records each sink has sent when it was last flushed.
-    exported: Mutex<HashMap<&'static str, u64>>,
-    /// The trail that this server takes over.
-    handover: tokio::sync::Mutex<Option<HandoverProgress>>,
-}
 
 /// What is left to record once a call has its answer.
 pub(crate) enum PendingRecord<'c> {

@@ -1,6 +1,6 @@
 //! A metadata server: its log, the service on top of it, and the socket for both.
 
-use crate::audit::CallAudit;
+use crate::audit::state::CallAudit;
 use crate::endpoint::request_router::{ADMITTED_ROLES, RequestRouter};
 use crate::registrar::{Registrar, RegistrarConfig};
 use crate::server_secrets::ServerSecrets;
