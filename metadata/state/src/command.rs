@@ -45,7 +45,7 @@ pub const MAX_COMMAND_BYTES: usize = 256 << 10;
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The proposer's wall clock. It is shown as the time of an object or bucket, and decides nothing.
+    /// The proposer's wall clock. It becomes the time of an object or a bucket, and the date of a default retention.
     pub wall: WallTime,
     /// What to do.
     pub command: Command,

@@ -9,7 +9,7 @@
 //! | a read fails | here: the shard is rebuilt, and many such reads retire the disk; while a disk opens: `faults::an_unreadable_spot_costs_what_lies_on_it` |
 //! | incomplete I/O | in `disk`: `what_a_call_leaves_is_moved_by_the_next`, `a_part_is_not_the_whole` |
 //! | a sync that is not carried out | in `disk`: `no_sync_is_answered_unasked` |
-//! | slow disk | here: it is reported; in `client`: `one_slow_disk_does_not_move_the_mark`, and the tests of its readers |
+//! | slow disk | here: it is reported; in `client`: `one_slow_disk_does_not_change_the_limit`, and the tests of its readers |
 //! | a call does not return | `watch::a_stalled_disk_holds_up_nobody` |
 //! | full disk | `faults::no_space_is_a_refusal_not_a_failure`, `faults::the_last_twentieth_is_kept_back`, `unlink::a_full_disk_takes_removals`; at any call: here |
 //! | files deleted while the server runs | `faults::a_deleted_volume_is_noticed_before_the_answer` and the tests after it, `watch::files_removed_under_a_disk_are_noticed`, `unlink::a_deleted_volume_list_is_noticed` |

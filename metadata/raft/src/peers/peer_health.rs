@@ -10,9 +10,10 @@
 //! no leader      for ten seconds --> a server asks the others anyway, and logs why they do not answer
 //! ```
 //!
-//! Cluster time is made of ticks, so wall clocks decide nothing that is stored. But the leader's clock sets the time of
-//! an object and the lifetime of a certificate. A server alone cannot know that its clock is wrong. So the leader
-//! compares clocks, and the majority is right. A voter that does not answer counts against the majority.
+//! Cluster time is made of ticks, so no wall clock changes it. But the leader's clock sets the time of an object, the
+//! day of its expiry, the end of a retention and the lifetime of a certificate. A server alone cannot know that its
+//! clock is wrong. So the leader compares clocks, and the majority is right. A voter that does not answer counts against
+//! the majority.
 
 use crate::network::{LogRestart, LostData, PeerLinks, RaftHandle, ServerCondition, read_index};
 use crate::peers::members::{best_successor, current_members};

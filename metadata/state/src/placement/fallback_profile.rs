@@ -2,7 +2,7 @@
 //!
 //! A *failure domain* is a rack, or a server whose rack has no name; if there is only one, each of its disks is one. A
 //! profile k + m fits when no domain has more than m disks of a group, because then any domain may be lost. Uploads need
-//! one shard more than reads (`Profile::least_durable`). So without some domains everything can be read and nothing
+//! one shard more than reads (`Profile::min_write_quorum`). So without some domains everything can be read and nothing
 //! written:
 //!
 //! ```text
@@ -11,7 +11,7 @@
 //! ```
 //!
 //! For each such domain there are groups of a *fallback* profile that do not use it. Gateways use them only while the
-//! domain is away (`client/src/groups.rs`).
+//! domain is away (`client/src/nodes/placement.rs`).
 
 use crate::placement::disk_weights::DiskWeights;
 use crate::placement::group_planner;

@@ -147,7 +147,7 @@ pub struct HeadRow {
     pub version: VersionId,
     /// The revision that created it.
     pub born: u64,
-    /// When it was committed, for display.
+    /// When it was committed. Conditional requests compare it, and lifecycle rules count the following midnight from it.
     pub modified: WallTime,
     /// Length of the object.
     pub length: ByteCount,

@@ -23,7 +23,7 @@ use types::wire::metadata::WallTime;
 pub struct UploadRow {
     /// Its id.
     pub upload: VersionId,
-    /// When it began, for display.
+    /// When it began. Lifecycle rules count the following midnight from it.
     pub initiated: WallTime,
     /// Cluster time at which it began, in milliseconds.
     pub began_ms: u64,

@@ -30,7 +30,7 @@ pub enum KeptVersion {
 pub struct MarkerRow {
     /// Its id.
     pub version: VersionId,
-    /// When it was created, for display.
+    /// When it was created. Lifecycle rules count the following midnight from it.
     pub modified: WallTime,
     /// Whether S3 shows its id. If not, it is the null version.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
