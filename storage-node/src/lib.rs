@@ -8,7 +8,7 @@
 //! | [`upkeep`] | background work: repair, deletes, moves between disks, scrub, comparison with the metadata |
 //! | [`node`] | [`Node`]: the shard service over all disks of a server |
 //! | `disks` | which disks there are, whether they are healthy, and whether a request is outdated |
-//! | `disks::drive` | one open disk: group commit, reads, space reclaim |
+//! | `disks::open_disk` | one open disk: group commit, reads, space reclaim |
 //! | `volumes` | what one disk holds: the shard index, the decisions of the write path, recovery |
 //! | `format` | bytes on a disk: records, tombstones, footers, stamps |
 //!
@@ -34,8 +34,8 @@ mod volumes;
 pub use format::{footer, record, stamp, tombstone, volume, volume_list};
 pub use volumes::{accounts, index, plan, store};
 
-pub use disks::drive::queue::DeleteError;
 pub use disks::manager::{AdmitError, WatchConfig};
+pub use disks::open_disk::queue::DeleteError;
 pub use disks::sysfs::block_device;
 pub use format::stamp::Stamp;
 pub use node::{DiskDevice, DiskFolder, InventoryEntry, Node, NodeConfig};

@@ -7,12 +7,12 @@
 //! none: the bytes under a key never change. So a disk that has left its slot returns the right bytes, or
 //! says that it has none (`docs/reference/formats/wire.md`).
 
-use crate::disks::drive::DriveHandle;
-use crate::disks::drive::queue::DeleteError;
-use crate::disks::drive::throttle::BackgroundThrottle;
 use crate::disks::fencing::EpochFences;
 use crate::disks::identify::DiskSource;
 use crate::disks::manager::{AdmitError, DiskManager, WatchConfig};
+use crate::disks::open_disk::DiskHandle;
+use crate::disks::open_disk::queue::DeleteError;
+use crate::disks::open_disk::throttle::BackgroundThrottle;
 use crate::disks::registry::{DiskLocation, DiskRegistry};
 use crate::disks::suspects::SuspectShards;
 use crate::disks::watch::DiskWatcher;
@@ -154,13 +154,13 @@ impl Node {
 
     /// Damage that was found when the serving disks were opened.
     pub fn damage(&self) -> impl Iterator<Item = (DiskId, Damage)> {
-        let of = |drive: &Arc<DriveHandle>| {
-            let damage = drive.damage().iter().cloned();
+        let of = |open_disk: &Arc<DiskHandle>| {
+            let damage = open_disk.damage().iter().cloned();
             damage
-                .map(|damage| (drive.id(), damage))
+                .map(|damage| (open_disk.id(), damage))
                 .collect::<Vec<_>>()
         };
-        let damage: Vec<_> = self.disks().drives.values().flat_map(of).collect();
+        let damage: Vec<_> = self.disks().open_disks.values().flat_map(of).collect();
         damage.into_iter()
     }
 
@@ -223,14 +223,14 @@ impl Node {
         epoch: Epoch,
         admit: fn(&EpochFences, DiskId, GroupId, Slot, Epoch) -> Result<(), DeleteError>,
     ) -> Result<DeletedShards, DeleteError> {
-        let drive = self.drive(disk);
+        let open_disk = self.open_disk(disk);
         let removed = {
             // Held until the delete is queued. So a shard that is stored after a newer table was learnt is
             // queued after it, and survives.
             let fences = self.fences.read().unwrap_or_else(PoisonError::into_inner);
             admit(&fences, disk, group, slot, epoch)?;
-            let drive = drive.ok_or(DeleteError::DiskUnavailable { disk })?;
-            drive.delete(Tombstone {
+            let open_disk = open_disk.ok_or(DeleteError::DiskUnavailable { disk })?;
+            open_disk.delete(Tombstone {
                 group,
                 index: slot.0,
                 first: *chunks.start(),
@@ -245,8 +245,8 @@ impl Node {
     /// # Errors
     /// `DiskUnavailable`.
     pub fn slots(&self, disk: DiskId) -> Result<Vec<(GroupId, Slot, u64)>, ReadError> {
-        let drive = self.readable_drive(disk)?;
-        let slots = drive.shards_by_slot()?.into_iter();
+        let open_disk = self.readable_disk(disk)?;
+        let slots = open_disk.shards_by_slot()?.into_iter();
         Ok(slots
             .map(|(group, index, shards)| (group, Slot(index), shards))
             .collect())
@@ -262,8 +262,8 @@ impl Node {
         group: GroupId,
         slot: Slot,
     ) -> Result<Vec<InventoryEntry>, ReadError> {
-        let drive = self.readable_drive(disk)?;
-        let shards = drive.shards_in_slot(group, slot.0)?.into_iter();
+        let open_disk = self.readable_disk(disk)?;
+        let shards = open_disk.shards_in_slot(group, slot.0)?.into_iter();
         Ok(shards
             .map(|(chunk, payload)| InventoryEntry { chunk, payload })
             .collect())
@@ -276,8 +276,8 @@ impl Node {
     /// `Corrupt` when anything does not verify (block 0 also stands for the header and the digest), and
     /// errors of reading.
     pub async fn verify(&self, disk: DiskId, key: ShardKey) -> Result<(), ReadError> {
-        self.readable_drive(disk)?
-            .drive()
+        self.readable_disk(disk)?
+            .shared()
             .verify(key, self.throttle())
             .await
     }
@@ -315,8 +315,8 @@ impl Node {
 
     /// Like [`ShardStore::read`], but does not count as a client request.
     pub(crate) async fn read_shard(&self, request: ReadShard) -> Result<Bytes, ReadError> {
-        self.readable_drive(request.disk)?
-            .drive()
+        self.readable_disk(request.disk)?
+            .shared()
             .read(request)
             .await
     }
@@ -327,7 +327,7 @@ impl Node {
         disk: DiskId,
         key: ShardKey,
     ) -> Result<ChunkDescription, ReadError> {
-        self.readable_drive(disk)?.drive().describe(key).await
+        self.readable_disk(disk)?.shared().describe(key).await
     }
 
     /// Accepts no more writes, answers those that wait, and stops. Running reads, and calls to a stalled
@@ -338,9 +338,14 @@ impl Node {
             watcher.stop().await;
         }
         self.manager.stop_discovery().await;
-        let drives: Vec<_> = self.disks().drives.values().map(Arc::clone).collect();
+        let open_disks: Vec<_> = self.disks().open_disks.values().map(Arc::clone).collect();
         let patience = self.stall_timeout();
-        join_all(drives.iter().map(|drive| drive.shutdown_within(patience))).await;
+        join_all(
+            open_disks
+                .iter()
+                .map(|open_disk| open_disk.shutdown_within(patience)),
+        )
+        .await;
     }
 
     /// Whether a disk was replaced.
@@ -352,12 +357,13 @@ impl Node {
         self.manager.disks()
     }
 
-    fn drive(&self, disk: DiskId) -> Option<Arc<DriveHandle>> {
-        self.disks().drives.get(&disk).map(Arc::clone)
+    fn open_disk(&self, disk: DiskId) -> Option<Arc<DiskHandle>> {
+        self.disks().open_disks.get(&disk).map(Arc::clone)
     }
 
-    pub(crate) fn readable_drive(&self, disk: DiskId) -> Result<Arc<DriveHandle>, ReadError> {
-        self.drive(disk).ok_or(ReadError::DiskUnavailable { disk })
+    pub(crate) fn readable_disk(&self, disk: DiskId) -> Result<Arc<DiskHandle>, ReadError> {
+        self.open_disk(disk)
+            .ok_or(ReadError::DiskUnavailable { disk })
     }
 
     /// Like [`ShardStore::put`], for a payload in its record's buffer.
@@ -377,7 +383,9 @@ impl Node {
         buffer: Option<FilledRecordBuffer>,
     ) -> Result<(), PutError> {
         let PutShard { disk, key, .. } = put;
-        let drive = self.drive(disk).ok_or(PutError::DiskUnavailable { disk })?;
+        let open_disk = self
+            .open_disk(disk)
+            .ok_or(PutError::DiskUnavailable { disk })?;
         if !is_well_formed(&put) {
             return Err(PutError::Damaged { key });
         }
@@ -391,7 +399,7 @@ impl Node {
                 current,
             });
         }
-        drive.put(put, buffer).await
+        open_disk.put(put, buffer).await
     }
 }
 

@@ -4,7 +4,7 @@
 //! delete is not about the shards that are there now, and is refused. See `docs/design/placement.md`, Epochs and
 //! fencing.
 
-use crate::disks::drive::queue::DeleteError;
+use crate::disks::open_disk::queue::DeleteError;
 use std::collections::HashMap;
 use types::placement::{GroupMember, GroupTable, Slot, SlotMove};
 use types::{DiskId, Epoch, GroupId};

@@ -1,9 +1,9 @@
 //! Finds, opens, admits and retires disks while the storage server runs.
 
-use crate::disks::drive::DriveHandle;
-use crate::disks::drive::disk_metrics;
-use crate::disks::drive::throttle::BackgroundThrottle;
 use crate::disks::identify::{DiskOwner, DiskSource, IdentifiedDisk, UnusableDisk, run_blocking};
+use crate::disks::open_disk::DiskHandle;
+use crate::disks::open_disk::disk_metrics;
+use crate::disks::open_disk::throttle::BackgroundThrottle;
 use crate::disks::registry::{DiskLocation, DiskRegistry};
 use crate::disks::suspects::SuspectShards;
 use crate::disks::sysfs;
@@ -239,8 +239,10 @@ impl DiskManager {
             manager.disks_mut().locations[at].is_busy = false;
             match opened {
                 // The disk was retired meanwhile.
-                Ok(drive) if manager.disks().retired.contains(&disk) => drive.shutdown().await,
-                Ok(drive) => manager.serve(at, disk, drive),
+                Ok(open_disk) if manager.disks().retired.contains(&disk) => {
+                    open_disk.shutdown().await
+                }
+                Ok(open_disk) => manager.serve(at, disk, open_disk),
                 Err(error) => {
                     let why = DiskState::Absent(error.to_string());
                     manager.disks_mut().set_away(disk, why);
@@ -256,7 +258,7 @@ impl DiskManager {
                 .locations
                 .iter()
                 .any(|location| location.expected == Some(disk));
-            expected || disks.drives.contains_key(&disk) || disks.retired.contains(&disk)
+            expected || disks.open_disks.contains_key(&disk) || disks.retired.contains(&disk)
         };
         if known {
             return Err(AdmitError::Known(disk));
@@ -290,12 +292,12 @@ impl DiskManager {
             folder: folder.clone(),
             source,
         })?;
-        let drive = DriveHandle::open(device, disk, self.limits, None).await;
-        let drive = drive.map_err(|error| refused(UnusableDisk::new(error.to_string())))?;
+        let open_disk = DiskHandle::open(device, disk, self.limits, None).await;
+        let open_disk = open_disk.map_err(|error| refused(UnusableDisk::new(error.to_string())))?;
         let serial = drive_serial(path.clone()).await;
         let location = self.location_index(path, disk);
         self.disks_mut().locations[location].serial = serial;
-        self.serve(location, disk, drive);
+        self.serve(location, disk, open_disk);
         Ok(())
     }
 
@@ -314,7 +316,7 @@ impl DiskManager {
     }
 
     pub(crate) async fn retire(&self, disk: DiskId) {
-        let drive = {
+        let open_disk = {
             let mut disks = self.disks_mut();
             disks.retired.insert(disk);
             disks.away.remove(&disk);
@@ -322,30 +324,30 @@ impl DiskManager {
                 location.expected = location.expected.filter(|expected| *expected != disk);
                 location.serving = location.serving.filter(|serves| *serves != disk);
             }
-            disks.drives.remove(&disk)
+            disks.open_disks.remove(&disk)
         };
-        if let Some(drive) = drive {
+        if let Some(open_disk) = open_disk {
             self.notify_change();
-            drive.shutdown_within(self.watch.stall_timeout).await;
+            open_disk.shutdown_within(self.watch.stall_timeout).await;
         }
         disk_metrics::clear_disk(disk);
         tracing::info!(%disk, "the disk is retired");
     }
 
-    fn serve(&self, location: usize, disk: DiskId, drive: DriveHandle) {
+    fn serve(&self, location: usize, disk: DiskId, open_disk: DiskHandle) {
         let DiskReport {
             state,
             engine,
             shards,
             ..
-        } = drive.report();
+        } = open_disk.report();
         match state {
             DiskState::Failed(why) => {
                 tracing::error!(%disk, engine, shards, "the disk is read-only: {why}");
             }
             _ => tracing::info!(%disk, engine, shards, "serving"),
         }
-        self.disks_mut().serve(location, disk, drive);
+        self.disks_mut().serve(location, disk, open_disk);
         self.notify_change();
     }
 
@@ -375,12 +377,12 @@ async fn open_drive(
     disk: DiskId,
     limits: VolumeLimits,
     failed_at: Option<AcknowledgedEnd>,
-) -> Result<DriveHandle, OpenError> {
-    let opened = DriveHandle::open(Arc::clone(&device), disk, limits, failed_at).await;
+) -> Result<DiskHandle, OpenError> {
+    let opened = DiskHandle::open(Arc::clone(&device), disk, limits, failed_at).await;
     match opened {
         Err(error) if error.allows_read_only() => {
             let why = error.to_string();
-            let read = DriveHandle::open_read_only(device, disk, limits, failed_at, why).await;
+            let read = DiskHandle::open_read_only(device, disk, limits, failed_at, why).await;
             read.map_err(|_| error)
         }
         opened => opened,

@@ -4,10 +4,10 @@
 //! locations have the same stamp, none of them is served, except one that was already serving. Nothing here ever
 //! stamps a disk.
 
-use crate::disks::drive::read_errors;
-use crate::disks::drive::{Drive, DriveHandle};
 use crate::disks::identify::{DiskSource, IdentifiedDisk, UnusableDisk};
-use crate::volumes::error::DriveError;
+use crate::disks::open_disk::read_errors;
+use crate::disks::open_disk::{DiskHandle, OpenDisk};
+use crate::volumes::error::DiskError;
 use crate::volumes::plan::AcknowledgedEnd;
 use disk::Disk;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -33,7 +33,7 @@ pub(crate) struct DiskLocation {
     /// outdated.
     copy_of: Option<DiskId>,
     /// The disk that was served from here and is not closed yet.
-    closing: Weak<Drive>,
+    closing: Weak<OpenDisk>,
 }
 
 /// Failures of a disk that served, or that did not open for writing.
@@ -54,7 +54,7 @@ struct FailureHistory {
 #[derive(Default)]
 pub(crate) struct DiskRegistry {
     pub(crate) locations: Vec<DiskLocation>,
-    pub(crate) drives: BTreeMap<DiskId, Arc<DriveHandle>>,
+    pub(crate) open_disks: BTreeMap<DiskId, Arc<DiskHandle>>,
     /// Expected disks that are not served, and why.
     pub(crate) away: BTreeMap<DiskId, DiskState>,
     /// Disks that were replaced since the storage server started.
@@ -135,7 +135,7 @@ impl DiskRegistry {
             self.set_away(disk, DiskState::Absent(why.clone()));
             return Err(UnusableDisk::new(why));
         }
-        if self.drives.contains_key(&disk) {
+        if self.open_disks.contains_key(&disk) {
             self.locations[location].copy_of = Some(disk);
         }
         if self.locations[location].copy_of == Some(disk) {
@@ -177,7 +177,7 @@ impl DiskRegistry {
                 "; mount the disk again, or put a new one in its place with `strongroom disk replace {number}`"
             );
         }
-        let served = self.drives.contains_key(&disk);
+        let served = self.open_disks.contains_key(&disk);
         let known = problem.in_use && self.away.contains_key(&disk);
         if !served && !known {
             self.set_away(disk, DiskState::Absent(problem.why));
@@ -196,7 +196,7 @@ impl DiskRegistry {
     pub(crate) fn reports(&self) -> Vec<DiskReport> {
         let away = self.away.iter();
         let away = away.map(|(disk, state)| DiskReport::unavailable(*disk, state.clone()));
-        let serving = self.drives.values().map(|drive| drive.report());
+        let serving = self.open_disks.values().map(|open_disk| open_disk.report());
         let mut reports: Vec<DiskReport> = away.chain(serving).collect();
         for report in &mut reports {
             self.add_location(report);
@@ -207,16 +207,16 @@ impl DiskRegistry {
 
     /// Capacities of all readable disks, for the metadata service.
     pub(crate) fn capacity_reports(&self) -> Vec<DiskCapacityReport> {
-        let drives = self.drives.values();
-        let there = drives.filter(|drive| drive.drive().check_readable().is_ok());
-        let note = |drive: &Arc<DriveHandle>| {
+        let open_disks = self.open_disks.values();
+        let there = open_disks.filter(|open_disk| open_disk.shared().check_readable().is_ok());
+        let note = |open_disk: &Arc<DiskHandle>| {
             let DiskReport {
                 disk,
                 state,
                 used,
                 free,
                 ..
-            } = drive.report();
+            } = open_disk.report();
             let serves = state == DiskState::Serving;
             let failure = self.failures.get(&disk).filter(|_| !serves);
             DiskCapacityReport {
@@ -249,26 +249,27 @@ impl DiskRegistry {
 
     /// Stops serving a failed disk. It can be reopened once it is closed. Returns `false` if it was stopped
     /// before.
-    pub(crate) fn stop(&mut self, drive: &Arc<DriveHandle>, why: String) -> bool {
-        let disk = drive.id();
+    pub(crate) fn stop(&mut self, open_disk: &Arc<DiskHandle>, why: String) -> bool {
+        let disk = open_disk.id();
         if !self
-            .drives
+            .open_disks
             .get(&disk)
-            .is_some_and(|known| Arc::ptr_eq(known, drive))
+            .is_some_and(|known| Arc::ptr_eq(known, open_disk))
         {
             return false;
         }
-        self.drives.remove(&disk);
+        self.open_disks.remove(&disk);
         for location in &mut self.locations {
             if location.serving == Some(disk) {
                 location.serving = None;
-                location.closing = Arc::downgrade(drive.drive());
+                location.closing = Arc::downgrade(open_disk.shared());
             }
         }
-        let drive = drive.drive();
+        let open_disk = open_disk.shared();
         if let Some(failure) = self.failures.get_mut(&disk) {
-            failure.acknowledged_end = drive.acknowledged_end();
-            if matches!(drive.read_failure.get(), Some(DriveError::FolderGone)) && failure.times < 2
+            failure.acknowledged_end = open_disk.acknowledged_end();
+            if matches!(open_disk.read_failure.get(), Some(DiskError::FolderGone))
+                && failure.times < 2
             {
                 failure.retry_at = Some(Instant::now());
             }
@@ -278,19 +279,21 @@ impl DiskRegistry {
     }
 
     /// Counts the disk's failure. Returns `false` if it has not failed, or if the failure was counted before.
-    pub(crate) fn note_failure(&mut self, drive: &Drive, every: Duration) -> bool {
-        if drive.check_writable().is_ok() || drive.failure_counted.swap(true, Ordering::Relaxed) {
+    pub(crate) fn note_failure(&mut self, open_disk: &OpenDisk, every: Duration) -> bool {
+        if open_disk.check_writable().is_ok()
+            || open_disk.failure_counted.swap(true, Ordering::Relaxed)
+        {
             return false;
         }
         let now = Instant::now();
-        let before = self.failures.get(&drive.id);
+        let before = self.failures.get(&open_disk.id);
         // A disk whose folder went away is not faulty.
-        let away = matches!(drive.read_failure.get(), Some(DriveError::FolderGone));
+        let away = matches!(open_disk.read_failure.get(), Some(DiskError::FolderGone));
         let times = before.map_or(0, |before| before.times) + u32::from(!away);
-        let retry_at = match drive.write_failure.get() {
-            Some(DriveError::Retired(_)) => None,
+        let retry_at = match open_disk.write_failure.get() {
+            Some(DiskError::Retired(_)) => None,
             _ if times < 2 => Some(now),
-            Some(DriveError::NotWritable(_)) => {
+            Some(DiskError::NotWritable(_)) => {
                 Some(now + every * (1 << times.min(12)).min(MAX_REOPEN_PERIODS))
             }
             _ => Some(now + every * backoff_periods(times - 1)),
@@ -301,9 +304,9 @@ impl DiskRegistry {
             first_at: before.map_or(now, |before| before.first_at),
             last_at: now,
             retry_at,
-            acknowledged_end: drive.acknowledged_end(),
+            acknowledged_end: open_disk.acknowledged_end(),
         };
-        self.failures.insert(drive.id, failure);
+        self.failures.insert(open_disk.id, failure);
         true
     }
 
@@ -341,20 +344,20 @@ impl DiskRegistry {
     /// Forgets the failures of disks that have served long enough since.
     pub(crate) fn forget_old_failures(&mut self, every: Duration) {
         let longest = every * 2 * MAX_RETRY_PERIODS;
-        let drives = &self.drives;
+        let open_disks = &self.open_disks;
         let serves = |disk: &DiskId| {
-            drives
+            open_disks
                 .get(disk)
-                .is_some_and(|drive| drive.drive().check_writable().is_ok())
+                .is_some_and(|open_disk| open_disk.shared().check_writable().is_ok())
         };
         self.failures
             .retain(|disk, failure| !serves(disk) || failure.last_at.elapsed() < longest);
     }
 
-    pub(crate) fn serve(&mut self, location: usize, disk: DiskId, drive: DriveHandle) {
+    pub(crate) fn serve(&mut self, location: usize, disk: DiskId, open_disk: DiskHandle) {
         self.locations[location].serving = Some(disk);
         self.away.remove(&disk);
-        self.drives.insert(disk, Arc::new(drive));
+        self.open_disks.insert(disk, Arc::new(open_disk));
     }
 }
 

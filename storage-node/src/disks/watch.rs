@@ -14,13 +14,13 @@
 //! that keeps failing is tried less and less often, but not one whose folder goes and comes back. Until then it can
 //! be read, if possible. A test file tells whether it accepts writes again (`stamp::probe_write`).
 
-use crate::disks::drive::latency;
-use crate::disks::drive::latency::{IoKind, LatencySample};
-use crate::disks::drive::{Drive, DriveHandle};
-use crate::disks::drive::{disk_metrics, unlinked};
 use crate::disks::manager::DiskManager;
+use crate::disks::open_disk::latency;
+use crate::disks::open_disk::latency::{IoKind, LatencySample};
+use crate::disks::open_disk::{DiskHandle, OpenDisk};
+use crate::disks::open_disk::{disk_metrics, unlinked};
 use crate::format::stamp;
-use crate::volumes::error::DriveError;
+use crate::volumes::error::DiskError;
 use disk::descriptors;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -61,23 +61,23 @@ impl Drop for DiskWatcher {
 impl DiskManager {
     /// Checks all disks once. This takes two intervals at most, even if disks hang.
     pub(crate) async fn check_disks(self: &Arc<Self>) {
-        let serving: Vec<_> = self.disks().drives.values().map(Arc::clone).collect();
+        let serving: Vec<_> = self.disks().open_disks.values().map(Arc::clone).collect();
         serving
             .iter()
-            .for_each(|drive| self.spawn_drive_check(drive));
-        let checked = serving.iter().map(|drive| drive.wait_for_checks());
+            .for_each(|open_disk| self.spawn_disk_check(open_disk));
+        let checked = serving.iter().map(|open_disk| open_disk.wait_for_checks());
         let _some_hang = timeout(self.watch.interval, join_all(checked)).await;
         update_slow_disks(&serving);
         let mut changed = false;
-        for drive in serving {
-            disk_metrics::record_space(drive.id(), drive.drive().state().store.space());
-            changed |= drive.drive().update_stall(self.watch.stall_timeout);
+        for open_disk in serving {
+            disk_metrics::record_space(open_disk.id(), open_disk.shared().state().store.space());
+            changed |= open_disk.shared().update_stall(self.watch.stall_timeout);
             changed |= self
                 .disks_mut()
-                .note_failure(drive.drive(), self.watch.interval);
-            if let Some(why) = drive.drive().close_reason() {
-                changed |= self.disks_mut().stop(&drive, why);
-                tokio::spawn(async move { drive.shutdown().await });
+                .note_failure(open_disk.shared(), self.watch.interval);
+            if let Some(why) = open_disk.shared().close_reason() {
+                changed |= self.disks_mut().stop(&open_disk, why);
+                tokio::spawn(async move { open_disk.shutdown().await });
             }
         }
         if changed {
@@ -92,32 +92,32 @@ impl DiskManager {
     }
 
     /// Starts a check of one disk, unless the last one still runs.
-    fn spawn_drive_check(self: &Arc<Self>, drive: &Arc<DriveHandle>) {
-        let own = (self.cluster, drive.id());
-        drive.spawn_check(|drive| {
+    fn spawn_disk_check(self: &Arc<Self>, open_disk: &Arc<DiskHandle>) {
+        let own = (self.cluster, open_disk.id());
+        open_disk.spawn_check(|open_disk| {
             let manager = Arc::clone(self);
             async move {
-                let found = check_presence(drive.drive(), own).await;
+                let found = check_presence(open_disk.shared(), own).await;
                 if found.is_ok() {
-                    manager.probe_recovery(drive.drive()).await;
+                    manager.probe_recovery(open_disk.shared()).await;
                 }
-                drive.drive().check_watchdog.end();
-                match (found, drive.drive().read_errors.stop_reason()) {
-                    (Err(why), _) => drive.drive().fail(why),
+                open_disk.shared().check_watchdog.end();
+                match (found, open_disk.shared().read_errors.stop_reason()) {
+                    (Err(why), _) => open_disk.shared().fail(why),
                     // It is read-only already.
-                    (Ok(()), _) if drive.drive().check_writable().is_err() => {}
+                    (Ok(()), _) if open_disk.shared().check_writable().is_err() => {}
                     (Ok(()), Some(why)) => {
-                        let again = manager.disks_mut().note_read_error_stop(drive.id());
+                        let again = manager.disks_mut().note_read_error_stop(open_disk.id());
                         let why = match again {
-                            true => DriveError::Retired(why),
-                            false => DriveError::TooManyReadErrors(why),
+                            true => DiskError::Retired(why),
+                            false => DiskError::TooManyReadErrors(why),
                         };
-                        drive.drive().fail(why);
+                        open_disk.shared().fail(why);
                     }
                     (Ok(()), None) => {
-                        drive.clean_up().await;
-                        let bad = drive.reclaim(&manager.throttle).await;
-                        let bad = bad.into_iter().map(|key| (drive.id(), key));
+                        open_disk.clean_up().await;
+                        let bad = open_disk.reclaim(&manager.throttle).await;
+                        let bad = bad.into_iter().map(|key| (open_disk.id(), key));
                         manager.suspects.add(bad);
                     }
                 }
@@ -126,58 +126,61 @@ impl DiskManager {
     }
 
     /// Finds out whether a read-only disk accepts writes again, if a test is due.
-    async fn probe_recovery(&self, drive: &Drive) {
-        let new = self.disks_mut().note_failure(drive, self.watch.interval);
+    async fn probe_recovery(&self, open_disk: &OpenDisk) {
+        let new = self
+            .disks_mut()
+            .note_failure(open_disk, self.watch.interval);
         if new {
             self.notify_change();
         }
-        if drive.check_writable().is_ok() || !self.disks().may_reopen(drive.id) {
+        if open_disk.check_writable().is_ok() || !self.disks().may_reopen(open_disk.id) {
             return;
         }
-        match stamp::probe_write(&*drive.disk).await {
-            Ok(()) => drive.recovered.store(true, Ordering::Relaxed),
+        match stamp::probe_write(&*open_disk.disk).await {
+            Ok(()) => open_disk.recovered.store(true, Ordering::Relaxed),
             Err(error) => {
-                tracing::debug!(disk = %drive.id, "the disk still accepts no writes: {error}");
+                tracing::debug!(disk = %open_disk.id, "the disk still accepts no writes: {error}");
                 self.disks_mut()
-                    .postpone_retry(drive.id, self.watch.interval);
+                    .postpone_retry(open_disk.id, self.watch.interval);
             }
         }
     }
 }
 
 /// Compares the latencies of the disks.
-fn update_slow_disks(serving: &[Arc<DriveHandle>]) {
+fn update_slow_disks(serving: &[Arc<DiskHandle>]) {
     for kind in IoKind::ALL {
-        let drives = serving.iter().map(|drive| drive.drive());
-        let samples: Vec<LatencySample> =
-            drives.map(|drive| drive.latencies.sample(kind)).collect();
-        for (at, drive) in serving.iter().enumerate() {
+        let open_disks = serving.iter().map(|open_disk| open_disk.shared());
+        let samples: Vec<LatencySample> = open_disks
+            .map(|open_disk| open_disk.latencies.sample(kind))
+            .collect();
+        for (at, open_disk) in serving.iter().enumerate() {
             let Ok(why) = latency::judge_slowness(kind, &samples, at) else {
                 continue;
             };
-            let disk = drive.id();
+            let disk = open_disk.id();
             match (&why, samples[at].slow) {
                 (Some(why), false) => tracing::warn!(%disk, "the disk is slow: {why}"),
                 (None, true) => tracing::info!(%disk, "the disk is as fast as its peers again"),
                 _ => {}
             }
-            drive.drive().latencies.set_slow_reason(kind, why);
+            open_disk.shared().latencies.set_slow_reason(kind, why);
         }
     }
 }
 
 /// Fails if a serving disk has lost its folder, its stamp or its files. The stamp of an adopted disk names
 /// another server.
-async fn check_presence(drive: &Drive, own: (ClusterId, DiskId)) -> Result<(), DriveError> {
-    let lost = |why: String| Err(DriveError::Inaccessible(why));
-    match drive.disk.is_attached().await {
+async fn check_presence(open_disk: &OpenDisk, own: (ClusterId, DiskId)) -> Result<(), DiskError> {
+    let lost = |why: String| Err(DiskError::Inaccessible(why));
+    match open_disk.disk.is_attached().await {
         Ok(true) => {}
-        Ok(false) => return Err(DriveError::FolderGone),
+        Ok(false) => return Err(DiskError::FolderGone),
         Err(error) => return lost(format!("finding its folder: {error}")),
     }
-    match stamp::read_with_latency(&*drive.disk).await {
+    match stamp::read_with_latency(&*open_disk.disk).await {
         Ok((Ok(stamp), took)) if (stamp.cluster, stamp.disk) == own => {
-            drive.latencies.stamp_reads.record(took)
+            open_disk.latencies.stamp_reads.record(took)
         }
         Ok((Ok(stamp), _)) => {
             return lost(format!("its stamp was replaced by one of {}", stamp.disk));
@@ -185,21 +188,21 @@ async fn check_presence(drive: &Drive, own: (ClusterId, DiskId)) -> Result<(), D
         Ok((Err(why), _)) => return lost(why.to_string()),
         // The next check reads it again.
         Err(error) if descriptors::is_out_of_descriptors(&error) => {
-            tracing::warn!(disk = %drive.id, "the disk's stamp could not be checked: {error}");
+            tracing::warn!(disk = %open_disk.id, "the disk's stamp could not be checked: {error}");
         }
         Err(error) => return lost(format!("reading its stamp: {error}")),
     }
-    match unlinked::check_all_linked(drive).await {
+    match unlinked::check_all_linked(open_disk).await {
         // The disk accepts no writes, and its files are out of reach. They may belong to another disk by now.
-        Err(DriveError::Sync(error)) if drive.check_writable().is_err() => {
+        Err(DiskError::Sync(error)) if open_disk.check_writable().is_err() => {
             return lost(format!("finding its files: {error}"));
         }
         named => named?,
     }
     // Other programs may fill the file system while nobody stores a shard.
-    match drive.disk.free_space().await {
-        Ok(free) => drive.state_mut().store.set_file_system_free(free),
-        Err(error) if disk::is_read_only(&error) => drive.fail(DriveError::Write(error)),
+    match open_disk.disk.free_space().await {
+        Ok(free) => open_disk.state_mut().store.set_file_system_free(free),
+        Err(error) if disk::is_read_only(&error) => open_disk.fail(DiskError::Write(error)),
         Err(_) => {}
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Deletes the shards of dead blobs, and reports it. The metadata service says which.
 
 use super::{POLL_INTERVAL, UpkeepWorker};
-use crate::disks::drive::queue::DeleteError;
+use crate::disks::open_disk::queue::DeleteError;
 use crate::volumes::plan::DeletedShards;
 use std::sync::atomic::Ordering;
 use types::DiskId;

@@ -9,7 +9,7 @@
 //!
 //! The work comes from the metadata service ([`UpkeepService`]) and is done where the disks are. It needs no keys
 //! and no names: shards are rebuilt in their encrypted form. It gives way to client requests
-//! (`disks::drive::throttle`).
+//! (`disks::open_disk::throttle`).
 
 mod deletions;
 mod group_table_copy;

@@ -163,7 +163,7 @@ impl UpkeepWorker {
                 Entry::Vacant(new) => {
                     // Deletes from an earlier clean-up of this slot may still be queued. A shard that is
                     // found intact now must not be deleted by them.
-                    match self.node.readable_drive(disk) {
+                    match self.node.readable_disk(disk) {
                         Ok(serving) if serving.clean_up().await => {}
                         _ => return,
                     }

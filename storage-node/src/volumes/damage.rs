@@ -5,7 +5,7 @@ use crate::format::footer::FooterError;
 use crate::format::record::RecordDecodeError;
 use crate::format::volume::VolumeId;
 use crate::format::volume_list::VolumeListError;
-use crate::volumes::error::DriveError;
+use crate::volumes::error::DiskError;
 use crate::volumes::volume_list_file::VolumeListReadError;
 use std::fmt;
 use std::io;
@@ -76,7 +76,7 @@ pub(crate) enum OpenError {
     #[error("reading its volumes: {0}")]
     Io(#[from] io::Error),
     #[error("its list of volumes: {0}")]
-    VolumeList(#[source] DriveError),
+    VolumeList(#[source] DiskError),
     #[error("{0}")]
     NewerVolumeList(VolumeListError),
 }

@@ -6,7 +6,7 @@ use std::io;
 
 /// Why a disk could not do something. Unless the error is transient, it stops the disk.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DriveError {
+pub(crate) enum DiskError {
     #[error("the disk was stopped earlier")]
     Stopped,
     #[error("writing: {0}")]
@@ -34,7 +34,7 @@ pub(crate) enum DriveError {
     NotWritable(String),
 }
 
-impl DriveError {
+impl DiskError {
     /// Whether the system had no space or no file descriptors. Then nothing was promised, and the disk is
     /// healthy.
     pub(crate) fn is_transient(&self) -> bool {
@@ -50,7 +50,7 @@ impl DriveError {
     }
 }
 
-/// See [`DriveError::is_transient`].
+/// See [`DiskError::is_transient`].
 pub(crate) fn is_transient(error: &io::Error) -> bool {
     is_full(error) || descriptors::is_out_of_descriptors(error)
 }

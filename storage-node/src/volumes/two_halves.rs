@@ -1,6 +1,6 @@
 //! Files of two halves, which are written in turn. After a torn write, the other half is still intact.
 
-use crate::volumes::error::DriveError;
+use crate::volumes::error::DiskError;
 use disk::{Buffer, File};
 use types::{ByteCount, ByteOffset};
 
@@ -10,8 +10,8 @@ pub(crate) async fn write_half(
     sequence: u64,
     half_length: ByteCount,
     half: Buffer,
-) -> Result<(), DriveError> {
+) -> Result<(), DiskError> {
     let at = ByteOffset::new(sequence % 2 * half_length.get());
-    file.write(at, half).await.map_err(DriveError::Write)?;
-    file.sync().await.map_err(DriveError::Sync)
+    file.write(at, half).await.map_err(DiskError::Write)?;
+    file.sync().await.map_err(DiskError::Sync)
 }

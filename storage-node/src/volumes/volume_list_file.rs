@@ -3,7 +3,7 @@
 
 use crate::format::volume::VolumeId;
 use crate::format::volume_list::{FILE_NAME, TEMPORARY_NAME, VolumeList, VolumeListError};
-use crate::volumes::error::DriveError;
+use crate::volumes::error::DiskError;
 use crate::volumes::plan::AccessMode;
 use crate::volumes::two_halves::write_half;
 use disk::{BLOCK, Disk, File};
@@ -100,7 +100,7 @@ impl VolumeListFile {
         &mut self,
         device: &dyn Disk,
         volume: VolumeId,
-    ) -> Result<(), DriveError> {
+    ) -> Result<(), DiskError> {
         let mut list = self.list.clone();
         list.volumes.insert(volume);
         list.next_id = list.next_id.max(volume.next().0);
@@ -112,7 +112,7 @@ impl VolumeListFile {
         &mut self,
         device: &dyn Disk,
         volumes: &[VolumeId],
-    ) -> Result<(), DriveError> {
+    ) -> Result<(), DiskError> {
         let mut list = self.list.clone();
         list.volumes.retain(|volume| !volumes.contains(volume));
         self.write(device, list).await?;
@@ -127,7 +127,7 @@ impl VolumeListFile {
         &mut self,
         device: &dyn Disk,
         list: VolumeList,
-    ) -> Result<(), DriveError> {
+    ) -> Result<(), DiskError> {
         match self.write(device, list.clone()).await {
             Err(error) if error.is_transient() => {
                 let sequence = self.list.sequence;
@@ -148,31 +148,31 @@ impl VolumeListFile {
     pub(crate) async fn delete_unlisted_files(
         &mut self,
         device: &dyn Disk,
-    ) -> Result<bool, DriveError> {
+    ) -> Result<bool, DiskError> {
         let any = !self.unlisted.is_empty();
         while let Some(volume) = self.unlisted.first() {
             match device.remove(&volume.file_name()).await {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(DriveError::Write(error));
+                    return Err(DiskError::Write(error));
                 }
                 _ => self.unlisted.pop_first(),
             };
         }
         if any {
-            device.sync_folder().await.map_err(DriveError::Sync)?;
+            device.sync_folder().await.map_err(DiskError::Sync)?;
         }
         Ok(any)
     }
 
     /// Makes a new list durable.
-    async fn write(&mut self, device: &dyn Disk, mut list: VolumeList) -> Result<(), DriveError> {
+    async fn write(&mut self, device: &dyn Disk, mut list: VolumeList) -> Result<(), DiskError> {
         list.sequence = self.list.sequence + 1;
         match &self.file {
             Some(file) if list.length() <= self.half_length => {
                 let half = list.encode(self.disk);
                 write_half(&**file, list.sequence, self.half_length, half).await?;
-                if file.link_count().await.map_err(DriveError::Sync)? == 0 {
-                    return Err(DriveError::VolumeListRemoved);
+                if file.link_count().await.map_err(DiskError::Sync)? == 0 {
+                    return Err(DiskError::VolumeListRemoved);
                 }
             }
             _ => self.write_longer_file(device, &list).await?,
@@ -186,10 +186,10 @@ impl VolumeListFile {
         &mut self,
         device: &dyn Disk,
         list: &VolumeList,
-    ) -> Result<(), DriveError> {
+    ) -> Result<(), DiskError> {
         match device.remove(TEMPORARY_NAME).await {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(DriveError::Write(error));
+                return Err(DiskError::Write(error));
             }
             _ => {}
         }
@@ -197,13 +197,13 @@ impl VolumeListFile {
         let file = device
             .create(TEMPORARY_NAME)
             .await
-            .map_err(DriveError::Write)?;
+            .map_err(DiskError::Write)?;
         let both = file.allocate(half + half).await;
-        both.map_err(DriveError::Write)?;
+        both.map_err(DiskError::Write)?;
         write_half(&*file, list.sequence, half, list.encode(self.disk)).await?;
         let renamed = device.rename(TEMPORARY_NAME, FILE_NAME).await;
-        renamed.map_err(DriveError::Write)?;
-        device.sync_folder().await.map_err(DriveError::Sync)?;
+        renamed.map_err(DiskError::Write)?;
+        device.sync_folder().await.map_err(DiskError::Sync)?;
         (self.file, self.half_length) = (Some(file), half);
         Ok(())
     }

@@ -78,18 +78,18 @@ impl UpkeepWorker {
 
     /// Compares a disk with the metadata, if that is due.
     async fn reconcile_if_due(&self, disk: DiskId) -> Result<(), ReconcileError> {
-        let serving = self.node.readable_drive(disk)?;
+        let serving = self.node.readable_disk(disk)?;
         let due = serving
-            .drive()
+            .shared()
             .reconciliation
             .is_due(self.config.reconcile_interval);
-        let handling = match serving.drive().check_writable() {
+        let handling = match serving.shared().check_writable() {
             Ok(()) => OrphanHandling::Remove,
             // A read-only disk accepts no deletes.
             Err(_) => OrphanHandling::ReportOnly,
         };
         // A failed disk can only be reopened when nobody holds it, and is then compared again.
-        let opened = Arc::downgrade(serving.drive());
+        let opened = Arc::downgrade(serving.shared());
         drop(serving);
         let mut all_noted = false;
         // Without room for more suspects, the findings would be lost.
@@ -97,15 +97,15 @@ impl UpkeepWorker {
             let findings = self.find_differences(disk, handling).await?;
             all_noted = self.queue_repairs(disk, &findings.missing);
         }
-        let Some(drive) = opened.upgrade() else {
+        let Some(open_disk) = opened.upgrade() else {
             return Ok(());
         };
         if all_noted {
-            drive.reconciliation.mark_done();
+            open_disk.reconciliation.mark_done();
         }
         // While many shards are being rebuilt, some may not be reported yet.
         if !self.node.suspects().has_any_on(disk) {
-            drive.reconciliation.mark_reported();
+            open_disk.reconciliation.mark_reported();
         }
         Ok(())
     }

@@ -6,8 +6,8 @@
 
 use super::decode::{DecodeOutcome, LostShard, RebuildError, ShardDecoder, SourceError, shard_key};
 use super::vote::{elect_description, is_well_formed};
-use crate::disks::drive::disk_metrics::disk_label;
-use crate::disks::drive::throttle::BackgroundThrottle;
+use crate::disks::open_disk::disk_metrics::disk_label;
+use crate::disks::open_disk::throttle::BackgroundThrottle;
 use crate::lock;
 use bytes::Bytes;
 use erasure::ErasureCoder;

@@ -3,7 +3,7 @@
 //! If the file is missing, damaged or of another version, a new round begins. `docs/reference/formats/storage.md` draws
 //! every byte.
 
-use crate::disks::drive::state_file;
+use crate::disks::open_disk::state_file;
 use crate::format::fields::{FieldReader, FieldWriter};
 use disk::{BLOCK, Buffer};
 use types::wire::metadata::WallTime;

@@ -12,14 +12,14 @@
 //! `docs/design/repair.md`, Scrub, says when a shard waits longer.
 //!
 //! The scrub of an absent disk waits until the disk is back. Between two shards the scrub holds nothing of the
-//! drive: a failed disk can only be reopened when nobody holds it.
+//! open disk: a failed disk can only be reopened when nobody holds it.
 
 pub mod bookmark;
 mod report;
 mod schedule;
 
 use super::{POLL_INTERVAL, UpkeepWorker};
-use crate::disks::drive::disk_metrics::disk_label;
+use crate::disks::open_disk::disk_metrics::disk_label;
 use crate::format::record;
 use crate::lock;
 use bookmark::{ScrubBookmark, ScrubPhase};
@@ -336,10 +336,10 @@ impl UpkeepWorker {
 
     /// Reads the disk's bookmark.
     async fn load_bookmark(&self, disk: DiskId, scrub: &ScrubTask) -> Result<(), String> {
-        let drive = self.node.readable_drive(disk);
-        let drive = drive.map_err(|error| error.to_string())?;
+        let open_disk = self.node.readable_disk(disk);
+        let open_disk = open_disk.map_err(|error| error.to_string())?;
         let decode = |half: &[u8]| ScrubBookmark::decode(half, disk);
-        let read = drive.read_state(bookmark::FILE_NAME, decode, |half| half.sequence);
+        let read = open_disk.read_state(bookmark::FILE_NAME, decode, |half| half.sequence);
         let read = read.await;
         let bookmark = read.map_err(|error| error.to_string())?.unwrap_or_default();
         lock(&scrub.schedule).resume(bookmark, self.config.clock.now());
@@ -352,17 +352,17 @@ impl UpkeepWorker {
     /// Saves the disk's bookmark. It stays before damaged shards that are not reported yet, because a restart
     /// would forget them.
     async fn save_bookmark(&self, disk: DiskId, scrub: &ScrubTask) {
-        let Ok(drive) = self.node.readable_drive(disk) else {
+        let Ok(open_disk) = self.node.readable_disk(disk) else {
             return;
         };
         let begun = lock(&scrub.schedule).bookmark.round > 0;
-        if !begun || drive.drive().check_writable().is_err() {
+        if !begun || open_disk.shared().check_writable().is_err() {
             return;
         }
         let all_reported = !self.node.suspects().has_any_on(disk);
         let bookmark = lock(&scrub.schedule).next_bookmark(all_reported);
         let half = bookmark.encode(disk);
-        drive
+        open_disk
             .write_state(bookmark::FILE_NAME, bookmark.sequence, half)
             .await;
         *lock(&scrub.bookmark_saved_at) = Some(Instant::now());

@@ -8,7 +8,7 @@
 //! missing or damaged, counting starts again, and waiting orphans are found again. `docs/reference/formats/storage.md` draws
 //! every byte.
 
-use crate::disks::drive::state_file;
+use crate::disks::open_disk::state_file;
 use crate::format::fields::{FieldReader, FieldWriter};
 use disk::{BLOCK, Buffer};
 use std::time::Duration;

@@ -86,7 +86,7 @@ impl UpkeepWorker {
     /// When none wait, or more than `seen`.
     pub fn release_orphans(&self, disk: DiskId, seen: u64) -> Result<(), ReleaseError> {
         let none = || ReleaseError::NoneWaiting(disk);
-        let serving = self.node.readable_drive(disk).map_err(|_| none())?;
+        let serving = self.node.readable_disk(disk).map_err(|_| none())?;
         let released = self.collectors.of(disk).update_limiter(|limiter| {
             let waiting = limiter.waiting.ok_or_else(none)?;
             if waiting > seen {
@@ -98,7 +98,7 @@ impl UpkeepWorker {
         let orphans = released.ok_or_else(none)??;
         tracing::info!(%disk, orphans, "an operator has released the disk's orphans");
         serving.set_waiting_orphans(None);
-        serving.drive().reconciliation.request();
+        serving.shared().reconciliation.request();
         Ok(())
     }
 
@@ -109,7 +109,7 @@ impl UpkeepWorker {
         collector: &OrphanCollector,
     ) {
         if collector.update_limiter(|_| ()).is_none() {
-            let Ok(serving) = self.node.readable_drive(disk) else {
+            let Ok(serving) = self.node.readable_disk(disk) else {
                 return;
             };
             let decode = |half: &[u8]| OrphanLimiter::decode(half, disk);
@@ -179,7 +179,7 @@ impl UpkeepWorker {
 
     /// Publishes the limiter's state, and saves it if it has `changed`.
     async fn save_orphan_limiter(&self, disk: DiskId, collector: &OrphanCollector, changed: bool) {
-        let Ok(serving) = self.node.readable_drive(disk) else {
+        let Ok(serving) = self.node.readable_disk(disk) else {
             return;
         };
         let limiter = collector.update_limiter(|limiter| {
@@ -188,7 +188,7 @@ impl UpkeepWorker {
         });
         let Some(limiter) = limiter else { return };
         serving.set_waiting_orphans(limiter.waiting);
-        if changed && serving.drive().check_writable().is_ok() {
+        if changed && serving.shared().check_writable().is_ok() {
             let half = limiter.encode(disk);
             serving
                 .write_state(limiter::FILE_NAME, limiter.sequence, half)

@@ -1,7 +1,7 @@
 //! Reads from one disk: blocks, descriptions, whole records.
 
-use crate::disks::drive::throttle::BackgroundThrottle;
-use crate::disks::drive::{Drive, unlinked};
+use crate::disks::open_disk::throttle::BackgroundThrottle;
+use crate::disks::open_disk::{OpenDisk, unlinked};
 use crate::format::record;
 use crate::format::record::RecordHeader;
 use crate::volumes::index::RecordLocation;
@@ -35,7 +35,7 @@ pub(crate) enum RecordComparison {
     Gone,
 }
 
-impl Drive {
+impl OpenDisk {
     pub(crate) async fn read(&self, request: ReadShard) -> Result<Bytes, ReadError> {
         loop {
             let found = self.locate(request.key)?;
@@ -241,7 +241,7 @@ impl Drive {
         header.ok_or(ReadError::Corrupt { key, block: 0 })
     }
 
-    /// Like [`Drive::header`], but also checks that the record is as long as its location says.
+    /// Like [`OpenDisk::header`], but also checks that the record is as long as its location says.
     fn complete_header(
         &self,
         key: ShardKey,

@@ -20,16 +20,16 @@ pub(crate) mod throttle;
 pub(crate) mod unlinked;
 pub(crate) mod writer;
 
-use crate::disks::drive::disk_metrics::disk_label;
-use crate::disks::drive::health::{ReconcileStatus, Watchdog};
-use crate::disks::drive::latency::DiskLatencies;
-use crate::disks::drive::queue::{MAX_QUEUED, QueuedRequest};
-use crate::disks::drive::read_errors::ReadErrors;
-use crate::disks::drive::reclaim::{ReclaimState, STOP_TIMEOUT};
+use crate::disks::open_disk::disk_metrics::disk_label;
+use crate::disks::open_disk::health::{ReconcileStatus, Watchdog};
+use crate::disks::open_disk::latency::DiskLatencies;
+use crate::disks::open_disk::queue::{MAX_QUEUED, QueuedRequest};
+use crate::disks::open_disk::read_errors::ReadErrors;
+use crate::disks::open_disk::reclaim::{ReclaimState, STOP_TIMEOUT};
 use crate::format::volume::VolumeId;
 use crate::lock;
 use crate::volumes::damage::{Damage, OpenError};
-use crate::volumes::error::DriveError;
+use crate::volumes::error::DiskError;
 use crate::volumes::plan::{AccessMode, AcknowledgedEnd, VolumeLimits};
 use crate::volumes::recovery;
 use crate::volumes::recovery::OpenedVolumes;
@@ -50,14 +50,14 @@ use types::{ByteCount, ChunkId, DiskId, GroupId};
 const MAX_READS: usize = 512;
 
 /// What the reads and the writer of a disk share.
-pub(crate) struct Drive {
+pub(crate) struct OpenDisk {
     pub(crate) id: DiskId,
     pub(crate) disk: Arc<dyn Disk>,
-    state: RwLock<DriveState>,
+    state: RwLock<OpenDiskState>,
     /// Why the disk no longer accepts writes.
-    pub(crate) write_failure: OnceLock<DriveError>,
+    pub(crate) write_failure: OnceLock<DiskError>,
     /// Why the disk can no longer be read.
-    pub(crate) read_failure: OnceLock<DriveError>,
+    pub(crate) read_failure: OnceLock<DiskError>,
     /// For a disk that was opened read-only: where its acknowledged records end, if that is known.
     acknowledged_before: Option<AcknowledgedEnd>,
     /// Whether the registry has counted this disk's failure.
@@ -81,14 +81,14 @@ pub(crate) struct Drive {
 }
 
 /// Locked for lookups and decisions, never during I/O.
-pub(crate) struct DriveState {
+pub(crate) struct OpenDiskState {
     pub(crate) store: VolumeStore,
     pub(crate) files: BTreeMap<VolumeId, Arc<dyn File>>,
 }
 
 /// An open disk with its writer, if it has one. When this is dropped, the writer finishes its queue and ends.
-pub(crate) struct DriveHandle {
-    drive: Arc<Drive>,
+pub(crate) struct DiskHandle {
+    open_disk: Arc<OpenDisk>,
     damage: Vec<Damage>,
     requests: Mutex<Option<mpsc::Sender<QueuedRequest>>>,
     writer: Mutex<Option<JoinHandle<()>>>,
@@ -97,7 +97,7 @@ pub(crate) struct DriveHandle {
     checks: tokio::sync::Mutex<JoinSet<()>>,
 }
 
-impl DriveHandle {
+impl DiskHandle {
     /// Opens a stamped disk and starts its writer on the current tokio runtime.
     pub(crate) async fn open(
         disk: Arc<dyn Disk>,
@@ -120,7 +120,7 @@ impl DriveHandle {
     ) -> Result<Self, OpenError> {
         let disk: Arc<dyn Disk> = Arc::new(MeteredDisk::new(disk, id));
         let opened = recovery::open(&*disk, id, limits, failed_at, AccessMode::Read).await?;
-        let why = (DriveError::NotWritable(why), failed_at);
+        let why = (DiskError::NotWritable(why), failed_at);
         Ok(Self::start(disk, id, limits, opened, Some(why)))
     }
 
@@ -129,7 +129,7 @@ impl DriveHandle {
         id: DiskId,
         limits: VolumeLimits,
         opened: OpenedVolumes,
-        only_read: Option<(DriveError, Option<AcknowledgedEnd>)>,
+        only_read: Option<(DiskError, Option<AcknowledgedEnd>)>,
     ) -> Self {
         for damage in &opened.damage {
             tracing::error!(disk = %id, "damage: {damage}; it will be repaired from other disks");
@@ -138,10 +138,10 @@ impl DriveHandle {
             Some((why, failed_at)) => (OnceLock::from(why), failed_at),
             None => (OnceLock::new(), None),
         };
-        let drive = Arc::new(Drive {
+        let open_disk = Arc::new(OpenDisk {
             id,
             disk,
-            state: RwLock::new(DriveState {
+            state: RwLock::new(OpenDiskState {
                 store: opened.store,
                 files: opened.files,
             }),
@@ -165,12 +165,12 @@ impl DriveHandle {
             .volume_list
             .map(|volume_list| {
                 let (requests, queue) = mpsc::channel(MAX_QUEUED);
-                let writer = tokio::spawn(writer::run(Arc::clone(&drive), volume_list, queue));
+                let writer = tokio::spawn(writer::run(Arc::clone(&open_disk), volume_list, queue));
                 (requests, writer)
             })
             .unzip();
         Self {
-            drive,
+            open_disk,
             damage: opened.damage,
             requests: Mutex::new(requests),
             writer: Mutex::new(writer),
@@ -189,13 +189,13 @@ impl DriveHandle {
     }
 
     pub(crate) fn id(&self) -> DiskId {
-        self.drive.id
+        self.open_disk.id
     }
 
     /// The slots that have live shards, with the number of shards in each.
     pub(crate) fn shards_by_slot(&self) -> Result<Vec<(GroupId, u8, u64)>, ReadError> {
-        self.drive.check_readable()?;
-        Ok(self.drive.state().store.index().shards_by_slot())
+        self.open_disk.check_readable()?;
+        Ok(self.open_disk.state().store.index().shards_by_slot())
     }
 
     /// The live shards of a slot, with the lengths of their payloads.
@@ -204,9 +204,9 @@ impl DriveHandle {
         group: GroupId,
         index: u8,
     ) -> Result<Vec<(ChunkId, ByteCount)>, ReadError> {
-        self.drive.check_readable()?;
+        self.open_disk.check_readable()?;
         Ok(self
-            .drive
+            .open_disk
             .state()
             .store
             .index()
@@ -215,30 +215,30 @@ impl DriveHandle {
 
     /// Sets how many orphans wait for an operator. The disk's report shows it.
     pub(crate) fn set_waiting_orphans(&self, waiting: Option<u64>) {
-        *lock(&self.drive.waiting_orphans) = waiting;
+        *lock(&self.open_disk.waiting_orphans) = waiting;
     }
 
-    pub(crate) fn drive(&self) -> &Arc<Drive> {
-        &self.drive
+    pub(crate) fn shared(&self) -> &Arc<OpenDisk> {
+        &self.open_disk
     }
 
     /// State of the disk. The registry adds its folder.
     pub(crate) fn report(&self) -> DiskReport {
-        let drive = &*self.drive;
-        let state = drive.state();
-        let condition = drive.condition();
-        let answers = drive.check_readable().is_ok();
+        let open_disk = &*self.open_disk;
+        let state = open_disk.state();
+        let condition = open_disk.condition();
+        let answers = open_disk.check_readable().is_ok();
         let serves = condition == DiskState::Serving;
         DiskReport {
-            disk: drive.id,
+            disk: open_disk.id,
             engine: match answers {
-                true => drive.disk.engine(),
+                true => open_disk.disk.engine(),
                 false => String::new(),
             },
-            slow: drive.latencies.slow_reason(),
-            orphans: *lock(&drive.waiting_orphans),
-            uncompared: answers && !drive.reconciliation.is_reported(),
-            readable: answers && !serves && !drive.is_retired(),
+            slow: open_disk.latencies.slow_reason(),
+            orphans: *lock(&open_disk.waiting_orphans),
+            uncompared: answers && !open_disk.reconciliation.is_reported(),
+            readable: answers && !serves && !open_disk.is_retired(),
             full: serves && state.store.is_full(),
             state: condition,
             shards: state.store.shard_count(),
@@ -259,7 +259,7 @@ impl DriveHandle {
         F: Future<Output = ()> + Send + 'static,
     {
         if let Ok(mut checks) = self.checks.try_lock()
-            && self.drive.check_watchdog.begin()
+            && self.open_disk.check_watchdog.begin()
         {
             checks.spawn(check(Arc::clone(self)));
         }
@@ -278,7 +278,7 @@ impl DriveHandle {
         if let Some(writer) = writer
             && let Err(error) = writer.await
         {
-            tracing::error!(disk = %self.drive.id, "the disk's writer task ended unexpectedly: {error}");
+            tracing::error!(disk = %self.open_disk.id, "the disk's writer task ended unexpectedly: {error}");
         }
         self.reclaiming.stop().await;
         let _hangs = timeout(STOP_TIMEOUT, self.wait_for_checks()).await;
@@ -286,19 +286,19 @@ impl DriveHandle {
 
     /// Like `shutdown`, but waits only this long for a stalled disk.
     pub(crate) async fn shutdown_within(&self, patience: Duration) {
-        match self.drive.condition() {
+        match self.open_disk.condition() {
             DiskState::Stalled(_) => drop(timeout(patience, self.shutdown()).await),
             _ => self.shutdown().await,
         }
     }
 }
 
-impl Drive {
-    pub(crate) fn state(&self) -> RwLockReadGuard<'_, DriveState> {
+impl OpenDisk {
+    pub(crate) fn state(&self) -> RwLockReadGuard<'_, OpenDiskState> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn state_mut(&self) -> RwLockWriteGuard<'_, DriveState> {
+    pub(crate) fn state_mut(&self) -> RwLockWriteGuard<'_, OpenDiskState> {
         self.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -307,23 +307,23 @@ impl Drive {
         Arc::clone(&self.state().files[&volume])
     }
 
-    /// Like [`Drive::file`], for a volume that may have been removed.
+    /// Like [`OpenDisk::file`], for a volume that may have been removed.
     pub(crate) fn find_file(&self, volume: VolumeId) -> Option<Arc<dyn File>> {
         self.state().files.get(&volume).map(Arc::clone)
     }
 
     /// Fails if the disk accepts no writes.
-    pub(crate) fn check_writable(&self) -> Result<(), DriveError> {
+    pub(crate) fn check_writable(&self) -> Result<(), DiskError> {
         match self.write_failure.get().or(self.read_failure.get()) {
             None => Ok(()),
-            Some(_) => Err(DriveError::Stopped),
+            Some(_) => Err(DiskError::Stopped),
         }
     }
 
     /// Where the acknowledged records end. `None` if nobody knows.
     pub(crate) fn acknowledged_end(&self) -> Option<AcknowledgedEnd> {
         match self.write_failure.get() {
-            Some(DriveError::NotWritable(_)) => self.acknowledged_before,
+            Some(DiskError::NotWritable(_)) => self.acknowledged_before,
             _ => Some(self.state().store.acknowledged_end()),
         }
     }
@@ -331,14 +331,14 @@ impl Drive {
     /// Whether the disk was stopped because too many of its reads fail. Its shards can still be read, but do
     /// not count as safe.
     fn is_retired(&self) -> bool {
-        matches!(self.write_failure.get(), Some(DriveError::Retired(_)))
+        matches!(self.write_failure.get(), Some(DiskError::Retired(_)))
     }
 
     /// Stops all writes to the disk for good. Stops reads as well, unless only writing has failed.
-    pub(crate) fn fail(&self, why: DriveError) {
+    pub(crate) fn fail(&self, why: DiskError) {
         let message = why.to_string();
         let new = match why {
-            DriveError::Stopped => false,
+            DiskError::Stopped => false,
             why if why.leaves_readable() => self.write_failure.set(why).is_ok(),
             why => self.read_failure.set(why).is_ok(),
         };
@@ -391,7 +391,7 @@ mod tests {
             runtime.block_on(async {
                 let id = DiskId::new(7);
                 let disk = Arc::new(SimDisk::new(1));
-                let serving = DriveHandle::open(disk, id, VolumeLimits::default(), None).await;
+                let serving = DiskHandle::open(disk, id, VolumeLimits::default(), None).await;
                 let serving = serving.unwrap();
                 serving.put(shard(id), None).await.unwrap();
                 serving.shutdown().await;
@@ -415,8 +415,8 @@ mod tests {
     #[tokio::test]
     async fn a_received_shard_is_written_without_a_copy() {
         let (id, disk) = (DiskId::new(1), Arc::new(SimDisk::new(1)));
-        let drive = DriveHandle::open(Arc::clone(&disk) as _, id, VolumeLimits::default(), None);
-        let drive = drive.await.unwrap();
+        let open_disk = DiskHandle::open(Arc::clone(&disk) as _, id, VolumeLimits::default(), None);
+        let open_disk = open_disk.await.unwrap();
         let put = shard(id);
         let (payload, received) = receive(&[&put.payload]);
         let (buffer, others) = (received.watch(), Arc::new(AtomicUsize::new(9)));
@@ -428,9 +428,9 @@ mod tests {
             CallOutcome::Proceed
         });
         let put = PutShard { payload, ..put };
-        drive.put(put, Some(received)).await.unwrap();
+        open_disk.put(put, Some(received)).await.unwrap();
         assert_eq!(others.load(Ordering::SeqCst), 0);
-        drive.shutdown().await;
+        open_disk.shutdown().await;
     }
 
     /// A comparison reads a whole record, so it needs a read permit. If there is none, the put gets `Busy`.
@@ -438,12 +438,16 @@ mod tests {
     async fn a_comparison_takes_a_permit() {
         let id = DiskId::new(1);
         let disk = Arc::new(SimDisk::new(1));
-        let serving = DriveHandle::open(disk, id, VolumeLimits::default(), None).await;
+        let serving = DiskHandle::open(disk, id, VolumeLimits::default(), None).await;
         let serving = serving.unwrap();
         serving.put(shard(id), None).await.unwrap();
         {
             let all = u32::try_from(MAX_READS).unwrap();
-            let _reads = serving.drive.read_permits.try_acquire_many(all).unwrap();
+            let _reads = serving
+                .open_disk
+                .read_permits
+                .try_acquire_many(all)
+                .unwrap();
             let busy = PutError::Busy { disk: id };
             assert_eq!(serving.put(shard(id), None).await, Err(busy));
         }

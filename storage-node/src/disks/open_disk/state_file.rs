@@ -3,9 +3,9 @@
 //! Nothing that is stored depends on such a file. If it is missing or damaged, what it counts begins anew. So it is
 //! opened for each access, and nobody keeps it open.
 
-use crate::disks::drive::DriveHandle;
+use crate::disks::open_disk::DiskHandle;
 use crate::format::fields::{CHECKSUM_BYTES, keyed_checksum};
-use crate::volumes::error::{DriveError, is_transient};
+use crate::volumes::error::{DiskError, is_transient};
 use crate::volumes::two_halves::write_half;
 use bytes::Bytes;
 use disk::{BLOCK, Buffer, Disk, File};
@@ -16,7 +16,7 @@ use types::{ByteCount, ByteOffset, DiskId};
 const CHECKSUM_AT: usize = BLOCK - CHECKSUM_BYTES;
 const HALF_BYTES: ByteCount = ByteCount::new(BLOCK as u64);
 
-impl DriveHandle {
+impl DiskHandle {
     /// Reads the latest valid half of a file. `None` if there is none.
     ///
     /// # Errors
@@ -27,19 +27,19 @@ impl DriveHandle {
         decode: impl Fn(&[u8]) -> Option<T>,
         sequence: impl Fn(&T) -> u64,
     ) -> io::Result<Option<T>> {
-        let halves = read_halves(&*self.drive.disk, name).await?;
+        let halves = read_halves(&*self.open_disk.disk, name).await?;
         Ok(halves.chunks(BLOCK).filter_map(decode).max_by_key(sequence))
     }
 
     /// Writes the half that belongs to this sequence number, durably. If the disk has no room for it now, the previous
     /// one stays. Any other failure stops the disk, like every failed write or sync.
     pub(crate) async fn write_state(&self, name: &str, sequence: u64, half: Buffer) {
-        match write_file(&*self.drive.disk, name, sequence, half).await {
+        match write_file(&*self.open_disk.disk, name, sequence, half).await {
             Ok(()) => {}
-            Err(DriveError::Write(error)) if is_transient(&error) => {
+            Err(DiskError::Write(error)) if is_transient(&error) => {
                 tracing::debug!(disk = %self.id(), name, "progress of background work was not saved: {error}");
             }
-            Err(error) => self.drive.fail(error),
+            Err(error) => self.open_disk.fail(error),
         }
     }
 }
@@ -72,12 +72,12 @@ async fn write_file(
     name: &str,
     sequence: u64,
     half: Buffer,
-) -> Result<(), DriveError> {
+) -> Result<(), DiskError> {
     let opened = open_or_create(device, name).await;
-    let (file, is_new) = opened.map_err(DriveError::Write)?;
+    let (file, is_new) = opened.map_err(DiskError::Write)?;
     write_half(&*file, sequence, HALF_BYTES, half).await?;
     if is_new {
-        device.sync_folder().await.map_err(DriveError::Sync)?;
+        device.sync_folder().await.map_err(DiskError::Sync)?;
     }
     Ok(())
 }

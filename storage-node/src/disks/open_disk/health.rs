@@ -1,6 +1,6 @@
 //! Health of one disk: serving, failed or stalled. Also when it was last compared with the metadata.
 
-use crate::disks::drive::Drive;
+use crate::disks::open_disk::OpenDisk;
 use crate::lock;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
@@ -69,7 +69,7 @@ impl ReconcileStatus {
     }
 }
 
-impl Drive {
+impl OpenDisk {
     /// Serving, failed or stalled. A failed disk may still be readable.
     pub(crate) fn condition(&self) -> DiskState {
         if let Some(why) = self.read_failure.get() {

@@ -15,12 +15,12 @@
 //!
 //! All of this runs as background work, in small pieces.
 
-use crate::disks::drive::DriveHandle;
-use crate::disks::drive::throttle::BackgroundThrottle;
+use crate::disks::open_disk::DiskHandle;
+use crate::disks::open_disk::throttle::BackgroundThrottle;
 use crate::format::volume::VolumeId;
 use crate::lock;
 use crate::volumes::accounts::ByteRange;
-use crate::volumes::error::DriveError;
+use crate::volumes::error::DiskError;
 use crate::volumes::index::RecordLocation;
 use crate::volumes::store::VolumeStore;
 use futures::StreamExt;
@@ -70,7 +70,7 @@ enum MoveError {
     Later,
 }
 
-impl DriveHandle {
+impl DiskHandle {
     /// Reclaims what can be reclaimed now, unless that is already in progress. Returns the shards that turned
     /// out to be damaged.
     pub(crate) async fn reclaim(&self, throttle: &BackgroundThrottle) -> Vec<ShardKey> {
@@ -88,19 +88,19 @@ impl DriveHandle {
         if let Err(error) = self.punch_dead_ranges(throttle).await
             && !error.is_transient()
         {
-            self.drive().fail(error);
+            self.shared().fail(error);
         }
         bad
     }
 
     fn next_compaction(&self) -> Option<VolumeId> {
-        self.drive().check_writable().ok()?;
+        self.shared().check_writable().ok()?;
         if self.reclaim_state().is_stopped() {
             return None;
         }
         let unmovable = lock(&self.reclaim_state().unmovable);
-        let drive = self.drive();
-        let state = drive.state();
+        let open_disk = self.shared();
+        let state = open_disk.state();
         let volumes = state.store.volumes();
         volumes.compaction_candidate(|volume, account| {
             unmovable.get(&volume) != Some(&account.live_shards)
@@ -114,11 +114,11 @@ impl DriveHandle {
         throttle: &BackgroundThrottle,
         bad: &mut Vec<ShardKey>,
     ) -> Result<(), MoveError> {
-        let slots = self.drive().state().store.index().shards_by_slot();
+        let slots = self.shared().state().store.index().shards_by_slot();
         for (group, index, _) in slots {
             // One slot at a time: other users wait for the lock.
             let there = {
-                let state = self.drive().state();
+                let state = self.shared().state();
                 state.store.index().shards_in_volume(group, index, volume)
             };
             let moves = there
@@ -134,7 +134,7 @@ impl DriveHandle {
             }
         }
         let left = {
-            let state = self.drive().state();
+            let state = self.shared().state();
             state
                 .store
                 .volumes()
@@ -159,7 +159,7 @@ impl DriveHandle {
         throttle: &BackgroundThrottle,
     ) -> Result<(), MoveError> {
         let piece = async {
-            match self.drive().read_record(key, from).await {
+            match self.shared().read_record(key, from).await {
                 Ok(put) => match self.send_move(put, from).await {
                     Ok(_moved_or_gone) => Ok(()),
                     Err(_refused) => Err(MoveError::Later),
@@ -177,17 +177,17 @@ impl DriveHandle {
     }
 
     fn is_at(&self, key: ShardKey, at: RecordLocation) -> bool {
-        self.drive().state().store.locate(key) == Some(at)
+        self.shared().state().store.locate(key) == Some(at)
     }
 
-    async fn punch_dead_ranges(&self, throttle: &BackgroundThrottle) -> Result<(), DriveError> {
+    async fn punch_dead_ranges(&self, throttle: &BackgroundThrottle) -> Result<(), DiskError> {
         loop {
-            self.drive().check_writable()?;
+            self.shared().check_writable()?;
             if self.reclaim_state().is_stopped() {
                 return Ok(());
             }
             let taken = {
-                let mut state = self.drive().state_mut();
+                let mut state = self.shared().state_mut();
                 state
                     .store
                     .volumes_mut()
@@ -202,13 +202,13 @@ impl DriveHandle {
         }
     }
 
-    async fn punch_ranges(&self, volume: VolumeId, ranges: &[ByteRange]) -> Result<(), DriveError> {
-        let drive = self.drive();
+    async fn punch_ranges(&self, volume: VolumeId, ranges: &[ByteRange]) -> Result<(), DiskError> {
+        let open_disk = self.shared();
         // The volume may have been deleted meanwhile.
-        let Some(file) = drive.find_file(volume) else {
+        let Some(file) = open_disk.find_file(volume) else {
             return Ok(());
         };
-        let update = |change: &dyn Fn(&mut VolumeStore)| change(&mut drive.state_mut().store);
+        let update = |change: &dyn Fn(&mut VolumeStore)| change(&mut open_disk.state_mut().store);
         for (position, (at, length)) in ranges.iter().enumerate() {
             match file.punch_hole(*at, *length).await {
                 Ok(()) => update(&|store| store.volumes_mut().add_punched(volume, *length)),
@@ -217,10 +217,10 @@ impl DriveHandle {
                     update(&|store| store.volumes_mut().return_unpunched_ranges(volume, left));
                     if error.kind() == io::ErrorKind::Unsupported {
                         update(&|store| store.volumes_mut().disable_punching());
-                        tracing::warn!(disk = %drive.id, "the file system cannot punch holes: space comes back later, when volumes are compacted");
+                        tracing::warn!(disk = %open_disk.id, "the file system cannot punch holes: space comes back later, when volumes are compacted");
                         return Ok(());
                     }
-                    return Err(DriveError::Write(error));
+                    return Err(DiskError::Write(error));
                 }
             }
         }

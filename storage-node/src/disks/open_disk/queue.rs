@@ -1,7 +1,7 @@
 //! Requests to a disk's writer: how they are queued, and how they are answered.
 
-use crate::disks::drive::reads::RecordComparison;
-use crate::disks::drive::{Drive, DriveHandle};
+use crate::disks::open_disk::reads::RecordComparison;
+use crate::disks::open_disk::{DiskHandle, OpenDisk};
 use crate::format::record;
 use crate::format::record_buffer::FilledRecordBuffer;
 use crate::format::tombstone::Tombstone;
@@ -76,20 +76,20 @@ enum QueueError {
     Stopped,
 }
 
-impl DriveHandle {
+impl DiskHandle {
     /// Stores a well-formed shard. `buffer` is the record's buffer, if the payload was received in one.
     pub(crate) async fn put(
         &self,
         mut put: PutShard,
         mut buffer: Option<FilledRecordBuffer>,
     ) -> Result<(), PutError> {
-        let drive = &*self.drive;
-        let disk = drive.id;
+        let open_disk = &*self.open_disk;
+        let disk = open_disk.id;
         let mut damaged = None;
         // Each attempt finds another record under the key: the previous one was damaged, or was removed
         // meanwhile.
         for _ in 0..MAX_PUT_ATTEMPTS {
-            match drive.condition() {
+            match open_disk.condition() {
                 DiskState::Serving => {}
                 DiskState::Failed(_) => return Err(PutError::DiskFailed { disk }),
                 _ => return Err(PutError::DiskUnavailable { disk }),
@@ -105,11 +105,11 @@ impl DriveHandle {
             let stored = stored.await;
             let stored = stored.unwrap_or(Err(PutError::DiskUnavailable { disk }))?;
             let PutOutcome::Existing(location, sent) = stored else {
-                drive.latencies.writes.record(began.elapsed());
+                open_disk.latencies.writes.record(began.elapsed());
                 return Ok(());
             };
             put = sent;
-            match drive.compare_with_stored(location, &put).await? {
+            match open_disk.compare_with_stored(location, &put).await? {
                 RecordComparison::Same => return Ok(()),
                 RecordComparison::Different => return Err(PutError::Conflict { key: put.key }),
                 RecordComparison::Damaged => {
@@ -127,8 +127,8 @@ impl DriveHandle {
         &self,
         tombstone: Tombstone,
     ) -> Result<impl Future<Output = Result<DeletedShards, DeleteError>> + use<>, DeleteError> {
-        let disk = self.drive.id;
-        match self.drive.condition() {
+        let disk = self.open_disk.id;
+        match self.open_disk.condition() {
             DiskState::Serving => {}
             DiskState::Failed(_) => return Err(DeleteError::DiskFailed { disk }),
             _ => return Err(DeleteError::DiskUnavailable { disk }),
@@ -318,8 +318,8 @@ impl QueuedRequest {
     }
 
     /// The caller may be gone. What was done stays done.
-    pub(crate) fn refuse(self, drive: &Drive, why: WriteRefusal) {
-        let disk = drive.id;
+    pub(crate) fn refuse(self, open_disk: &OpenDisk, why: WriteRefusal) {
+        let disk = open_disk.id;
         match self {
             Self::Put(.., answer) => {
                 let error = match why {
