@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use disk::sim::SimDisk;
-use disk::{Buffer, Disk, File, FileEntry, IoFuture};
+use disk::{Buffer, DiskIo, File, FileEntry, IoFuture};
 use futures::FutureExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -47,7 +47,7 @@ impl Slow {
     }
 }
 
-impl Disk for Slow {
+impl DiskIo for Slow {
     fn create(&self, name: &str) -> IoFuture<Arc<dyn File>> {
         self.wrap(self.disk.create(name))
     }

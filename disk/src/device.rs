@@ -71,7 +71,7 @@ pub struct FileEntry {
 }
 
 /// A flat folder of files on one disk.
-pub trait Disk: Send + Sync + 'static {
+pub trait DiskIo: Send + Sync + 'static {
     /// Creates a file. `AlreadyExists` when the name is taken.
     fn create(&self, name: &str) -> IoFuture<Arc<dyn File>>;
 

@@ -3,7 +3,7 @@
 //! Many systems forbid io_uring: default seccomp profiles of containers, a sysctl, old kernels. A successful setup call
 //! proves little, so a block is written to the folder and read back through the ring.
 
-use crate::device::{Disk, is_read_only};
+use crate::device::{DiskIo, is_read_only};
 use crate::engine::folder::Folder;
 use crate::engine::{threads, uring};
 use std::io;
@@ -30,7 +30,7 @@ pub enum EngineChoice {
 /// # Errors
 /// `NotFound`; `NotADirectory`; `ResourceBusy` when another process serves the folder, or this one had writes in flight
 /// when io_uring failed; with [`EngineChoice::Uring`] the kernel's error.
-pub fn open(folder: &Path, choice: EngineChoice) -> io::Result<Arc<dyn Disk>> {
+pub fn open(folder: &Path, choice: EngineChoice) -> io::Result<Arc<dyn DiskIo>> {
     let folder = Arc::new(Folder::open(folder)?);
     match choice {
         EngineChoice::Threads => threads::start(folder, "as configured".to_owned()),

@@ -1,6 +1,6 @@
 //! Files as devices.
 //!
-//! Code whose data must survive a power cut writes through [`Disk`] and [`File`]: storage volumes, the Raft log,
+//! Code whose data must survive a power cut writes through [`DiskIo`] and [`File`]: storage volumes, the Raft log,
 //! snapshots. Three engines make the same promises (see [`device`]):
 //!
 //! ```text
@@ -30,7 +30,7 @@ mod sync;
 
 pub use buffer::{BLOCK, Buffer, free_idle_buffers};
 pub use device::{
-    Disk, File, FileEntry, IoFuture, SyncedWriteError, is_full, is_read_only, is_unreadable,
+    DiskIo, File, FileEntry, IoFuture, SyncedWriteError, is_full, is_read_only, is_unreadable,
 };
 pub use engine::sim;
 pub use engine_choice::{EngineChoice, open};

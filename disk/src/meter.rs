@@ -1,6 +1,6 @@
 //! Metrics of a disk.
 //!
-//! [`MeteredDisk`] wraps any [`Disk`] and passes every call on. It counts by disk and operation (`read`, `write`,
+//! [`MeteredDisk`] wraps any [`DiskIo`] and passes every call on. It counts by disk and operation (`read`, `write`,
 //! `sync`, and `other` for names, lengths and space):
 //!
 //! ```text
@@ -16,7 +16,9 @@
 //! out. That a name is free or taken is an answer, not an error.
 
 use crate::buffer::Buffer;
-use crate::device::{Disk, File, FileEntry, IoFuture, SyncedWriteError, SyncedWriteFuture, Writes};
+use crate::device::{
+    DiskIo, File, FileEntry, IoFuture, SyncedWriteError, SyncedWriteFuture, Writes,
+};
 use bytes::Bytes;
 use futures::FutureExt;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
@@ -29,13 +31,13 @@ use types::{ByteCount, ByteOffset, DiskId};
 pub struct MeteredDisk {
     /// Declared first, so that it is dropped first: the next owner of the disk may then report its own engine.
     served: Mutex<EngineGauge>,
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     meters: Arc<DiskMeters>,
 }
 
 impl MeteredDisk {
     /// Counts the operations of `disk` under this id.
-    pub fn new(disk: Arc<dyn Disk>, id: DiskId) -> Self {
+    pub fn new(disk: Arc<dyn DiskIo>, id: DiskId) -> Self {
         let meters = Arc::new(DiskMeters::of(id));
         let served = Mutex::new(EngineGauge::by(disk.engine(), &meters.disk));
         Self {
@@ -180,7 +182,7 @@ fn error_kind(error: &io::Error) -> Option<&'static str> {
 
 /// Reports which engine serves a disk, until it is dropped.
 struct EngineGauge {
-    /// See [`Disk::engine`].
+    /// See [`DiskIo::engine`].
     engine: String,
     gauge: Gauge,
 }
@@ -222,7 +224,7 @@ impl Drop for InFlightGuard<'_> {
     }
 }
 
-impl Disk for MeteredDisk {
+impl DiskIo for MeteredDisk {
     fn create(&self, name: &str) -> IoFuture<Arc<dyn File>> {
         self.file(self.disk.create(name))
     }

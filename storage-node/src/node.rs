@@ -23,7 +23,7 @@ use crate::lock;
 use crate::volumes::damage::Damage;
 use crate::volumes::plan::{DeletedShards, VolumeLimits};
 use bytes::Bytes;
-use disk::{Disk, EngineChoice};
+use disk::{DiskIo, EngineChoice};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use std::ops::RangeInclusive;
@@ -69,7 +69,7 @@ pub struct DiskFolder {
 /// A disk that is already open.
 pub struct DiskDevice {
     /// The device.
-    pub disk: Arc<dyn Disk>,
+    pub disk: Arc<dyn DiskIo>,
     /// As in [`DiskFolder`].
     pub expected: Option<DiskId>,
 }

@@ -85,7 +85,7 @@ async fn durable(
 async fn group_commit(report: &mut Report) -> Result<()> {
     for writers in [1, 4, 16, 64] {
         let slow = Slow::new(SYNC);
-        let node = world::serve(Arc::clone(&slow) as Arc<dyn disk::Disk>).await?;
+        let node = world::serve(Arc::clone(&slow) as Arc<dyn disk::DiskIo>).await?;
         let node = Arc::new(node);
         let shards = Arc::new(Shards::of(1000));
         let (served, before) = (Arc::clone(&node), slow.syncs());

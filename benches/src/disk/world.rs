@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use disk::{Disk, EngineChoice};
+use disk::{DiskIo, EngineChoice};
 use futures::{StreamExt, stream};
 use std::fs;
 use std::io::ErrorKind;
@@ -44,7 +44,7 @@ pub(crate) fn clean(folder: &Path) -> Result<()> {
 }
 
 /// Writes a stamp on a device and serves it.
-pub(crate) async fn serve(device: Arc<dyn Disk>) -> Result<Node> {
+pub(crate) async fn serve(device: Arc<dyn DiskIo>) -> Result<Node> {
     stamp::write_to(&*device, &STAMP).await?;
     let device = DiskDevice {
         disk: device,

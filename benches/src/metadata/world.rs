@@ -3,7 +3,7 @@
 use crate::fill::Filler;
 use crate::fixed::{GATEWAY, name, scatter, slot};
 use anyhow::{Context, Result, ensure};
-use disk::{Disk, EngineChoice};
+use disk::{DiskIo, EngineChoice};
 use metadata::raft::{Network, NodeConfig, RaftNode};
 use metadata::store::SledConfig;
 use metadata::{Keyring, MetadataServer, OpenOutcome, ServerConfig, Store};
@@ -52,7 +52,7 @@ pub(crate) fn random(below: u64) -> u64 {
     scatter(NEXT.fetch_add(1, Ordering::Relaxed)) % below
 }
 
-pub(crate) fn log_of(folder: &Path) -> Result<Arc<dyn Disk>> {
+pub(crate) fn log_of(folder: &Path) -> Result<Arc<dyn DiskIo>> {
     let log = folder.join("log");
     fs::create_dir_all(&log)?;
     disk::open(&log, EngineChoice::Auto).context("opening the log's folder")
@@ -72,13 +72,13 @@ pub(crate) struct Running {
 
 impl Running {
     /// Starts a server with the default settings of sled.
-    pub(crate) async fn start(folder: &Path, log: Arc<dyn Disk>) -> Result<Self> {
+    pub(crate) async fn start(folder: &Path, log: Arc<dyn DiskIo>) -> Result<Self> {
         Self::start_with(folder, log, CACHES[0]).await
     }
 
     pub(crate) async fn start_with(
         folder: &Path,
-        log: Arc<dyn Disk>,
+        log: Arc<dyn DiskIo>,
         sled: SledConfig,
     ) -> Result<Self> {
         let began = Instant::now();

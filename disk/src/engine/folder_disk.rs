@@ -3,7 +3,9 @@
 //! Calls for names, lengths and space are rare and may block, so threads make them.
 
 use crate::buffer::Buffer;
-use crate::device::{Disk, File, FileEntry, IoFuture, SyncedWriteError, SyncedWriteFuture, Writes};
+use crate::device::{
+    DiskIo, File, FileEntry, IoFuture, SyncedWriteError, SyncedWriteFuture, Writes,
+};
 use crate::engine::folder::{Folder, RawFile};
 use crate::engine::thread_pool::ThreadPool;
 use bytes::Bytes;
@@ -25,7 +27,7 @@ pub(crate) trait Transfers: Send + Sync + 'static {
     /// Fails if the engine takes no more writes.
     fn check_writable(&self) -> io::Result<()>;
 
-    /// See [`Disk::engine`].
+    /// See [`DiskIo::engine`].
     fn engine(&self) -> String;
 }
 
@@ -72,7 +74,7 @@ impl<T: Transfers> FolderDisk<T> {
     }
 }
 
-impl<T: Transfers> Disk for FolderDisk<T> {
+impl<T: Transfers> DiskIo for FolderDisk<T> {
     fn create(&self, name: &str) -> IoFuture<Arc<dyn File>> {
         self.file(name, |folder, name| folder.open_file(name, true))
     }

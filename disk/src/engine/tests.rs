@@ -3,7 +3,7 @@
 use super::folder::Folder;
 use super::{threads, uring};
 use crate::buffer::{BLOCK, Buffer};
-use crate::device::Disk;
+use crate::device::DiskIo;
 use futures::executor::block_on;
 use futures::future::maybe_done;
 use io_uring::IoUring;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::runtime::Runtime;
 use types::{ByteCount, ByteOffset};
 
-type Start = fn(Arc<Folder>) -> io::Result<Arc<dyn Disk>>;
+type Start = fn(Arc<Folder>) -> io::Result<Arc<dyn DiskIo>>;
 
 /// Blocks of one read or write.
 const LENGTH: usize = 7;

@@ -1,7 +1,7 @@
 //! The engine where the kernel forbids io_uring: threads make every call.
 
 use crate::buffer::Buffer;
-use crate::device::{Disk, IoFuture};
+use crate::device::{DiskIo, IoFuture};
 use crate::engine::folder::{Folder, RawFile};
 use crate::engine::folder_disk::{FolderDisk, Transfers};
 use crate::engine::thread_pool::ThreadPool;
@@ -13,8 +13,8 @@ use types::{ByteCount, ByteOffset};
 /// Enough to keep a flash disk busy with reads of 64 KiB. A spinning disk orders them itself.
 const THREADS: usize = 8;
 
-/// Serves a folder by threads. `reason` says why, see [`Disk::engine`].
-pub(crate) fn start(folder: Arc<Folder>, reason: String) -> io::Result<Arc<dyn Disk>> {
+/// Serves a folder by threads. `reason` says why, see [`DiskIo::engine`].
+pub(crate) fn start(folder: Arc<Folder>, reason: String) -> io::Result<Arc<dyn DiskIo>> {
     let pool = ThreadPool::start(THREADS)?;
     let transfers = ThreadTransfers {
         pool: pool.clone(),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::{Arc, Mutex};
 use strongroom_disk::sim::{Call, CallOutcome, Operation, SimDisk};
-use strongroom_disk::{BLOCK, Buffer, Disk, File};
+use strongroom_disk::{BLOCK, Buffer, DiskIo, File};
 use types::{ByteCount, ByteOffset};
 
 const SEEDS: u64 = 400;

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 use strongroom_disk::sim::{CallOutcome, SimDisk};
-use strongroom_disk::{BLOCK, Buffer, Disk, EngineChoice};
+use strongroom_disk::{BLOCK, Buffer, DiskIo, EngineChoice};
 use tokio::runtime::Runtime;
 use types::{ByteCount, ByteOffset};
 
@@ -29,7 +29,7 @@ pub(crate) fn kind<T>(result: io::Result<T>) -> ErrorKind {
 }
 
 /// Checks an engine's promises on an empty folder.
-pub(crate) async fn suite(disk: Arc<dyn Disk>) {
+pub(crate) async fn suite(disk: Arc<dyn DiskIo>) {
     names(&*disk).await;
     bytes(&*disk).await;
     lengths(&*disk).await;
@@ -37,7 +37,7 @@ pub(crate) async fn suite(disk: Arc<dyn Disk>) {
     many_at_once(disk).await;
 }
 
-async fn names(disk: &dyn Disk) {
+async fn names(disk: &dyn DiskIo) {
     assert_eq!(disk.list().await.unwrap(), []);
     assert_eq!(kind(disk.open("b").await), ErrorKind::NotFound);
     let file = disk.create("b").await.unwrap();
@@ -70,7 +70,7 @@ async fn names(disk: &dyn Disk) {
 }
 
 /// Each buffer is at its place: adjacent ones, more of them than one call takes, and others after a gap or before.
-async fn synced_writes(disk: &dyn Disk) {
+async fn synced_writes(disk: &dyn DiskIo) {
     let file = disk.create("synced").await.unwrap();
     let mut expected = vec![0; 1200 * BLOCK];
     let mut writes = Vec::new();
@@ -86,7 +86,7 @@ async fn synced_writes(disk: &dyn Disk) {
     disk.remove("synced").await.unwrap();
 }
 
-async fn bytes(disk: &dyn Disk) {
+async fn bytes(disk: &dyn DiskIo) {
     let file = disk.create("bytes").await.unwrap();
     assert_eq!(
         kind(file.read(at(0), blocks(1)).await),
@@ -126,7 +126,7 @@ async fn bytes(disk: &dyn Disk) {
     disk.remove("bytes").await.unwrap();
 }
 
-async fn lengths(disk: &dyn Disk) {
+async fn lengths(disk: &dyn DiskIo) {
     let file = disk.create("lengths").await.unwrap();
     file.write(at(0), filled(4, 7)).await.unwrap();
     file.set_length(blocks(2)).await.unwrap();
@@ -154,7 +154,7 @@ async fn lengths(disk: &dyn Disk) {
 }
 
 /// More operations at once than any queue holds, in two files.
-async fn many_at_once(disk: Arc<dyn Disk>) {
+async fn many_at_once(disk: Arc<dyn DiskIo>) {
     const MANY: u64 = 700;
     let files = [
         disk.create("x").await.unwrap(),
@@ -174,7 +174,7 @@ async fn many_at_once(disk: Arc<dyn Disk>) {
     }
 }
 
-pub(crate) fn real(choice: EngineChoice) -> (tempfile::TempDir, Arc<dyn Disk>) {
+pub(crate) fn real(choice: EngineChoice) -> (tempfile::TempDir, Arc<dyn DiskIo>) {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let disk = strongroom_disk::open(folder.path(), choice).unwrap();
     (folder, disk)
@@ -240,12 +240,12 @@ impl Setting {
         without.chain(in_a_runtime).collect()
     }
 
-    fn open(&self, folder: &Path) -> io::Result<Arc<dyn Disk>> {
+    fn open(&self, folder: &Path) -> io::Result<Arc<dyn DiskIo>> {
         let _entered = self.runtime.as_ref().map(Runtime::enter);
         strongroom_disk::open(folder, self.choice)
     }
 
-    pub(crate) fn disk(&self) -> (tempfile::TempDir, Arc<dyn Disk>) {
+    pub(crate) fn disk(&self) -> (tempfile::TempDir, Arc<dyn DiskIo>) {
         let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let disk = self.open(folder.path()).unwrap();
         (folder, disk)

@@ -29,7 +29,7 @@ use crate::storage::blocking::BlockingMode;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::LogOpenError;
 use crate::storage::snapshot::{SnapshotError, SnapshotFile, SnapshotStore};
-use disk::{Disk, EngineChoice};
+use disk::{DiskIo, EngineChoice};
 use folder::{is_name, sweep, unfinished};
 use futures::future::BoxFuture;
 use metadata_state::restore::restored_rows::RestoreRowsError;
@@ -115,13 +115,13 @@ fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
     |source| BackupError::Io { path, source }
 }
 
-fn folder_disk(folder: &Path) -> Result<Arc<dyn Disk>, BackupError> {
+fn folder_disk(folder: &Path) -> Result<Arc<dyn DiskIo>, BackupError> {
     disk::open(folder, EngineChoice::Threads).map_err(io_error_at(folder))
 }
 
 /// The snapshot files of a backup.
 async fn open(
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     provider: Arc<dyn Provider>,
     ring: &RingKey,
     cluster: ClusterId,
@@ -215,7 +215,7 @@ impl RaftNode {
     /// When this server cannot take a snapshot, or a disk fails.
     pub fn backup_onto<'a>(
         &'a self,
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         provider: Arc<dyn Provider>,
         ring: &'a RingKey,
         cluster: ClusterId,

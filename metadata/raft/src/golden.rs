@@ -13,7 +13,7 @@ use crate::type_config::{
 };
 use bytes::Bytes;
 use disk::sim::SimDisk;
-use disk::{Buffer, Disk};
+use disk::{Buffer, DiskIo};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::{BasicNode, RaftLogReader};

@@ -55,6 +55,6 @@ pub use type_config::LogPosition;
 ///
 /// # Errors
 /// When the disk cannot be listed.
-pub async fn log_exists(disk: &dyn disk::Disk) -> std::io::Result<bool> {
+pub async fn log_exists(disk: &dyn disk::DiskIo) -> std::io::Result<bool> {
     storage::log::exists(disk).await
 }

@@ -21,7 +21,7 @@ use crate::storage::log::{LogView, LoggedEntry};
 use crate::storage::snapshot::SnapshotStore;
 use crate::type_config::{EncodedProposal, Runtime, TypeConfig};
 use bytes::Bytes;
-use disk::Disk;
+use disk::DiskIo;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use metadata_state::command::{MAX_COMMAND_BYTES, Proposal};
@@ -109,7 +109,7 @@ impl RaftNode {
     pub fn start<'n>(
         config: NodeConfig,
         store: Arc<Store>,
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         provider: Arc<dyn Provider>,
         storage: StorageKey,
         network: &'n Network,
@@ -122,7 +122,7 @@ impl RaftNode {
     async fn start_inner(
         config: NodeConfig,
         store: Arc<Store>,
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         provider: Arc<dyn Provider>,
         storage: StorageKey,
         network: &Network,

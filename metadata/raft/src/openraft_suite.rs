@@ -8,7 +8,7 @@ use crate::storage::log;
 use crate::storage::log::{LogConfig, LogProgress, LogStore, LogTask, VerifiedSnapshot};
 use crate::storage::snapshot::SnapshotStore;
 use crate::type_config::TypeConfig;
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::SimDisk;
 use metadata_state::store::Store;
 use openraft::StorageError;
@@ -30,7 +30,7 @@ struct Held {
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, Held> for Builder {
     async fn build(&self) -> Result<(Held, LogStore, StateMachine), StorageError<TypeConfig>> {
-        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
+        let disk: Arc<dyn DiskIo> = Arc::new(SimDisk::new(1));
         let sealing = FrameSealer::new(seal::provider::default(), StorageKey::new([3; 32]));
         // The suite purges without a snapshot, and applies entries that are in no log.
         let verified = Arc::new(VerifiedSnapshot::default());

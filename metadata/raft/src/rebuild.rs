@@ -28,7 +28,7 @@ use crate::storage::log;
 use crate::storage::log::{LogConfig, LogOpenError, LogView};
 use crate::storage::snapshot::{SnapshotError, SnapshotStore};
 use crate::type_config::{AppliedMark, LogPosition};
-use disk::Disk;
+use disk::DiskIo;
 use metadata_state::store::Store;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,7 +83,7 @@ pub(crate) async fn prepare_or_ask(
 /// When no leader sends a snapshot: the error of the damaged log. Or when the disk fails.
 pub(crate) async fn replace_damaged_log(
     damage: LogOpenError,
-    disk: &Arc<dyn Disk>,
+    disk: &Arc<dyn DiskIo>,
     config: &LogConfig,
     sealing: &FrameSealer,
     network: &Network,

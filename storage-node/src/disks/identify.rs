@@ -2,7 +2,7 @@
 
 use crate::format::stamp;
 use crate::format::stamp::{FolderContent, Stamp};
-use disk::{Disk, EngineChoice};
+use disk::{DiskIo, EngineChoice};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use types::{ClusterId, DiskId, NodeId};
 pub(crate) enum DiskSource {
     Folder(PathBuf, EngineChoice),
     /// An open device, such as a simulated one.
-    Device(Arc<dyn Disk>),
+    Device(Arc<dyn DiskIo>),
 }
 
 /// Why a location has no disk that this server may serve.
@@ -43,7 +43,7 @@ impl DiskOwner {
     }
 }
 
-pub(crate) type IdentifiedDisk = Result<(Arc<dyn Disk>, Stamp), UnusableDisk>;
+pub(crate) type IdentifiedDisk = Result<(Arc<dyn DiskIo>, Stamp), UnusableDisk>;
 
 impl DiskSource {
     /// Opens the disk and reads its stamp. A folder without a valid stamp is not opened, because an engine

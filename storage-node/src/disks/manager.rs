@@ -11,7 +11,7 @@ use crate::format::stamp;
 use crate::format::stamp::{FormatError, Stamp};
 use crate::volumes::damage::OpenError;
 use crate::volumes::plan::{AcknowledgedEnd, VolumeLimits};
-use disk::{Disk, EngineChoice};
+use disk::{DiskIo, EngineChoice};
 use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::io;
@@ -229,7 +229,7 @@ impl DiskManager {
     fn open_at(
         self: &Arc<Self>,
         at: usize,
-        device: Arc<dyn Disk>,
+        device: Arc<dyn DiskIo>,
         disk: DiskId,
     ) -> impl Future<Output = ()> + use<> {
         let manager = Arc::clone(self);
@@ -302,7 +302,7 @@ impl DiskManager {
     }
 
     /// Opens a folder. The disk that it held last may still be closing.
-    async fn open_when_free(&self, path: &Path) -> Result<Arc<dyn Disk>, UnusableDisk> {
+    async fn open_when_free(&self, path: &Path) -> Result<Arc<dyn DiskIo>, UnusableDisk> {
         let deadline = Instant::now() + self.watch.stall_timeout;
         loop {
             let (at, engine) = (path.to_owned(), self.engine);
@@ -373,7 +373,7 @@ impl DiskManager {
 
 /// Opens a disk for writing. If it accepts no writes, opens it read-only.
 async fn open_drive(
-    device: Arc<dyn Disk>,
+    device: Arc<dyn DiskIo>,
     disk: DiskId,
     limits: VolumeLimits,
     failed_at: Option<AcknowledgedEnd>,

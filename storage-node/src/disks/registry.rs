@@ -9,7 +9,7 @@ use crate::disks::open_disk::read_errors;
 use crate::disks::open_disk::{DiskHandle, OpenDisk};
 use crate::volumes::error::DiskError;
 use crate::volumes::plan::AcknowledgedEnd;
-use disk::Disk;
+use disk::DiskIo;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -101,7 +101,7 @@ impl DiskRegistry {
     pub(crate) fn select_servable(
         &mut self,
         candidates: Vec<(usize, IdentifiedDisk)>,
-    ) -> Vec<(usize, Arc<dyn Disk>, DiskId)> {
+    ) -> Vec<(usize, Arc<dyn DiskIo>, DiskId)> {
         let stamped = candidates
             .iter()
             .filter_map(|(_, found)| found.as_ref().ok());

@@ -5,7 +5,7 @@
 //! that moves to another server keeps its stamp; the group table says where it is.
 
 use crate::format::fields::{CHECKSUM_BYTES, FieldReader, FieldWriter, checksum};
-use disk::{BLOCK, Buffer, Disk, EngineChoice};
+use disk::{BLOCK, Buffer, DiskIo, EngineChoice};
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
@@ -126,7 +126,7 @@ pub fn is_ignored_name(name: &OsStr) -> bool {
 ///
 /// # Errors
 /// When the device fails.
-pub async fn read_from(disk: &dyn Disk) -> io::Result<FolderContent> {
+pub async fn read_from(disk: &dyn DiskIo) -> io::Result<FolderContent> {
     let files = disk.list().await?;
     match files.iter().find(|file| file.name == FILE_NAME) {
         None if files.iter().all(|file| file.name == TEMPORARY_NAME) => Ok(FolderContent::Empty),
@@ -148,7 +148,7 @@ pub async fn read_from(disk: &dyn Disk) -> io::Result<FolderContent> {
 /// # Errors
 /// When the stamp cannot be read.
 pub(crate) async fn read_with_latency(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
 ) -> io::Result<(Result<Stamp, StampError>, Duration)> {
     let file = disk.open_read_only(FILE_NAME).await?;
     let began = Instant::now();
@@ -161,7 +161,7 @@ pub(crate) async fn read_with_latency(
 ///
 /// # Errors
 /// When it does not.
-pub(crate) async fn probe_write(disk: &dyn Disk) -> io::Result<()> {
+pub(crate) async fn probe_write(disk: &dyn DiskIo) -> io::Result<()> {
     match disk.remove(PROBE_NAME).await {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -202,7 +202,7 @@ pub(crate) fn peek_folder(folder: &Path) -> io::Result<FolderContent> {
 ///
 /// # Errors
 /// When the folder is not empty, or the device fails.
-pub async fn write_to(disk: &dyn Disk, stamp: &Stamp) -> Result<(), FormatError> {
+pub async fn write_to(disk: &dyn DiskIo, stamp: &Stamp) -> Result<(), FormatError> {
     match read_from(disk).await? {
         FolderContent::Empty => {}
         found => return Err(FormatError::NotEmpty { found }),

@@ -26,7 +26,7 @@ use crate::volumes::scan::{NoFooter, VolumeReader};
 use crate::volumes::store::VolumeStore;
 use crate::volumes::volume_list_file::{StoredVolumeList, VolumeListFile};
 use disk::is_full;
-use disk::{Disk, File, FileEntry};
+use disk::{DiskIo, File, FileEntry};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub(crate) struct OpenedVolumes {
 /// failed before and that is known. Later ones are ignored: they may be in the page cache alone, and a sync that
 /// succeeds now would prove nothing.
 pub(crate) async fn open(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     id: DiskId,
     limits: VolumeLimits,
     failed_at: Option<AcknowledgedEnd>,
@@ -109,7 +109,7 @@ pub(crate) async fn open(
 
 /// Writes the list of volumes if it differs from what was found, and removes the files of volumes that are not on it.
 async fn update_volume_list(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     store: &mut VolumeStore,
     survey: VolumeSurvey,
     has_failed: bool,
@@ -149,7 +149,7 @@ struct VolumeSurvey {
 
 impl VolumeSurvey {
     async fn of(
-        disk: &dyn Disk,
+        disk: &dyn DiskIo,
         id: DiskId,
         names: &[FileEntry],
         access: AccessMode,

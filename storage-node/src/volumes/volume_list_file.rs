@@ -6,7 +6,7 @@ use crate::format::volume_list::{FILE_NAME, TEMPORARY_NAME, VolumeList, VolumeLi
 use crate::volumes::error::DiskError;
 use crate::volumes::plan::AccessMode;
 use crate::volumes::two_halves::write_half;
-use disk::{BLOCK, Disk, File};
+use disk::{BLOCK, DiskIo, File};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl VolumeListFile {
 
     /// Reads the list of a disk.
     pub(crate) async fn read(
-        device: &dyn Disk,
+        device: &dyn DiskIo,
         disk: DiskId,
         access: AccessMode,
     ) -> Result<StoredVolumeList, VolumeListReadError> {
@@ -98,7 +98,7 @@ impl VolumeListFile {
     /// Adds a new volume to the list, durably.
     pub(crate) async fn add(
         &mut self,
-        device: &dyn Disk,
+        device: &dyn DiskIo,
         volume: VolumeId,
     ) -> Result<(), DiskError> {
         let mut list = self.list.clone();
@@ -110,7 +110,7 @@ impl VolumeListFile {
     /// Removes volumes from the list, durably. Their files may be deleted then.
     pub(crate) async fn remove(
         &mut self,
-        device: &dyn Disk,
+        device: &dyn DiskIo,
         volumes: &[VolumeId],
     ) -> Result<(), DiskError> {
         let mut list = self.list.clone();
@@ -125,7 +125,7 @@ impl VolumeListFile {
     /// deleted at the next start.
     pub(crate) async fn replace_list(
         &mut self,
-        device: &dyn Disk,
+        device: &dyn DiskIo,
         list: VolumeList,
     ) -> Result<(), DiskError> {
         match self.write(device, list.clone()).await {
@@ -147,7 +147,7 @@ impl VolumeListFile {
     /// cannot be deleted, the next call tries again.
     pub(crate) async fn delete_unlisted_files(
         &mut self,
-        device: &dyn Disk,
+        device: &dyn DiskIo,
     ) -> Result<bool, DiskError> {
         let any = !self.unlisted.is_empty();
         while let Some(volume) = self.unlisted.first() {
@@ -165,7 +165,7 @@ impl VolumeListFile {
     }
 
     /// Makes a new list durable.
-    async fn write(&mut self, device: &dyn Disk, mut list: VolumeList) -> Result<(), DiskError> {
+    async fn write(&mut self, device: &dyn DiskIo, mut list: VolumeList) -> Result<(), DiskError> {
         list.sequence = self.list.sequence + 1;
         match &self.file {
             Some(file) if list.length() <= self.half_length => {
@@ -184,7 +184,7 @@ impl VolumeListFile {
     /// Replaces the file by one with longer halves.
     async fn write_longer_file(
         &mut self,
-        device: &dyn Disk,
+        device: &dyn DiskIo,
         list: &VolumeList,
     ) -> Result<(), DiskError> {
         match device.remove(TEMPORARY_NAME).await {

@@ -312,7 +312,7 @@ fn the_last_twentieth_is_kept_back() {
         };
         assert_eq!(refusal, PutError::Full { disk: DISK });
         assert_readable(&node, &puts).await;
-        let free = disk::Disk::free_space(&disk).await.unwrap().get();
+        let free = disk::DiskIo::free_space(&disk).await.unwrap().get();
         // A footer may use the reserve.
         let reserve = capacity / 20 - 8192..capacity / 10;
         assert!(reserve.contains(&free), "{free}");

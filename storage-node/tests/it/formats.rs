@@ -4,7 +4,7 @@
 
 use crate::world::{CLUSTER, DISK, NODE, SMALL, delete, node, read_all, run, shard};
 use disk::sim::SimDisk;
-use disk::{Buffer, Disk};
+use disk::{Buffer, DiskIo};
 use std::path::Path;
 use std::time::Duration;
 use strongroom_storage_node::footer::{self, EntryKind, FooterEntry, FooterError};

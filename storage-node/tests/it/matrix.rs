@@ -18,7 +18,7 @@
 
 use crate::upkeep::{World, disk, key};
 use crate::world::{DISK, SMALL, delete, learn, read_all, run, shard, stamped};
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::{Call, CallOutcome, Operation, SimDisk};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ async fn quick(disk: &SimDisk) -> Node {
 /// The same, with this time between checks.
 async fn looked_at(disk: &SimDisk, every: Duration) -> Node {
     let device = DiskDevice {
-        disk: Arc::new(disk.clone()) as Arc<dyn Disk>,
+        disk: Arc::new(disk.clone()) as Arc<dyn DiskIo>,
         expected: Some(DISK),
     };
     let watch = WatchConfig {

@@ -2,7 +2,7 @@
 
 use crate::upkeep::{World, disk, key};
 use disk::sim::SimDisk;
-use disk::{BLOCK, Buffer, Disk as _};
+use disk::{BLOCK, Buffer, DiskIo as _};
 use futures::future::join_all;
 use std::collections::BTreeSet;
 use strongroom_storage_node::record;

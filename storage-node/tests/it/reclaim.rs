@@ -75,7 +75,7 @@ fn dead_ranges_are_punched() {
             let tombstones = back - 4 * 21 / 2 * RECORD;
             assert!(tombstones <= 8192 && there.len() == 5, "{back} {there:?}");
             assert_eq!(volumes(&disk), there);
-            let free = disk::Disk::free_space(&disk).await.unwrap().get();
+            let free = disk::DiskIo::free_space(&disk).await.unwrap().get();
             assert!(free + used(&serving).await + 64 * 1024 > 4 << 20, "{free}");
             check(&serving, 100, lives).await;
             drop(serving);

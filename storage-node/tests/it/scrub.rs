@@ -3,7 +3,7 @@
 
 use crate::upkeep::{GROUP, SHARDS, World, disk, key};
 use disk::sim::{Call, CallOutcome, Operation, SimDisk};
-use disk::{BLOCK, Buffer, Disk as _};
+use disk::{BLOCK, Buffer, DiskIo as _};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -201,9 +201,9 @@ fn a_full_disk_takes_removals() {
             assert_eq!(serving.put(shard(DISK, 999, 5000, 0)).await, full);
             let mut disk = disk;
             if taken_by_others {
-                let free = disk::Disk::free_space(&disk).await.unwrap().get();
+                let free = disk::DiskIo::free_space(&disk).await.unwrap().get();
                 disk.set_capacity(ByteCount::new((2 << 20) - free));
-                assert_eq!(disk::Disk::free_space(&disk).await.unwrap().get(), 0);
+                assert_eq!(disk::DiskIo::free_space(&disk).await.unwrap().get(), 0);
             }
             for turn in 0..3 {
                 // The same after a restart.

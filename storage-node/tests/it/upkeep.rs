@@ -3,7 +3,7 @@
 
 use crate::world::{CLUSTER, NODE};
 use bytes::Bytes;
-use disk::Disk as _;
+use disk::DiskIo as _;
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use erasure::ErasureCoder;
 use futures::FutureExt;

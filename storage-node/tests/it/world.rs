@@ -1,7 +1,7 @@
 //! Shards, disks and storage servers for the tests.
 
 use bytes::Bytes;
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::SimDisk;
 use std::future::Future;
 use std::ops::{Range, RangeInclusive};
@@ -139,7 +139,7 @@ pub(crate) async fn stamped_as(id: DiskId, seed: u64) -> SimDisk {
 /// A storage server that serves one simulated disk.
 pub(crate) async fn node(disk: &SimDisk, limits: VolumeLimits) -> Node {
     let device = DiskDevice {
-        disk: Arc::new(disk.clone()) as Arc<dyn Disk>,
+        disk: Arc::new(disk.clone()) as Arc<dyn DiskIo>,
         expected: Some(DISK),
     };
     let watch = WatchConfig::default();

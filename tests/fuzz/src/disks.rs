@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use disk::sim::SimDisk;
-use disk::{Buffer, Disk};
+use disk::{Buffer, DiskIo};
 use std::sync::Arc;
 use storage_node::record::{self, RecordHeader};
 use storage_node::volume::VolumeId;
@@ -61,7 +61,7 @@ pub(crate) async fn holding(volumes: &[&[u8]]) -> SimDisk {
 
 pub(crate) async fn serve(disk: &SimDisk) -> Node {
     let device = DiskDevice {
-        disk: Arc::new(disk.clone()) as Arc<dyn Disk>,
+        disk: Arc::new(disk.clone()) as Arc<dyn DiskIo>,
         expected: Some(DISK),
     };
     let node =

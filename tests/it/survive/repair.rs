@@ -6,7 +6,7 @@
 use super::{Aside, ids, serving, status, until, whole};
 use crate::support::{self, MIB};
 use bytes::Bytes;
-use disk::{Buffer, Disk, EngineChoice, File};
+use disk::{Buffer, DiskIo, EngineChoice, File};
 use futures::StreamExt;
 use futures::future::join_all;
 use serde_json::Value;
@@ -194,7 +194,7 @@ async fn disks_give(cluster: &Cluster, bytes: u64) -> Made {
 struct Source(Vec<(Arc<dyn File>, ByteOffset)>);
 
 impl Source {
-    async fn of(disk: &dyn Disk, shard: ByteCount) -> Self {
+    async fn of(disk: &dyn DiskIo, shard: ByteCount) -> Self {
         let mut pieces = Vec::new();
         for entry in disk.list().await.unwrap() {
             let file = disk.open(&entry.name).await.unwrap();

@@ -3,7 +3,7 @@
 use crate::bay::lock;
 use crate::fleet::{Fleet, Lines, Member, OverRaft, cache};
 use crate::world::CLUSTER;
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::SimDisk;
 use metadata::command::{Command, NamespaceCommand, Proposal};
 use metadata::raft::{BackupDescription, Restore};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// A backup.
 pub(crate) struct Backup {
     about: BackupDescription,
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
 }
 
 impl Fleet {
@@ -25,7 +25,7 @@ impl Fleet {
         if matches!(self.lines, Lines::Pipes(..)) {
             return None;
         }
-        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(0));
+        let disk: Arc<dyn DiskIo> = Arc::new(SimDisk::new(0));
         let (provider, ring) = (seal::provider::default(), &self.rings[0]);
         let leader = self.leader().await;
         let written = leader

@@ -6,7 +6,7 @@
 
 use crate::trace::Trace;
 use disk::sim::SimDisk;
-use disk::{Buffer, Disk, File, FileEntry, IoFuture};
+use disk::{Buffer, DiskIo, File, FileEntry, IoFuture};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -117,7 +117,7 @@ impl Line {
     }
 }
 
-impl Disk for Bay {
+impl DiskIo for Bay {
     fn create(&self, name: &str) -> IoFuture<Arc<dyn File>> {
         self.file(
             name,
@@ -142,7 +142,7 @@ impl Disk for Bay {
     }
 
     fn list(&self) -> IoFuture<Vec<FileEntry>> {
-        self.call(format_args!("list"), Disk::list)
+        self.call(format_args!("list"), DiskIo::list)
     }
 
     fn rename(&self, from: &str, to: &str) -> IoFuture<()> {
@@ -156,15 +156,15 @@ impl Disk for Bay {
     }
 
     fn sync_folder(&self) -> IoFuture<()> {
-        self.call(format_args!("sync the folder"), Disk::sync_folder)
+        self.call(format_args!("sync the folder"), DiskIo::sync_folder)
     }
 
     fn free_space(&self) -> IoFuture<ByteCount> {
-        self.call(format_args!("free"), Disk::free_space)
+        self.call(format_args!("free"), DiskIo::free_space)
     }
 
     fn is_attached(&self) -> IoFuture<bool> {
-        self.call(format_args!("attached"), Disk::is_attached)
+        self.call(format_args!("attached"), DiskIo::is_attached)
     }
 
     fn engine(&self) -> String {

@@ -3,7 +3,7 @@
 use crate::bay::lock;
 use crate::world::World;
 use disk::sim::SimDisk;
-use disk::{BLOCK, Disk};
+use disk::{BLOCK, DiskIo};
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;

@@ -7,7 +7,7 @@ use crate::bay::lock;
 use crate::fleet::LOG_FILE;
 use crate::wires::End;
 use crate::world::World;
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};

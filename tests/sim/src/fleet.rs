@@ -11,7 +11,7 @@ use crate::wires::{End, Wires};
 use crate::world::CLUSTER;
 use ca::{Authority, Identity, Role, TrustList};
 use client::MetadataRouter;
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::SimDisk;
 use metadata::raft::{LogPosition, MessageFaults, Network, NodeConfig, RaftNode, StartError};
 use metadata::request_router::{ADMITTED_ROLES, RequestRouter};
@@ -278,7 +278,7 @@ impl Fleet {
             wall_clock: self.clocks.of(member.id.get()),
             ..NodeConfig::new(member.id)
         };
-        let disk: Arc<dyn Disk> = Arc::new(disk);
+        let disk: Arc<dyn DiskIo> = Arc::new(disk);
         let storage = StorageKey::new([7; 32]);
         let provider = seal::provider::default();
         RaftNode::start(config, store, disk, provider, storage, network).await

@@ -5,7 +5,7 @@ use super::pending_changes::{FileChange, FileContent, NameChange};
 use super::script::{Call, CallOutcome, Operation, new_call};
 use super::state::{StalledCall, power_cut};
 use crate::buffer::Buffer;
-use crate::device::{Disk, File, FileEntry, IoFuture};
+use crate::device::{DiskIo, File, FileEntry, IoFuture};
 use bytes::Bytes;
 use futures::FutureExt;
 use std::future::poll_fn;
@@ -15,7 +15,7 @@ use std::task::Poll;
 use tokio::sync::oneshot;
 use types::{ByteCount, ByteOffset};
 
-impl Disk for SimDisk {
+impl DiskIo for SimDisk {
     fn create(&self, name: &str) -> IoFuture<Arc<dyn File>> {
         let name = name.to_owned();
         self.run_call(new_call(Operation::Create, &name), move |disk, state| {

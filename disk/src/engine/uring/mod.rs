@@ -8,7 +8,7 @@
 mod ring;
 
 use crate::buffer::Buffer;
-use crate::device::{Disk, IoFuture};
+use crate::device::{DiskIo, IoFuture};
 use crate::engine::folder::{Folder, RawFile};
 use crate::engine::folder_disk::{FolderDisk, Transfers};
 use crate::engine::thread_pool::ThreadPool;
@@ -24,7 +24,7 @@ use types::{ByteCount, ByteOffset};
 const SYNCS: usize = 2;
 
 /// Starts the rings, and reads a block of this folder's disk through one of them.
-pub(crate) fn start(folder: Arc<Folder>) -> io::Result<Arc<dyn Disk>> {
+pub(crate) fn start(folder: Arc<Folder>) -> io::Result<Arc<dyn DiskIo>> {
     let content = Buffer::copy_of(b"read back through the ring");
     let probe = folder.create_probe(&content)?;
     let (ring, mode) = ring::start(probe, content, folder.path().to_owned())?;

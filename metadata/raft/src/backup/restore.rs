@@ -10,7 +10,7 @@ use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::{self, LogConfig, VerifiedSnapshot};
 use crate::storage::snapshot::{SnapshotError, SnapshotFile, SnapshotStore, encode_rows};
 use crate::type_config::{AppliedMark, Membership, StoredMembership, Vote};
-use disk::Disk;
+use disk::DiskIo;
 use futures::future::LocalBoxFuture;
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::{is_clear_before, open_destruction};
@@ -48,8 +48,8 @@ pub struct Restore<'a> {
     pub storage: StorageKey,
     /// Folder for its cached rows. It must be empty.
     pub store: &'a Path,
-    /// Disk for its log. It must be empty.
-    pub log: Arc<dyn Disk>,
+    /// DiskIo for its log. It must be empty.
+    pub log: Arc<dyn DiskIo>,
     /// The address where others will reach it.
     pub address: String,
     /// Now, for display.
@@ -86,7 +86,7 @@ impl<'a> Restore<'a> {
     pub fn run_from(
         self,
         about: BackupDescription,
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
     ) -> LocalBoxFuture<'a, Result<RestoredServer, BackupError>> {
         Box::pin(async move { self.make(about, disk, BlockingMode::Inline).await })
     }
@@ -94,7 +94,7 @@ impl<'a> Restore<'a> {
     async fn make(
         self,
         about: BackupDescription,
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         apart: BlockingMode,
     ) -> Result<RestoredServer, BackupError> {
         let ring = self.rings.iter().find(|ring| ring.version() == about.ring);
@@ -222,7 +222,7 @@ async fn write(
 
 /// Creates a log that goes on after the snapshot.
 async fn begin_log(
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     sealing: FrameSealer,
     verified: Arc<VerifiedSnapshot>,
     label: &AppliedMark,

@@ -13,7 +13,7 @@
 //! entries still hears its leader and votes, but is not part of the quorum that commits them. All of this ends by
 //! itself once there is space, for example because a snapshot allows the log to be purged.
 
-use disk::Disk;
+use disk::DiskIo;
 use std::io;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -29,7 +29,7 @@ const SOON: u64 = 4;
 
 /// Watches the free space on the metadata disk.
 pub(crate) struct DiskSpace {
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     pub(crate) log_file_bytes: u64,
     /// The last measurement: its time, and the free bytes. `None` if the disk does not report them.
     last_measurement: Mutex<Option<(Instant, Option<u64>)>>,
@@ -39,7 +39,7 @@ pub(crate) struct DiskSpace {
 
 impl DiskSpace {
     /// `log_file` is the size of a log file. The reserve depends on it.
-    pub(crate) fn new(disk: Arc<dyn Disk>, log_file: ByteCount) -> Self {
+    pub(crate) fn new(disk: Arc<dyn DiskIo>, log_file: ByteCount) -> Self {
         Self {
             disk,
             log_file_bytes: log_file.get(),

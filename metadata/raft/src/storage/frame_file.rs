@@ -12,7 +12,7 @@
 
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest as Crc};
-use disk::{BLOCK, Buffer, Disk, File};
+use disk::{BLOCK, Buffer, DiskIo, File};
 use metadata_state::checksum::checksum;
 use seal::frame::{FileId, FrameKey, SALT_BYTES, random_salt};
 use seal::{Provider, StorageKey};
@@ -103,7 +103,7 @@ pub(crate) struct FrameFile {
 impl FrameFile {
     /// Creates a file and makes its header durable, but not its name.
     pub(crate) async fn create(
-        disk: &dyn Disk,
+        disk: &dyn DiskIo,
         name: &str,
         kind: FrameFileKind,
         number: u32,
@@ -128,7 +128,7 @@ impl FrameFile {
 
     /// Opens a file and reads its header.
     pub(crate) async fn open(
-        disk: &dyn Disk,
+        disk: &dyn DiskIo,
         name: &str,
         kind: FrameFileKind,
         sealing: &FrameSealer,
@@ -226,7 +226,7 @@ impl FrameFile {
 }
 
 /// Whether any block of a file begins like a frame. Then the file had a good header once.
-pub(crate) async fn holds_frames(disk: &dyn Disk, name: &str) -> io::Result<bool> {
+pub(crate) async fn holds_frames(disk: &dyn DiskIo, name: &str) -> io::Result<bool> {
     let file = disk.open(name).await?;
     let length = file.length().await?.get();
     let mut at = 0;

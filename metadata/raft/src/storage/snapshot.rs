@@ -33,7 +33,7 @@ use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind, FrameRead
 use crate::storage::log::VerifiedSnapshot;
 use crate::storage::throttle::Throttle;
 use crate::type_config::AppliedMark;
-use disk::{BLOCK, Disk};
+use disk::{BLOCK, DiskIo};
 use parts::{LABEL, PartsChecksum, TRAILER, Trailer, split};
 use receiver::InterruptedSnapshot;
 use seal::frame::FileId;
@@ -81,7 +81,7 @@ impl From<FrameError> for SnapshotError {
 
 /// A snapshot file on this server's disk.
 pub(crate) struct SnapshotFile {
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     frames: FrameFile,
     /// Present until the file is the current snapshot.
     unfinished: Option<TemporaryFile>,
@@ -97,7 +97,7 @@ impl std::fmt::Debug for SnapshotFile {
 
 impl SnapshotFile {
     async fn open(
-        disk: &Arc<dyn Disk>,
+        disk: &Arc<dyn DiskIo>,
         name: &str,
         sealing: &FrameSealer,
     ) -> Result<Self, SnapshotError> {
@@ -237,7 +237,7 @@ impl SnapshotWriter {
 
 /// This server's snapshot files: the current one, and unfinished ones.
 pub(crate) struct SnapshotStore {
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     sealing: FrameSealer,
     verified: Arc<VerifiedSnapshot>,
     current: Mutex<Option<Arc<SnapshotFile>>>,
@@ -256,7 +256,7 @@ impl SnapshotStore {
     /// # Errors
     /// When the disk cannot be listed, or a later build has written the file.
     pub(crate) async fn open(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         sealing: FrameSealer,
         verified: Arc<VerifiedSnapshot>,
     ) -> Result<Self, SnapshotError> {

@@ -9,7 +9,7 @@
 //! the trail and their hashes stay the same. A packed file replaces the other one under its name, after it was read back.
 
 use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind, FrameSealer};
-use disk::{BLOCK, Disk};
+use disk::{BLOCK, DiskIo};
 use std::io;
 use types::{ByteCount, ByteOffset};
 
@@ -26,7 +26,7 @@ pub(super) struct TrailFile {
 
 impl TrailFile {
     pub(super) async fn open(
-        disk: &dyn Disk,
+        disk: &dyn DiskIo,
         number: u32,
         sealing: &FrameSealer,
     ) -> Result<Self, FrameError> {
@@ -66,7 +66,7 @@ impl TrailFile {
 
 /// Packs all finished files before this one, and removes what an interrupted run left.
 pub(super) async fn pack_before(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     sealing: &FrameSealer,
     open: u32,
 ) -> Result<(), FrameError> {
@@ -89,7 +89,7 @@ pub(super) async fn pack_before(
 }
 
 async fn pack(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     sealing: &FrameSealer,
     finished: &FrameFile,
 ) -> Result<(), FrameError> {
@@ -141,7 +141,7 @@ async fn pack(
 }
 
 /// The numbers of the files, in order.
-pub(super) async fn file_numbers(disk: &dyn Disk) -> io::Result<Vec<u32>> {
+pub(super) async fn file_numbers(disk: &dyn DiskIo) -> io::Result<Vec<u32>> {
     let files = disk.list().await?;
     let mut numbers: Vec<u32> = files
         .iter()

@@ -20,7 +20,7 @@ mod writer;
 pub use follower::TrailFollower;
 
 use crate::storage::frame_file::{FrameError, FrameSealer};
-use disk::Disk;
+use disk::DiskIo;
 use files::{TrailFile, file_name, file_numbers};
 use seal::{Provider, StorageKey};
 use std::io;
@@ -64,7 +64,7 @@ struct TrailState {
 
 /// The trail of this server.
 pub struct AuditTrail {
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     sealing: FrameSealer,
     state: Arc<Mutex<TrailState>>,
     queue: mpsc::Sender<Append>,
@@ -79,7 +79,7 @@ impl AuditTrail {
     /// # Errors
     /// When the disk fails.
     pub async fn open(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         provider: Arc<dyn Provider>,
         storage: StorageKey,
         file_size: ByteCount,

@@ -13,7 +13,7 @@ use crate::storage::frame_file::{self, FrameError, FrameFile, FrameFileKind, Fra
 use crate::trail::chain::TrailFrame;
 use crate::trail::files::{TrailFile, file_name, file_numbers, pack_before};
 use crate::trail::{Append, TrailError, TrailState, lock};
-use disk::{BLOCK, Buffer, Disk};
+use disk::{BLOCK, Buffer, DiskIo};
 use std::io;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{broadcast, mpsc};
@@ -35,7 +35,7 @@ struct OpenTrailFile {
 }
 
 pub(super) struct TrailWriter {
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     sealing: FrameSealer,
     shared: Arc<Mutex<TrailState>>,
     live: broadcast::Sender<Arc<Vec<u8>>>,
@@ -51,7 +51,7 @@ pub(super) struct TrailWriter {
 
 impl TrailWriter {
     pub(super) async fn open(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         sealing: FrameSealer,
         shared: Arc<Mutex<TrailState>>,
         live: broadcast::Sender<Arc<Vec<u8>>>,

@@ -6,7 +6,7 @@ use crate::registrar::{Registrar, RegistrarConfig};
 use crate::server_secrets::ServerSecrets;
 use crate::{Keyring, MetadataServer, ServerConfig};
 use ca::{Credentials, PeerCertificate};
-use disk::Disk;
+use disk::DiskIo;
 use metadata_raft::trail::AuditTrail;
 use metadata_raft::{InitializeError, Network, NodeConfig, RaftNode, StartError};
 use metadata_state::store::{OpenOutcome, SledConfig, Store, StoreError};
@@ -91,7 +91,7 @@ impl Replica {
     ///
     /// # Errors
     /// When its socket, cache or log cannot be used.
-    pub async fn start(config: ReplicaConfig, log: Arc<dyn Disk>) -> Result<Self, ReplicaError> {
+    pub async fn start(config: ReplicaConfig, log: Arc<dyn DiskIo>) -> Result<Self, ReplicaError> {
         Self::start_audited(config, log, None).await
     }
 
@@ -101,8 +101,8 @@ impl Replica {
     /// As [`Self::start`], and when the trail cannot be read.
     pub async fn start_audited(
         config: ReplicaConfig,
-        log: Arc<dyn Disk>,
-        audit: Option<Arc<dyn Disk>>,
+        log: Arc<dyn DiskIo>,
+        audit: Option<Arc<dyn DiskIo>>,
     ) -> Result<Self, ReplicaError> {
         let node = config.raft.node;
         let provider = Arc::clone(&config.provider);

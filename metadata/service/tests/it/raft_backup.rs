@@ -4,7 +4,7 @@ use crate::fixture::profile;
 use crate::raft_members::{grown, servers};
 use crate::raft_support::{Server as Belongings, eventually, keep, kept};
 use ca::{Authority, TrustList};
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use seal::{RingKey, StorageKey};
 use std::collections::BTreeMap;
@@ -131,7 +131,7 @@ impl Place {
         }
     }
 
-    fn log(&self) -> Arc<dyn Disk> {
+    fn log(&self) -> Arc<dyn DiskIo> {
         Arc::new(self.log.clone())
     }
 

@@ -2,7 +2,7 @@
 
 use crate::raft_cluster::Cluster;
 use crate::raft_support::{Server, eventually, keep, kept};
-use disk::Disk;
+use disk::DiskIo;
 use futures::FutureExt;
 use std::time::Duration;
 use strongroom_metadata::{LogError, Reply};

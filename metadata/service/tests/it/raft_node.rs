@@ -1,7 +1,7 @@
 //! One metadata server keeps what it has acknowledged, whatever happens to power, store and files.
 
 use crate::raft_support::{MARKER, Server, eventually, keep, keep_bytes, kept};
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use futures::FutureExt;
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! Metadata servers on simulated disks, for the Raft tests.
 
-use disk::Disk;
+use disk::DiskIo;
 use disk::sim::SimDisk;
 use seal::StorageKey;
 use std::path::Path;
@@ -61,7 +61,7 @@ impl Server {
         let (store, _) = Store::open(self.store()).unwrap();
         let store = Arc::new(store);
         *self.open.lock().unwrap() = Arc::downgrade(&store);
-        let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
+        let disk: Arc<dyn DiskIo> = Arc::new(self.disk.clone());
         RaftNode::start(
             self.config.clone(),
             store,

@@ -34,7 +34,7 @@ use crate::volumes::plan::{AccessMode, AcknowledgedEnd, VolumeLimits};
 use crate::volumes::recovery;
 use crate::volumes::recovery::OpenedVolumes;
 use crate::volumes::store::VolumeStore;
-use disk::{Disk, File, MeteredDisk};
+use disk::{DiskIo, File, MeteredDisk};
 use metrics::Histogram;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -52,7 +52,7 @@ const MAX_READS: usize = 512;
 /// What the reads and the writer of a disk share.
 pub(crate) struct OpenDisk {
     pub(crate) id: DiskId,
-    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) disk: Arc<dyn DiskIo>,
     state: RwLock<OpenDiskState>,
     /// Why the disk no longer accepts writes.
     pub(crate) write_failure: OnceLock<DiskError>,
@@ -100,32 +100,32 @@ pub(crate) struct DiskHandle {
 impl DiskHandle {
     /// Opens a stamped disk and starts its writer on the current tokio runtime.
     pub(crate) async fn open(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         id: DiskId,
         limits: VolumeLimits,
         failed_at: Option<AcknowledgedEnd>,
     ) -> Result<Self, OpenError> {
-        let disk: Arc<dyn Disk> = Arc::new(MeteredDisk::new(disk, id));
+        let disk: Arc<dyn DiskIo> = Arc::new(MeteredDisk::new(disk, id));
         let opened = recovery::open(&*disk, id, limits, failed_at, AccessMode::Write).await?;
         Ok(Self::start(disk, id, limits, opened, None))
     }
 
     /// Opens a stamped disk read-only, because it does not open for writing. `why` is the reason.
     pub(crate) async fn open_read_only(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         id: DiskId,
         limits: VolumeLimits,
         failed_at: Option<AcknowledgedEnd>,
         why: String,
     ) -> Result<Self, OpenError> {
-        let disk: Arc<dyn Disk> = Arc::new(MeteredDisk::new(disk, id));
+        let disk: Arc<dyn DiskIo> = Arc::new(MeteredDisk::new(disk, id));
         let opened = recovery::open(&*disk, id, limits, failed_at, AccessMode::Read).await?;
         let why = (DiskError::NotWritable(why), failed_at);
         Ok(Self::start(disk, id, limits, opened, Some(why)))
     }
 
     fn start(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn DiskIo>,
         id: DiskId,
         limits: VolumeLimits,
         opened: OpenedVolumes,

@@ -8,7 +8,7 @@ use crate::format::fields::{CHECKSUM_BYTES, keyed_checksum};
 use crate::volumes::error::{DiskError, is_transient};
 use crate::volumes::two_halves::write_half;
 use bytes::Bytes;
-use disk::{BLOCK, Buffer, Disk, File};
+use disk::{BLOCK, Buffer, DiskIo, File};
 use std::io;
 use std::sync::Arc;
 use types::{ByteCount, ByteOffset, DiskId};
@@ -56,7 +56,7 @@ pub(crate) fn is_valid(half: &[u8], disk: DiskId) -> bool {
 }
 
 /// Both halves of a file. Empty if there is no file of the right length.
-async fn read_halves(device: &dyn Disk, name: &str) -> io::Result<Bytes> {
+async fn read_halves(device: &dyn DiskIo, name: &str) -> io::Result<Bytes> {
     let file = match device.open(name).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Bytes::new()),
         other => other?,
@@ -68,7 +68,7 @@ async fn read_halves(device: &dyn Disk, name: &str) -> io::Result<Bytes> {
 }
 
 async fn write_file(
-    device: &dyn Disk,
+    device: &dyn DiskIo,
     name: &str,
     sequence: u64,
     half: Buffer,
@@ -83,7 +83,7 @@ async fn write_file(
 }
 
 /// Opens a file with room for both halves. Tells whether it was created.
-async fn open_or_create(device: &dyn Disk, name: &str) -> io::Result<(Arc<dyn File>, bool)> {
+async fn open_or_create(device: &dyn DiskIo, name: &str) -> io::Result<(Arc<dyn File>, bool)> {
     let (file, is_new) = match device.open(name).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => (device.create(name).await?, true),
         other => (other?, false),

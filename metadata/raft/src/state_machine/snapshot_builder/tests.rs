@@ -1,7 +1,6 @@
 //! Snapshots of rows that change during the scan.
 
 use super::*;
-use crate::state_machine::snapshot_loader;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::VerifiedSnapshot;
 use crate::storage::snapshot::contents;
@@ -24,7 +23,7 @@ impl World {
     async fn new() -> Self {
         let folder = TempDir::new().unwrap();
         let (store, _) = Store::open(folder.path()).unwrap();
-        let disk: Arc<dyn disk::Disk> = Arc::new(SimDisk::new(7));
+        let disk: Arc<dyn disk::DiskIo> = Arc::new(SimDisk::new(7));
         let sealing = FrameSealer::new(seal::provider::default(), StorageKey::new([7; 32]));
         let verified = Arc::new(VerifiedSnapshot::default());
         let snapshots = SnapshotStore::open(Arc::clone(&disk), sealing, verified).await;

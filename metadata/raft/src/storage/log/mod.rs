@@ -37,7 +37,7 @@ pub use reader::{LoggedEntry, LoggedPayload};
 
 use crate::storage::frame_file::{FrameError, FrameFile, FrameSealer};
 use crate::type_config::{LogPosition, StoredVote};
-use disk::{BLOCK, Disk};
+use disk::{BLOCK, DiskIo};
 use memory::{InMemoryLog, LogGapError};
 use record::Checkpoint;
 use std::collections::BTreeMap;
@@ -267,7 +267,7 @@ impl LogTask {
 /// # Errors
 /// When the disk fails, or the log is damaged before its end.
 pub(crate) async fn open(
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     config: LogConfig,
     sealing: FrameSealer,
     verified: Arc<VerifiedSnapshot>,
@@ -305,7 +305,7 @@ pub(crate) async fn open(
 /// # Errors
 /// When the disk fails.
 pub(crate) async fn restart_log(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     config: &LogConfig,
     sealing: &FrameSealer,
     at: Option<LogPosition>,
@@ -325,7 +325,7 @@ pub(crate) async fn restart_log(
 }
 
 /// Whether a disk holds any log file.
-pub(crate) async fn exists(disk: &dyn Disk) -> io::Result<bool> {
+pub(crate) async fn exists(disk: &dyn DiskIo) -> io::Result<bool> {
     let names = disk.list().await?;
     Ok(names.iter().any(|entry| file_number(&entry.name).is_some()))
 }

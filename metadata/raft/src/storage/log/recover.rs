@@ -19,7 +19,7 @@ use crate::storage::log::record::{Checkpoint, Record};
 use crate::storage::log::writer::LogEnd;
 use crate::storage::log::{LogConfig, LogOpenError, file_name, file_number, in_file};
 use crate::type_config::LogPosition;
-use disk::{BLOCK, Buffer, Disk};
+use disk::{BLOCK, Buffer, DiskIo};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::{ByteCount, ByteOffset};
@@ -35,7 +35,7 @@ pub(super) struct RecoveredLog {
 }
 
 pub(super) async fn recover(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     config: &LogConfig,
     sealing: &FrameSealer,
 ) -> Result<RecoveredLog, LogOpenError> {
@@ -98,7 +98,7 @@ pub(super) async fn recover(
 }
 
 /// The numbers of the log's files, in order.
-pub(super) async fn numbers(disk: &dyn Disk) -> Result<Vec<u32>, LogOpenError> {
+pub(super) async fn numbers(disk: &dyn DiskIo) -> Result<Vec<u32>, LogOpenError> {
     let mut numbers: Vec<u32> = disk
         .list()
         .await?
@@ -111,7 +111,7 @@ pub(super) async fn numbers(disk: &dyn Disk) -> Result<Vec<u32>, LogOpenError> {
 
 /// Removes the files from before a new log began.
 async fn remove_superseded_files(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     numbers: &mut Vec<u32>,
     sealing: &FrameSealer,
 ) -> Result<(), LogOpenError> {
@@ -129,7 +129,7 @@ async fn remove_superseded_files(
 
 /// Whether a new log begins with this file. A damaged file does not say so.
 async fn restarts_log(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     number: u32,
     sealing: &FrameSealer,
 ) -> Result<bool, LogOpenError> {
@@ -156,7 +156,7 @@ async fn restarts_log(
 
 /// Whether the creation of this file was interrupted before anything in it was answered.
 async fn is_unfinished_file(
-    disk: &dyn Disk,
+    disk: &dyn DiskIo,
     number: u32,
     sealing: &FrameSealer,
 ) -> Result<bool, LogOpenError> {
@@ -282,7 +282,7 @@ fn take(
 /// After a failed sync the kernel may consider pages clean that never reached the disk, so another sync proves nothing.
 /// Each frame is synced before the next one is written. So this can only concern the last frame, or the header of a
 /// file without frames, and those are written again unchanged.
-async fn rewrite_tail(disk: &dyn Disk, end: LogEnd, last: u64) -> Result<LogEnd, LogOpenError> {
+async fn rewrite_tail(disk: &dyn DiskIo, end: LogEnd, last: u64) -> Result<LogEnd, LogOpenError> {
     let file = &end.file.file;
     let from = if last == BLOCK as u64 { 0 } else { last };
     let unsure = file.read(ByteOffset::new(from), ByteCount::new(end.at - from));

@@ -4,7 +4,7 @@
 //! proposals in time if the server itself fills its disk. Another process can fill it within milliseconds. So an empty
 //! file holds the space of one log file, and is removed when the next log file finds no other.
 
-use disk::Disk;
+use disk::DiskIo;
 use std::io;
 use types::ByteCount;
 
@@ -19,7 +19,7 @@ pub(super) struct Reserve {
 
 impl Reserve {
     /// Reserves the space, unless it is reserved already or the disk has too little.
-    pub(super) async fn fill(&mut self, disk: &dyn Disk, size: ByteCount) {
+    pub(super) async fn fill(&mut self, disk: &dyn DiskIo, size: ByteCount) {
         if self.held {
             return;
         }
@@ -37,7 +37,7 @@ impl Reserve {
     }
 
     /// Frees the space if the error says that the disk is full. Returns whether a file may fit now.
-    pub(super) async fn release(&mut self, disk: &dyn Disk, error: &io::Error) -> bool {
+    pub(super) async fn release(&mut self, disk: &dyn DiskIo, error: &io::Error) -> bool {
         if !self.held || !disk::is_full(error) {
             return false;
         }
@@ -56,7 +56,7 @@ impl Reserve {
 }
 
 /// Takes over the file of an earlier run, if there is one.
-async fn allocate(disk: &dyn Disk, size: ByteCount) -> io::Result<()> {
+async fn allocate(disk: &dyn DiskIo, size: ByteCount) -> io::Result<()> {
     let file = match disk.create(RESERVE).await {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => disk.open(RESERVE).await?,
         created => created?,

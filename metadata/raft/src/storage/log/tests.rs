@@ -385,7 +385,7 @@ async fn nothing_is_purged_before_a_verified_snapshot_covers_it() {
     let model = filled(&disk).await;
     let verified = Arc::new(VerifiedSnapshot::default());
     verified.raise(9);
-    let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+    let disk: Arc<dyn DiskIo> = Arc::new(disk.clone());
     let (mut log, _, _) = open(disk, CONFIG, sealing(), verified).await.unwrap();
     assert!(log.purge(model.entries[10].log_id).await.is_err());
     assert!(log.purge(model.entries[9].log_id).await.is_ok());

@@ -14,7 +14,7 @@ use crate::storage::log::record::{Checkpoint, Record};
 use crate::storage::log::reserve::Reserve;
 use crate::storage::log::{LogConfig, SharedLog, file_name};
 use crate::type_config::{LogPosition, StoredVote, TypeConfig};
-use disk::{BLOCK, Disk};
+use disk::{BLOCK, DiskIo};
 use openraft::storage::IOFlushed;
 use std::collections::VecDeque;
 use std::io;
@@ -66,7 +66,7 @@ pub(super) struct LogEnd {
 impl LogEnd {
     /// Creates the first file of a new log.
     pub(super) async fn first(
-        disk: &dyn Disk,
+        disk: &dyn DiskIo,
         config: &LogConfig,
         sealing: &FrameSealer,
     ) -> io::Result<Self> {
@@ -75,7 +75,7 @@ impl LogEnd {
 
     /// Creates a file that begins with a checkpoint. The file and its name are durable afterwards.
     pub(super) async fn create(
-        disk: &dyn Disk,
+        disk: &dyn DiskIo,
         config: &LogConfig,
         sealing: &FrameSealer,
         number: u32,
@@ -114,7 +114,7 @@ impl LogEnd {
 /// Starts the writer. It ends when the queue is dropped and everything in it is durable. It closes the log only if
 /// `close` says so, because another owner may already have opened a log that was simply dropped.
 pub(super) fn start(
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     sealing: FrameSealer,
     shared: Arc<SharedLog>,
     (end, state): (LogEnd, Checkpoint),
@@ -136,7 +136,7 @@ pub(super) fn start(
 }
 
 struct LogWriter {
-    disk: Arc<dyn Disk>,
+    disk: Arc<dyn DiskIo>,
     sealing: FrameSealer,
     shared: Arc<SharedLog>,
     incoming: mpsc::Receiver<Vec<QueuedRecord>>,

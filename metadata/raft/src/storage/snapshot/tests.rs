@@ -14,7 +14,7 @@ fn sealing(key: u8) -> FrameSealer {
 
 async fn open(disk: &SimDisk) -> Result<(SnapshotStore, Arc<VerifiedSnapshot>), SnapshotError> {
     let verified = Arc::new(VerifiedSnapshot::default());
-    let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+    let disk: Arc<dyn DiskIo> = Arc::new(disk.clone());
     let snapshots = SnapshotStore::open(disk, sealing(1), Arc::clone(&verified)).await?;
     Ok((snapshots, verified))
 }
@@ -187,7 +187,7 @@ async fn a_received_snapshot_is_sealed_anew() {
     let sent = sender.current().await.unwrap();
 
     let ours = SimDisk::new(2);
-    let disk: Arc<dyn Disk> = Arc::new(ours.clone());
+    let disk: Arc<dyn DiskIo> = Arc::new(ours.clone());
     let receiver = SnapshotStore::open(disk, sealing(2), Arc::default())
         .await
         .unwrap();

@@ -196,7 +196,7 @@ fn a_fatal_error_restarts_that_one_server() {
                 None => SimDisk::new(id.get()),
             };
             disks.insert(id, next.clone());
-            Ok(Arc::new(next) as Arc<dyn disk::Disk>)
+            Ok(Arc::new(next) as Arc<dyn disk::DiskIo>)
         }) as super::LogDisk),
         |_| {},
     );

@@ -26,7 +26,7 @@ mod unknown;
 use crate::fixture::profile;
 use ca::{Authority, Credentials, Identity, Role, TrustList};
 use client::{Client, ClientConfig, MetadataRouter, RemoteMetadata};
-use disk::{Disk, EngineChoice};
+use disk::{DiskIo, EngineChoice};
 use futures::FutureExt;
 use proxy::Proxies;
 use rpc::{AddressBook, AddressResolver};
@@ -68,7 +68,7 @@ pub(crate) struct Host {
 
 /// Where each server's log is stored.
 pub(crate) type LogDisk =
-    Arc<dyn Fn(NodeId, &Path) -> std::io::Result<Arc<dyn Disk>> + Send + Sync>;
+    Arc<dyn Fn(NodeId, &Path) -> std::io::Result<Arc<dyn DiskIo>> + Send + Sync>;
 
 /// Real files.
 pub(crate) fn real_disks() -> LogDisk {
