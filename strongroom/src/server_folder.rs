@@ -117,7 +117,7 @@ impl ServerFolder {
         secrets.authority.as_ref().with_context(|| {
             format!(
                 "{} does not hold the authority's key; name the folder that `strongroom init` or `join` made, or start `strongroom dev` once with this version",
-                self.keys().slot.display()
+                self.keys().secrets.display()
             )
         })
     }
@@ -177,7 +177,7 @@ impl ServerFolder {
         // The configuration goes first: without it, nothing starts the rest.
         let parts = [
             self.config(ServerRole::Metadata),
-            self.keys().slot,
+            self.keys().secrets,
             self.keys().root,
             self.outside_root(),
             self.next_root_key(),

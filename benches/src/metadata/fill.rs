@@ -4,7 +4,7 @@
 //! Only the log is missing. The store keeps the number of its last applied entry. So a server that starts on it later
 //! does not notice that there are more rows.
 
-use crate::fixed::{GATEWAY, name, scatter, slot};
+use crate::fixed::{GATEWAY, name, scatter, secrets};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use metadata::apply::{self, LEASE_CHUNKS};
@@ -49,7 +49,7 @@ impl Filler {
             .context("a bucket")??;
         let bucket = BUCKETS.get(&store, &id)?.context("its row")?;
         let kek = KEKS.get(&store, &(id, 1))?.context("its key")?;
-        let keys = Keyring::new(seal::provider::default(), slot().rings);
+        let keys = Keyring::new(seal::provider::default(), secrets().rings);
         let key = keys.unseal(id, 1, &kek.wrapped)?;
         let groups = GROUPS.scan(&store, &[]);
         let groups = groups.map(|row| row.map(|(_, group)| group.id));

@@ -7,7 +7,7 @@ use types::{NodeId, ObjectKey};
 pub(crate) const GATEWAY: NodeId = NodeId::new(101);
 
 /// The same secrets in every process, so that each can read the data of the others.
-pub(crate) fn slot() -> ServerSecrets {
+pub(crate) fn secrets() -> ServerSecrets {
     ServerSecrets {
         authority: None,
         storage: StorageKey::new([7; 32]),

@@ -5,7 +5,7 @@
 //! time, or 50 000 lookups per second on two idle cores. To show the limiting part, the benchmark repeats the
 //! measurement without the network, then without Raft, then with only the rows.
 
-use crate::fixed::{GATEWAY, slot};
+use crate::fixed::{GATEWAY, secrets};
 use crate::world::{CLUSTER, SERVER, filled, log_of, profile, random, rows_of, whole};
 use crate::{FEW, Options};
 use anyhow::{Context, Result, ensure};
@@ -300,7 +300,7 @@ async fn replica(folder: &Path, authority: &Authority, book: &AddressBook) -> Re
         listen: local(),
         store: rows_of(folder),
         cache: SledConfig::default(),
-        secrets: slot(),
+        secrets: secrets(),
         provider: seal::provider::default(),
         registrar_config: None,
     };

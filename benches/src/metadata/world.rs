@@ -1,7 +1,7 @@
 //! A single metadata server in a folder. `log/` contains its log and its snapshot, `rows/` its row store.
 
 use crate::fill::Filler;
-use crate::fixed::{GATEWAY, name, scatter, slot};
+use crate::fixed::{GATEWAY, name, scatter, secrets};
 use anyhow::{Context, Result, ensure};
 use disk::{DiskIo, EngineChoice};
 use metadata::raft::{Network, NodeConfig, RaftNode};
@@ -86,7 +86,7 @@ impl Running {
         let opened = began.elapsed();
         // The names are in no log, so a rebuilt store would be empty.
         ensure!(!matches!(found, OpenOutcome::Rebuilt { .. }), "{found:?}");
-        let (slot, provider) = (slot(), seal::provider::default());
+        let (secrets, provider) = (secrets(), seal::provider::default());
         let config = NodeConfig {
             // Snapshots are written only on request.
             snapshot_after: ByteCount::new(u64::MAX),
@@ -97,13 +97,13 @@ impl Running {
             Arc::new(store),
             log,
             Arc::clone(&provider),
-            slot.storage,
+            secrets.storage,
             &Network::new(),
         )
         .await?;
         node.initialize([(SERVER, "alone".to_owned())]).await?;
         node.leader().await?;
-        let keys = Keyring::new(provider, slot.rings);
+        let keys = Keyring::new(provider, secrets.rings);
         let node = Arc::new(node);
         let server = MetadataServer::start(Arc::clone(&node), keys, ServerConfig::new(profile()));
         Ok(Self {

@@ -1,7 +1,7 @@
 //! A metadata server's key file: the keys that are never in the log, the store or a snapshot.
 //!
 //! ```text
-//! key file `slot`   magic (8) ‖ format version (4) ‖ cluster (16) ‖ node (8) ‖ wrap length (4)
+//! secrets file      magic (8) ‖ format version (4) ‖ cluster (16) ‖ node (8) ‖ wrap length (4)
 //!                   ‖ wrap under the root key (`seal::wrap`) ‖ CRC-64/NVME of everything before (8)
 //! wrapped           storage key (32) ‖ ring keys: count (2) ‖ (version (4) ‖ key (32))*
 //!                   ‖ the cluster authority's key: length (2) ‖ PKCS#8; length 0 if it is kept elsewhere
@@ -66,30 +66,34 @@ pub enum SecretsError {
         path: PathBuf,
     },
     /// The key file exists, but not the root key that opens it.
-    #[error("{path} is missing, and the slot beside it was made with it: restore it")]
+    #[error(
+        "{path} is missing, and the secrets file `slot` beside it was made with it: restore it"
+    )]
     RootMissing {
         /// Where it must be.
         path: PathBuf,
     },
     /// There is a log, but no key file.
     #[error("{path} is missing, and there is a log that was sealed with its keys: restore it")]
-    SlotMissing {
+    SecretsMissing {
         /// Where it must be.
         path: PathBuf,
     },
     /// The file is damaged, or is no key file.
     #[error(
-        "{path} is damaged, or is not a slot: restore it, or take this server out (metadata remove) and join a new one"
+        "{path} is damaged, or is not a secrets file: restore it, or take this server out (metadata remove) and join a new one"
     )]
     Damaged {
         /// The file.
         path: PathBuf,
     },
     /// A later build has written the file.
-    #[error("the slot has format version {0}, which this build does not know (it knows {FORMAT})")]
+    #[error(
+        "the secrets file `slot` has format version {0}, which this build does not know (it knows {FORMAT})"
+    )]
     Version(u32),
     /// The key file belongs to another server.
-    #[error("the slot belongs to {node} of cluster {cluster}")]
+    #[error("the secrets file `slot` belongs to {node} of cluster {cluster}")]
     Foreign {
         /// Its cluster.
         cluster: ClusterId,
@@ -97,10 +101,10 @@ pub enum SecretsError {
         node: NodeId,
     },
     /// Two different ring keys have the same version.
-    #[error("the slot holds another ring key of version {0}")]
+    #[error("the secrets file `slot` holds another ring key of version {0}")]
     OtherRing(u32),
     /// The root key does not open the key file.
-    #[error("the slot does not open under the root key")]
+    #[error("the secrets file `slot` does not open under the root key")]
     Refused(#[from] UnwrapError),
 }
 
@@ -118,17 +122,21 @@ pub enum LogHistory {
 pub struct KeyFiles {
     /// The root key.
     pub root: PathBuf,
-    /// The key file with all other keys.
-    pub slot: PathBuf,
+    /// The secrets file. It is called `slot` on the disk.
+    pub secrets: PathBuf,
     /// The root key, if it is not in its file.
     given: Option<RootKey>,
 }
 
 impl KeyFiles {
     /// The files at these paths.
-    pub fn new(root: PathBuf, slot: PathBuf) -> Self {
+    pub fn new(root: PathBuf, secrets: PathBuf) -> Self {
         let given = None;
-        Self { root, slot, given }
+        Self {
+            root,
+            secrets,
+            given,
+        }
     }
 
     /// The same key file with a root key that is kept elsewhere.
@@ -215,7 +223,7 @@ impl ServerSecrets {
     /// # Panics
     /// Never, because there is at least one.
     pub fn ring(&self) -> &RingKey {
-        self.rings.last().expect("a slot holds a ring key")
+        self.rings.last().expect("a secrets file holds a ring key")
     }
 
     /// Reads a server's keys. The very first start creates root key and key file, which are durable when this returns.
@@ -292,25 +300,28 @@ impl ServerSecrets {
         before: LogHistory,
         make: impl FnOnce() -> Self,
     ) -> Result<Self, SecretsError> {
-        let exists = files.slot.try_exists().map_err(in_file(&files.slot))?;
+        let exists = files
+            .secrets
+            .try_exists()
+            .map_err(in_file(&files.secrets))?;
         match (exists, before) {
-            (false, LogHistory::Exists) => Err(SecretsError::SlotMissing {
-                path: files.slot.clone(),
+            (false, LogHistory::Exists) => Err(SecretsError::SecretsMissing {
+                path: files.secrets.clone(),
             }),
             (false, LogHistory::Empty) => {
                 let root = match files.root_key()? {
                     Some(root) => root,
                     None => create_root(&files.root)?,
                 };
-                let slot = make();
-                let bytes = slot.encode(provider, &root, cluster, node);
-                write_private(&files.slot, &bytes)?;
-                Ok(slot)
+                let secrets = make();
+                let bytes = secrets.encode(provider, &root, cluster, node);
+                write_private(&files.secrets, &bytes)?;
+                Ok(secrets)
             }
             (true, _) => {
                 let root = files.existing_root_key()?;
-                let bytes = read_private(&files.slot)?;
-                Self::decode(&files.slot, &bytes, provider, &root, cluster, node)
+                let bytes = read_private(&files.secrets)?;
+                Self::decode(&files.secrets, &bytes, provider, &root, cluster, node)
             }
         }
     }
@@ -328,8 +339,8 @@ impl ServerSecrets {
         let root = files.existing_root_key()?;
         let bytes = self.encode(provider, &root, cluster, node);
         // An unreadable file must not replace a readable one.
-        Self::decode(&files.slot, &bytes, provider, &root, cluster, node)?;
-        write_private(&files.slot, &bytes)
+        Self::decode(&files.secrets, &bytes, provider, &root, cluster, node)?;
+        write_private(&files.secrets, &bytes)
     }
 
     /// Writes the key file again, under a new root key if that is in its file. Whoever finds the old bytes of the key file
@@ -378,7 +389,7 @@ impl ServerSecrets {
         secret.extend_from_slice(&length.to_be_bytes());
         secret.extend_from_slice(authority);
         let wrap = wrap_server_secrets(provider, root, cluster, node, &secret);
-        let length = u32::try_from(wrap.len()).expect("a slot is small");
+        let length = u32::try_from(wrap.len()).expect("a secrets file is small");
         let mut bytes = Vec::with_capacity(HEAD + wrap.len() + CHECKSUM);
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&FORMAT.to_be_bytes());

@@ -56,7 +56,7 @@ impl KeptKeys {
     pub(crate) async fn in_folder(folder: &Path) -> Result<Self> {
         let folder = ServerFolder::at(folder)?;
         let files = root_key::open(&folder, Patience::Command).await?;
-        let owner = ServerSecrets::owner(&files.slot)?;
+        let owner = ServerSecrets::owner(&files.secrets)?;
         let provider = seal::provider::default();
         let secrets = ServerSecrets::open(&files, &*provider, owner.cluster, owner.node)?;
         let ca = std::fs::read_to_string(folder.ca());

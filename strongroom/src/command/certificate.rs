@@ -91,7 +91,7 @@ fn issue(
     );
     let keys = crate::role::block_on(root_key::open(home, Patience::Command))?;
     let provider = seal::provider::default();
-    let owner = ServerSecrets::owner(&keys.slot)?;
+    let owner = ServerSecrets::owner(&keys.secrets)?;
     let secrets = ServerSecrets::open(&keys, &*provider, owner.cluster, owner.node)?;
     let holder = Identity::server(owner.cluster, role, number);
     let authority = load_authority(home, &secrets)?;
@@ -123,13 +123,13 @@ mod tests {
         )
         .unwrap();
         let key = ca::Authority::load(&made).unwrap().key();
-        let slot = ServerSecrets {
+        let secrets = ServerSecrets {
             authority: Some(AuthorityKey::new(key)),
             ..ServerSecrets::random()
         };
         let cluster = ClusterId::new([7; 16]);
         let server = Identity::server(cluster, Role::Metadata, NodeId::new(1));
-        write_server_secrets(&home, &server, slot).unwrap();
+        write_server_secrets(&home, &server, secrets).unwrap();
 
         let out = folder.path().join("second.pem");
         let made = issue(&home, Role::Operator, NodeId::new(2), 90, &[]).unwrap();

@@ -75,7 +75,7 @@ impl Options {
         ensure_reachable(self.address())?;
         let home = ServerFolder::make(&self.data)?;
         ensure!(
-            !home.keys().slot.exists() && !home.log().exists(),
+            !home.keys().secrets.exists() && !home.log().exists(),
             "{} holds an unfinished server; remove the folder, then run the command again",
             home.folder().display()
         );

@@ -54,11 +54,11 @@ async fn init(options: Options) -> Result<()> {
         node: FIRST_NODE,
     };
     let key = first.write_server_certificate()?;
-    let slot = ServerSecrets {
+    let secrets = ServerSecrets {
         authority: Some(AuthorityKey::new(authority.key())),
         ..ServerSecrets::random()
     };
-    write_server_secrets(&home, &first.identity(), slot)?;
+    write_server_secrets(&home, &first.identity(), secrets)?;
 
     let settings = ServerSettings {
         profile: options.profile,

@@ -1,7 +1,7 @@
 //! Makes the folders of the metadata servers of `strongroom dev`, as `init` and `join` make those of other clusters.
 //!
 //! A folder is complete once it has `server.pem`. A folder of an earlier build lacks it, and is completed in the same
-//! way: its `slot` gets the authority's key, and its server a certificate that stays.
+//! way: its secrets file gets the authority's key, and its server a certificate that stays.
 
 use crate::dev::settings::ClusterSettings;
 use crate::files::{self, FileAccess};
@@ -24,7 +24,7 @@ pub(super) fn begun_marker(data: &Path) -> PathBuf {
     data.join("metadata.begun")
 }
 
-/// Returns the complete folder of each server. Keys are made before any log. So once there is a log, no `slot` may be
+/// Returns the complete folder of each server. Keys are made before any log. So once there is a log, no secrets file may be
 /// missing.
 pub(super) async fn prepare(
     data: &Path,
@@ -46,8 +46,8 @@ pub(super) async fn prepare(
         );
         if has_log {
             history = LogHistory::Exists;
-            let path = home.keys().slot;
-            ensure!(path.exists(), SecretsError::SlotMissing { path });
+            let path = home.keys().secrets;
+            ensure!(path.exists(), SecretsError::SecretsMissing { path });
         }
         homes.push((NodeId::new(index + 1), home));
     }
@@ -79,7 +79,7 @@ async fn complete(
                 ServerSecrets::open_or_join(&keys, provider, cluster, node, history, &first.rings)
             }
         };
-        let mut secrets = secrets.with_context(|| format!("opening {}", keys.slot.display()))?;
+        let mut secrets = secrets.with_context(|| format!("opening {}", keys.secrets.display()))?;
         if !home.certificate().exists() {
             secrets.authority = Some(AuthorityKey::new(authority.key()));
             secrets.reseal(&keys, provider, SecretsOwner { cluster, node })?;
@@ -95,7 +95,7 @@ async fn complete(
 /// The three servers of an earlier build shared `DIR/root.key`. Each needs its own file, since a destruction replaces it.
 fn inherit_root_key(data: &Path, home: &ServerFolder) -> Result<()> {
     let keys = home.keys();
-    if home.certificate().exists() || !keys.slot.exists() || keys.root.exists() {
+    if home.certificate().exists() || !keys.secrets.exists() || keys.root.exists() {
         return Ok(());
     }
     let shared = fs::read(data.join("root.key")).map(Zeroizing::new);

@@ -186,7 +186,7 @@ pub(crate) async fn change(
     let provider = seal::provider::default();
     finish_change(home, Patience::Command).await?;
     let old = open(home, Patience::Command).await?;
-    let owner = ServerSecrets::owner(&old.slot)?;
+    let owner = ServerSecrets::owner(&old.secrets)?;
     let secrets = ServerSecrets::open(&old, &*provider, owner.cluster, owner.node)?;
     let root = RootKey::random(VERSION);
     let new = home.keys().with_root(root.clone());
@@ -273,7 +273,7 @@ async fn key_at(
 /// Whether a root key opens the keys of a server.
 fn opens(home: &ServerFolder, root: RootKey) -> Result<bool> {
     let (files, provider) = (home.keys().with_root(root), seal::provider::default());
-    let owner = ServerSecrets::owner(&files.slot)?;
+    let owner = ServerSecrets::owner(&files.secrets)?;
     Ok(ServerSecrets::open(&files, &*provider, owner.cluster, owner.node).is_ok())
 }
 
@@ -313,7 +313,7 @@ mod tests {
     async fn opened(home: &ServerFolder) -> Result<ServerSecrets> {
         finish_change(home, Patience::Command).await?;
         let files = open(home, Patience::Command).await?;
-        let owner = ServerSecrets::owner(&files.slot)?;
+        let owner = ServerSecrets::owner(&files.secrets)?;
         let provider = seal::provider::default();
         Ok(ServerSecrets::open(
             &files,
@@ -400,7 +400,7 @@ mod tests {
             let chosen = chosen.map(|at: usize| made[at].clone());
             let root = shares.combine(&home, &chosen).unwrap();
             let files = home.keys().with_root(root);
-            let owner = ServerSecrets::owner(&files.slot).unwrap();
+            let owner = ServerSecrets::owner(&files.secrets).unwrap();
             let provider = seal::provider::default();
             let found = ServerSecrets::open(&files, &*provider, owner.cluster, owner.node).unwrap();
             assert_eq!(found.rings, secrets.rings);

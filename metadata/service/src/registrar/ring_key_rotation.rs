@@ -235,5 +235,5 @@ fn ring_key_in_use(config: &RegistrarConfig, row: &RingRow) -> RingKey {
     let rings = config.secrets.rings();
     let used = rings.iter().find(|ring| ring.version() == row.used);
     let used = used.or(rings.first());
-    used.expect("a slot holds a ring key").clone()
+    used.expect("a secrets file holds a ring key").clone()
 }

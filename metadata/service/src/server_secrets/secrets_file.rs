@@ -26,7 +26,7 @@ struct SecretsLocation {
 impl SecretsFile {
     /// For keys that were read from these files.
     pub fn new(
-        slot: &ServerSecrets,
+        secrets: &ServerSecrets,
         files: KeyFiles,
         provider: Arc<dyn Provider>,
         owner: SecretsOwner,
@@ -37,14 +37,14 @@ impl SecretsFile {
                 provider,
                 owner,
             }),
-            ..Self::in_memory(slot)
+            ..Self::in_memory(secrets)
         }
     }
 
     /// For keys without a file.
-    pub fn in_memory(slot: &ServerSecrets) -> Self {
+    pub fn in_memory(secrets: &ServerSecrets) -> Self {
         Self {
-            rings: Mutex::new(slot.rings.clone()),
+            rings: Mutex::new(secrets.rings.clone()),
             used: AtomicU32::new(FIRST),
             place: None,
         }
@@ -166,8 +166,11 @@ mod tests {
     /// there is only one key, no proof is required.
     #[test]
     fn the_ring_key_in_use_is_shown() {
-        let slot = ServerSecrets::random();
-        let (stays, removed) = (SecretsFile::in_memory(&slot), SecretsFile::in_memory(&slot));
+        let secrets = ServerSecrets::random();
+        let (stays, removed) = (
+            SecretsFile::in_memory(&secrets),
+            SecretsFile::in_memory(&secrets),
+        );
         let (one, other) = ([1; 32], [2; 32]);
         assert!(stays.membership_proof(&one).is_none() && stays.verifies_membership(&one, None));
         stays.add(&RingKey::random(2)).unwrap();

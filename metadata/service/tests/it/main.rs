@@ -42,7 +42,7 @@ mod raft_full;
 mod raft_members;
 mod raft_node;
 mod raft_partition;
-mod raft_slot;
+mod raft_secrets;
 mod raft_support;
 mod reclaim;
 mod recovery;

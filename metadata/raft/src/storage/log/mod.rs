@@ -102,7 +102,9 @@ pub enum LogOpenError {
         version: u32,
     },
     /// The storage key in this server's key file is not the log's key.
-    #[error("log file {file} does not open under the storage key in this server's slot")]
+    #[error(
+        "log file {file} does not open under the storage key in this server's secrets file `slot`"
+    )]
     DoesNotOpen {
         /// Its name.
         file: String,

@@ -34,17 +34,17 @@ fn open(folder: &Path, before: LogHistory) -> Result<ServerSecrets, SecretsError
 /// A key file that an earlier build has written under a fixed root key opens, and contains the expected keys. A new one
 /// is random, and its keys have to be copied to `STORAGE` and `RING`.
 #[test]
-fn an_old_slot_is_read() {
+fn an_old_secrets_file_is_read() {
     let folder = TempDir::new().unwrap();
-    let KeyFiles { root, slot, .. } = files(folder.path());
+    let KeyFiles { root, secrets, .. } = files(folder.path());
     fs::write(&root, [0x22; 32]).unwrap();
     fs::set_permissions(&root, fs::Permissions::from_mode(0o600)).unwrap();
     let golden = golden::written_once(env!("CARGO_MANIFEST_DIR"), "raft-slot.bin", || {
         open(folder.path(), LogHistory::Empty).unwrap();
-        fs::read(&slot).unwrap()
+        fs::read(&secrets).unwrap()
     });
-    fs::write(&slot, golden).unwrap();
-    fs::set_permissions(&slot, fs::Permissions::from_mode(0o600)).unwrap();
+    fs::write(&secrets, golden).unwrap();
+    fs::set_permissions(&secrets, fs::Permissions::from_mode(0o600)).unwrap();
     let found = open(folder.path(), LogHistory::Exists).unwrap();
     assert_eq!(found.storage.expose(), STORAGE);
     assert_eq!(found.ring().expose(), RING);
@@ -59,14 +59,14 @@ fn keys_are_made_once() {
     let found = open(folder.path(), LogHistory::Exists).unwrap();
     assert_eq!(made.storage, found.storage);
     assert_eq!(made.rings, found.rings);
-    let KeyFiles { root, slot, .. } = files(folder.path());
-    for file in [&root, &slot] {
+    let KeyFiles { root, secrets, .. } = files(folder.path());
+    for file in [&root, &secrets] {
         let mode = fs::metadata(file).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{}", file.display());
     }
     assert_eq!(fs::read(&root).unwrap().len(), 32);
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
-    let stored = fs::read(&slot).unwrap();
+    let stored = fs::read(&secrets).unwrap();
     for secret in [made.storage.expose(), made.ring().expose()] {
         assert!(!stored.windows(32).any(|window| window == secret));
     }
@@ -86,7 +86,7 @@ fn servers_share_ring_keys_and_nothing_else() {
     };
     let refused = join(LogHistory::Exists, &given.rings).unwrap_err();
     assert!(
-        matches!(refused, SecretsError::SlotMissing { .. }),
+        matches!(refused, SecretsError::SecretsMissing { .. }),
         "{refused}"
     );
     let joined = join(LogHistory::Empty, &given.rings).unwrap();
@@ -102,7 +102,7 @@ fn keys_are_never_made_over() {
     let folder = TempDir::new().unwrap();
     let missing = open(folder.path(), LogHistory::Exists).unwrap_err();
     assert!(
-        matches!(missing, SecretsError::SlotMissing { .. }),
+        matches!(missing, SecretsError::SecretsMissing { .. }),
         "{missing}"
     );
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
@@ -130,10 +130,10 @@ fn a_first_start_may_end_anywhere() {
 
 /// Another server's key file, another root key, any flipped bit, and files that others can read are refused.
 #[test]
-fn only_the_right_slot_opens() {
+fn only_the_right_secrets_file_opens() {
     let folder = TempDir::new().unwrap();
     open(folder.path(), LogHistory::Empty).unwrap();
-    let KeyFiles { root, slot, .. } = files(folder.path());
+    let KeyFiles { root, secrets, .. } = files(folder.path());
     let provider = seal::provider::default();
     for (cluster, node) in [(ClusterId::new([8; 16]), NODE), (CLUSTER, NodeId::new(4))] {
         let files = files(folder.path());
@@ -148,17 +148,17 @@ fn only_the_right_slot_opens() {
         assert!(matches!(error, SecretsError::Foreign { .. }), "{error}");
     }
 
-    let good = fs::read(&slot).unwrap();
+    let good = fs::read(&secrets).unwrap();
     for at in 0..good.len() {
         let mut bad = good.clone();
         bad[at] ^= 1;
-        fs::write(&slot, &bad).unwrap();
+        fs::write(&secrets, &bad).unwrap();
         assert!(
             open(folder.path(), LogHistory::Exists).is_err(),
             "byte {at}"
         );
     }
-    fs::write(&slot, &good).unwrap();
+    fs::write(&secrets, &good).unwrap();
 
     let key = fs::read(&root).unwrap();
     fs::write(&root, [0; 32]).unwrap();
@@ -180,7 +180,7 @@ fn only_the_right_slot_opens() {
 /// Another ring key is stored durably beside the others, which do not change. Two different keys with the same version
 /// are refused.
 #[test]
-fn a_slot_gets_further_ring_keys() {
+fn a_secrets_file_gets_further_ring_keys() {
     let folder = TempDir::new().unwrap();
     let made = open(folder.path(), LogHistory::Empty).unwrap();
     let owner = SecretsOwner {
