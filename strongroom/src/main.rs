@@ -8,7 +8,7 @@
 //! role/          one server as a process: metadata, storage, gateway; `dev` starts them, too
 //! backup/        backups of the metadata: their schedule, copies in S3, and the keys that open them
 //! admin/         what a server reports, and what an operator may do to its disks
-//! disks/         which disk is in which folder
+//! disk_folders/  which disk is in which folder
 //! certificates/  certificates on disk: read, renewed, reported to the cluster
 //! root_key/      where the root key of a metadata server comes from
 //! *.rs           small files, logs, signals, standard output, addresses, connections to metadata servers
@@ -33,7 +33,7 @@ mod connection_file;
 mod console;
 mod date;
 mod dev;
-mod disks;
+mod disk_folders;
 mod files;
 mod listen_address;
 mod logging;

@@ -1,7 +1,7 @@
 //! What an operator may do to the disks of a running cluster: replace one, check all, remove orphans, scrub.
 
 use crate::admin::disk_check::DiskCheck;
-use crate::disks::folders::{self, DiskFolders};
+use crate::disk_folders::folders::{self, DiskFolders};
 use anyhow::{Context, Result, bail};
 use client::{ScrubReport, StorageNodes};
 use futures::FutureExt;

@@ -6,8 +6,8 @@
 use crate::dev::metadata_servers::{ELECTION_TIMEOUT, MetadataServers, POLL_INTERVAL};
 use crate::dev::root_user::ensure_root_user;
 use crate::dev::settings::{ClusterSettings, DEV_NODE};
-use crate::disks::discovery::{StorageIdentity, admit_empty_folders};
-use crate::disks::folders;
+use crate::disk_folders::discovery::{StorageIdentity, admit_empty_folders};
+use crate::disk_folders::folders;
 use anyhow::{Context, Result};
 use metadata::{BootstrapError, Replica};
 use std::path::Path;

@@ -10,7 +10,7 @@ use crate::dev::certificates::{Issuer, gateway_names};
 use crate::dev::metadata_servers::{LocalCalls, MetadataServers};
 use crate::dev::options::Options;
 use crate::dev::settings::{ClusterSettings, DEV_NODE, FixedFlags};
-use crate::disks::folders::{self, DiskFolders};
+use crate::disk_folders::folders::{self, DiskFolders};
 use crate::files::{self, FolderLock};
 use crate::listen_address::connectable;
 use crate::role::event_targets::dev_webhooks;

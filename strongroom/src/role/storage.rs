@@ -18,9 +18,9 @@ use crate::admin::report::{
     DiskSources, HealthEndpoint, ReadyWhen, Report, cluster_profile, default_profile,
 };
 use crate::background_task::BackgroundTask;
-use crate::disks::discovery::{self, StorageIdentity};
-use crate::disks::folders::DiskFolders;
-use crate::disks::mounts;
+use crate::disk_folders::discovery::{self, StorageIdentity};
+use crate::disk_folders::folders::DiskFolders;
+use crate::disk_folders::mounts;
 use crate::listen_address::{listen_address, optional_listen_address};
 use crate::shutdown_signal::ShutdownSignal;
 use crate::stdout::{write_endpoints, write_line};

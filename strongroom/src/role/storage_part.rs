@@ -1,8 +1,8 @@
 //! The storage part of a process: its disks, their upkeep, and what an operator may do to them. It opens no socket.
 
 use crate::admin::disk_operations::DiskOperations;
-use crate::disks::discovery::StorageIdentity;
-use crate::disks::folders::DiskFolders;
+use crate::disk_folders::discovery::StorageIdentity;
+use crate::disk_folders::folders::DiskFolders;
 use anyhow::{Result, bail};
 use disk::EngineChoice;
 use gateway::ClusterSetup;

@@ -31,8 +31,8 @@ mod switch;
 pub use export::AuditSink;
 pub use reading::{TrailCheck, TrailReading};
 pub use selection::RecordSelection;
-pub(crate) use subject::{audit_kind, audit_rule};
 pub(crate) use state::CallAudit;
+pub(crate) use subject::{audit_kind, audit_rule};
 
 use crate::server::{MetadataServer, lock};
 use buckets::BucketFinder;

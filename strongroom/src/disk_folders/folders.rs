@@ -4,7 +4,7 @@
 //! server finds it out at each start ([`discovery`](super::discovery)). An empty folder never becomes a disk again
 //! under the old id: its disk is absent until an operator replaces it by a new one in the same place.
 
-use crate::disks::mounts;
+use crate::disk_folders::mounts;
 use crate::files::{self, FileAccess};
 use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};

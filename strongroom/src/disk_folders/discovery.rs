@@ -8,8 +8,8 @@
 //! An empty folder becomes a disk only when an operator asks for it (`--admit-disks`), or at the first start of
 //! `strongroom dev`.
 
-use crate::disks::folders::{DiskFolders, ensure_no_shards};
-use crate::disks::mounts;
+use crate::disk_folders::folders::{DiskFolders, ensure_no_shards};
+use crate::disk_folders::mounts;
 use crate::files;
 use anyhow::{Context, Result, bail};
 use disk::EngineChoice;
