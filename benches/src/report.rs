@@ -59,7 +59,6 @@ pub struct Sample {
     pub bytes: u64,
     /// Number of operations.
     pub operations: u64,
-    /// Duration.
     pub took: Duration,
     /// Processor time of the process.
     pub cpu: Duration,

@@ -60,9 +60,7 @@ pub struct Authority {
 
 /// A certificate and its key in PEM, for files.
 pub struct CertificateAndKey {
-    /// The certificate.
     pub certificate_pem: String,
-    /// Its key.
     pub key_pem: String,
 }
 
@@ -120,7 +118,6 @@ impl Authority {
         Zeroizing::new(self.issuer.key().serialize_der())
     }
 
-    /// The authority's certificate.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
@@ -311,7 +308,6 @@ pub fn requested_key(request: &[u8]) -> Result<Vec<u8>, AuthorityError> {
 
 /// A key and the request for its certificate, which the holder makes.
 pub struct CertificateRequest {
-    /// The key, in PEM.
     pub key_pem: Zeroizing<String>,
     /// The request for the authority.
     pub request: Vec<u8>,

@@ -95,9 +95,7 @@ impl fmt::Display for Role {
 /// The identity of a certificate's holder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Identity {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The role.
     pub role: Role,
     /// The server's id; `None` if the holder is no server.
     pub node: Option<NodeId>,
@@ -119,7 +117,6 @@ pub enum IdentityError {
 }
 
 impl Identity {
-    /// The identity of a server.
     pub fn server(cluster: ClusterId, role: Role, node: NodeId) -> Self {
         Self {
             cluster,

@@ -25,7 +25,6 @@ const PREFIX: &[u8] = b"Strongroom text\n";
 /// A signature, and the certificate of its signer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextSignature {
-    /// The certificate.
     pub certificate: CertificateDer<'static>,
     /// The signature, in ASN.1.
     pub signature: Vec<u8>,

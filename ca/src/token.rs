@@ -24,7 +24,6 @@ use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 const PREFIX: &str = "strongroom-join-1.";
 
-/// A token.
 pub struct JoinToken(TokenContents);
 
 #[derive(Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]

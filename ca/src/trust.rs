@@ -54,7 +54,6 @@ pub enum TrustStatus {
     Trusted,
     /// It is accepted, and has to be registered.
     Unregistered,
-    /// It is refused.
     Refused,
 }
 

@@ -17,9 +17,7 @@ pub struct NewBucket {
     pub tenant: TenantId,
     /// The id of the user who owns it.
     pub owner: String,
-    /// Its name.
     pub name: BucketName,
-    /// Its label.
     pub label: Label,
     /// The profile of its objects. `None`: the cluster's default.
     pub profile: Option<Profile>,

@@ -41,7 +41,6 @@ pub struct BudgetExhausted {
     pub wanted: usize,
 }
 
-/// The budget.
 #[derive(Debug)]
 pub struct BufferBudget {
     common: Lane,

@@ -72,7 +72,6 @@ pub enum KeyRefusal {
     /// The bucket can use no named key with that name.
     #[error("no such named key")]
     NoNamedKey,
-    /// The named key is disabled.
     #[error("the named key is disabled")]
     NamedKeyDisabled,
     /// The named key will be removed.
@@ -147,7 +146,6 @@ pub enum PutError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GetError {
-    /// No such bucket.
     #[error("no such bucket")]
     NoSuchBucket,
     /// No such object. In the middle of a body: the version was replaced, and its bytes were reclaimed.
@@ -208,7 +206,6 @@ pub enum GetError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DeleteError {
-    /// No such bucket.
     #[error("no such bucket")]
     NoSuchBucket,
     /// The condition requires a version, and there is none.
@@ -232,7 +229,6 @@ pub enum DeleteError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ListError {
-    /// No such bucket.
     #[error("no such bucket")]
     NoSuchBucket,
     /// Try again later.
@@ -247,7 +243,6 @@ pub enum ListError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BucketError {
-    /// No such bucket.
     #[error("no such bucket")]
     NoSuchBucket,
     /// The name is taken.

@@ -33,7 +33,6 @@ pub type SyncedWriteFuture = BoxFuture<'static, Result<Duration, SyncedWriteErro
 pub enum SyncedWriteError {
     /// A write, and no sync was made. If several fail, an error other than a full disk comes first.
     Write(io::Error),
-    /// The sync.
     Sync(io::Error),
 }
 
@@ -66,7 +65,6 @@ pub fn is_read_only(error: &io::Error) -> bool {
 pub struct FileEntry {
     /// The name, without a path.
     pub name: String,
-    /// The file's length.
     pub length: ByteCount,
 }
 
@@ -140,7 +138,6 @@ pub trait File: Send + Sync + 'static {
     /// Frees the space of a range, which then reads as zeros.
     fn punch_hole(&self, at: ByteOffset, length: ByteCount) -> IoFuture<()>;
 
-    /// The file's length.
     fn length(&self) -> IoFuture<ByteCount>;
 
     /// Bytes that the file takes on the disk. Holes take none; the file system may count its own metadata.

@@ -18,7 +18,6 @@ pub enum EngineChoice {
     Auto,
     /// io_uring or an error.
     Uring,
-    /// Threads.
     Threads,
 }
 

@@ -69,7 +69,6 @@ impl ErasureCoder {
         }
     }
 
-    /// The profile.
     pub fn profile(&self) -> Profile {
         self.profile
     }

@@ -15,7 +15,6 @@ use types::Profile;
 use types::block::{self, SEAL_OVERHEAD, SEALED_SEGMENT_BYTES, SEGMENT_BYTES};
 use types::size::{ByteCount, ByteOffset};
 
-/// The layout of one chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChunkLayout {
     profile: Profile,
@@ -57,7 +56,6 @@ impl ChunkLayout {
         Self::new(profile, self.segments, self.last_sealed - SEAL_OVERHEAD)
     }
 
-    /// The profile.
     pub fn profile(&self) -> Profile {
         self.profile
     }

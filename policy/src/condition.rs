@@ -21,7 +21,6 @@ use crate::lookup::{Key, Keys, Lookup};
 use crate::operand::Operands;
 use crate::value::Value;
 
-/// One condition.
 #[derive(Debug)]
 pub(crate) struct Condition {
     pub(crate) operator: Operator,

@@ -3,7 +3,6 @@
 /// `aws:userid` and `aws:PrincipalAccount` of a request without a signature.
 pub const ANONYMOUS: &str = "anonymous";
 
-/// A request.
 #[derive(Clone, Copy)]
 pub struct Request<'r> {
     /// Who makes it.
@@ -21,11 +20,9 @@ pub struct Request<'r> {
 pub enum Principal<'r> {
     /// Nobody knows: the request is not signed.
     Anonymous,
-    /// A user.
     User {
         /// The account that it belongs to, as ARNs name it.
         account: &'r str,
-        /// Its name.
         name: &'r str,
         /// Its canonical id.
         id: &'r str,

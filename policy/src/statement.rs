@@ -14,7 +14,6 @@ use crate::resource::{self, ResourceNames};
 use crate::text::Text;
 use std::collections::BTreeSet;
 
-/// One statement.
 #[derive(Debug)]
 pub(crate) struct Statement {
     pub(crate) effect: Effect,

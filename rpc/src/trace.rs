@@ -8,7 +8,6 @@ use std::sync::OnceLock;
 use tracing::Span;
 use tracing::field::Empty;
 
-/// The header.
 const HEADER: &str = "traceparent";
 
 /// How a span becomes a header, and the reverse.

@@ -103,7 +103,6 @@ pub struct AccessKeyContext<'a> {
     pub user: &'a str,
     /// The access key's id.
     pub key: &'a str,
-    /// Digest of the access key's label.
     pub label_digest: [u8; 32],
 }
 
@@ -112,7 +111,6 @@ pub struct AccessKeyContext<'a> {
 pub struct PolicyContext<'a> {
     /// The id of the user, group or tenant that the policy belongs to.
     pub holder: &'a str,
-    /// The policy's name.
     pub name: &'a str,
 }
 
@@ -150,7 +148,6 @@ pub struct AccountKey {
 }
 
 impl AccountKey {
-    /// Derives the key.
     pub fn derive(ring: &RingKey) -> Self {
         Self {
             header: ring.header(),

@@ -9,7 +9,6 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-/// Bytes of a commitment.
 pub(crate) const COMMITMENT_BYTES: usize = 32;
 
 /// The use of a derived value. The texts are part of the stored formats.

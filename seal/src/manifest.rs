@@ -24,13 +24,11 @@ use zeroize::Zeroizing;
 /// Limit of the parts in one manifest row.
 pub const MAX_ROW_PARTS: usize = 256;
 
-/// Bytes of a stored MAC.
 pub const STORED_MAC_BYTES: usize = SealedHeader::BYTES + 32;
 
 /// One part in a manifest row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ManifestPart {
-    /// The part's number.
     pub number: u32,
     /// The blob that contains its bytes.
     pub blob: BlobId,
@@ -43,11 +41,8 @@ pub struct ManifestPart {
 /// The content that a MAC protects.
 #[derive(Clone, Debug)]
 pub struct ManifestRow<'a> {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: &'a ObjectKey,
-    /// The version.
     pub version: VersionId,
     /// Where the row's first part begins in the object.
     pub first_offset: ByteOffset,
@@ -105,7 +100,6 @@ pub struct ManifestKey {
 }
 
 impl ManifestKey {
-    /// Derives the key.
     pub fn derive(kek: &Kek) -> Self {
         Self {
             header: SealedHeader {

@@ -92,11 +92,8 @@ impl RowKind {
 pub struct RowContext<'a> {
     /// The content of the value.
     pub kind: RowKind,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: &'a ObjectKey,
-    /// The version.
     pub version: VersionId,
 }
 
@@ -107,7 +104,6 @@ pub struct RowKey {
 }
 
 impl RowKey {
-    /// Derives the key.
     pub fn derive(kek: &Kek) -> Self {
         Self {
             header: kek.header(),
@@ -155,7 +151,6 @@ pub fn seal_row(
     seal(provider, key, &context.associated_data(), plain)
 }
 
-/// Seals the tags of a bucket.
 pub fn seal_bucket_tags(
     provider: &dyn Provider,
     key: &RowKey,

@@ -39,7 +39,6 @@ impl From<bool> for LastSegment {
 /// Identifies a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SegmentId {
-    /// The blob.
     pub blob: BlobId,
     /// Counted from the blob's first.
     pub index: u64,

@@ -67,9 +67,7 @@ pub struct ReferenceContext<'a> {
     pub blob: BlobId,
     /// Digest of the bucket's label.
     pub label_digest: [u8; 32],
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: &'a ObjectKey,
     /// The version that refers.
     pub version: VersionId,
@@ -84,7 +82,6 @@ pub struct ReferenceContext<'a> {
 pub struct IssueContext {
     /// The bucket of the upload.
     pub bucket: BucketId,
-    /// The blob.
     pub blob: BlobId,
     /// The gateway's session.
     pub session: SessionId,

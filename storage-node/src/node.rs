@@ -45,7 +45,6 @@ pub struct NodeConfig {
     pub cluster: ClusterId,
     /// The id of this server.
     pub node: NodeId,
-    /// Folders of the disks.
     pub disks: Vec<DiskFolder>,
     /// The engine that performs I/O.
     pub engine: EngineChoice,
@@ -55,10 +54,8 @@ pub struct NodeConfig {
     pub watch: WatchConfig,
 }
 
-/// The folder of one disk.
 #[derive(Clone, Debug)]
 pub struct DiskFolder {
-    /// The folder.
     pub folder: PathBuf,
     /// The disk that should be there, so that its absence can be reported. Disks are identified by their
     /// stamps, so swapped disks are served all the same. If a disk is expected here, one that is expected

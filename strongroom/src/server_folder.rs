@@ -28,7 +28,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use types::wire::admin::ServerRole;
 
-/// The folder of one server.
 #[derive(Clone)]
 pub(crate) struct ServerFolder {
     top: PathBuf,

@@ -204,7 +204,6 @@ async fn presigned_uploads_cannot_be_widened(reach: Reach) {
         .unwrap();
 }
 
-/// Every answer has its own request id.
 async fn every_answer_has_its_own_request_id(reach: Reach) {
     let (client, bucket) = reach.with_bucket().await;
     let mut ids = BTreeSet::new();

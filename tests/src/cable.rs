@@ -45,7 +45,6 @@ impl Cable {
         Ok(address)
     }
 
-    /// Cuts the cable.
     pub fn cut(&self) {
         *self.0.lock() = true;
     }

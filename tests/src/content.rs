@@ -25,7 +25,6 @@ impl Content {
         self.range(0..self.length)
     }
 
-    /// A range of the content.
     pub fn range(&self, range: Range<u64>) -> Vec<u8> {
         assert!(
             range.start <= range.end && range.end <= self.length,

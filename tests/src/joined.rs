@@ -33,9 +33,7 @@ pub struct Joined {
     first: PathBuf,
     /// The metadata servers with their ids.
     pub metadata: Vec<(u64, Server)>,
-    /// The storage servers.
     pub storage: Vec<Server>,
-    /// The gateway.
     pub gateway: Server,
     /// The environment of the metadata servers.
     machines: Machines,

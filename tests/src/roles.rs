@@ -187,9 +187,7 @@ pub struct Processes {
     pub cables: Vec<Cable>,
     /// The process of all metadata servers.
     pub metadata: Server,
-    /// The storage servers.
     pub storage: Vec<Server>,
-    /// The gateway.
     pub gateway: Server,
 }
 

@@ -39,15 +39,11 @@ pub struct Attributes {
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContentHeaders {
-    /// Cache-Control.
     pub cache_control: Option<String>,
-    /// Content-Disposition.
     pub disposition: Option<String>,
     /// Content-Encoding, without `aws-chunked`.
     pub encoding: Option<String>,
-    /// Content-Language.
     pub language: Option<String>,
-    /// Content-Type.
     pub media_type: Option<String>,
     /// Expires, as text.
     pub expires: Option<String>,
@@ -58,7 +54,6 @@ pub struct ContentHeaders {
 /// One checksum of an object or a part.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checksum {
-    /// The algorithm.
     pub algorithm: ChecksumAlgorithm,
     /// What it was computed over.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
@@ -95,7 +90,6 @@ pub enum ChecksumAlgorithm {
     Sha256,
     /// SHA-512.
     Sha512,
-    /// MD5.
     Md5,
     /// XXH64.
     XxHash64,

@@ -30,7 +30,6 @@ pub const FRAMED_BLOCK_BYTES: usize = SEALED_SEGMENT_BYTES + CHECKSUM_BYTES;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("shard {key}: block {block} fails its checksum")]
 pub struct CorruptBlock {
-    /// The shard.
     pub key: ShardKey,
     /// The block, counted from the shard's first.
     pub block: u32,

@@ -73,7 +73,6 @@ impl ObjectEncryption {
 }
 
 impl NamedKeyUse {
-    /// The name of the key.
     pub fn name(&self) -> Option<&str> {
         key_name(&self.key)
     }

@@ -22,7 +22,6 @@ pub enum HostAddress {
     Name {
         /// The name, in lower case.
         name: String,
-        /// The port.
         port: u16,
     },
 }
@@ -40,7 +39,6 @@ pub enum HostAddressError {
 }
 
 impl HostAddress {
-    /// The port.
     pub fn port(&self) -> u16 {
         match self {
             Self::Ip(address) => address.port(),

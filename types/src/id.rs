@@ -48,7 +48,6 @@ pub enum IdError {
     /// It is hexadecimal with a hyphen, as earlier builds showed ids. Read as decimal, it would name something else.
     #[error("{text} is in hexadecimal, as earlier versions showed it; that is {name} now")]
     Hexadecimal {
-        /// The text.
         text: String,
         /// The present name of that id.
         name: String,
@@ -185,7 +184,6 @@ impl ChunkId {
 /// A request of one session. The gateway numbers them from 1, and each takes effect at most once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId {
-    /// The session.
     pub session: SessionId,
     /// The number of the request within the session.
     pub sequence: u64,

@@ -56,7 +56,6 @@ pub struct LabelEntry {
     pub kind: LabelKind,
     /// Its number in labels. Levels go up to 65535.
     pub number: u32,
-    /// Its name.
     pub name: String,
     /// A shorter name. Compartments and nations are shown by it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -22,7 +22,6 @@ pub const CHUNKS_PER_RUN: u32 = 64;
 pub struct ChunkRun {
     /// The group that holds all of them.
     pub group: GroupId,
-    /// Id of the first chunk.
     pub first_chunk: ChunkId,
     /// The number of chunks.
     pub chunks: u32,
@@ -60,7 +59,6 @@ pub enum BlobLocation {
     },
     /// In chunks on disks.
     Runs {
-        /// The profile of the blob.
         profile: Profile,
         /// Sorted by `first_index`, without gaps. A lookup returns only the runs of the requested range.
         runs: Vec<ChunkRun>,
@@ -72,11 +70,9 @@ pub enum BlobLocation {
 pub struct LocatedExtent {
     /// Where in the object it begins.
     pub object_offset: ByteOffset,
-    /// The blob.
     pub blob: BlobId,
     /// Where in the blob it begins.
     pub blob_offset: ByteOffset,
-    /// Its length.
     pub length: ByteCount,
     /// The length of the whole blob, which determines its last segment.
     pub blob_length: ByteCount,

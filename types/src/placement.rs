@@ -36,7 +36,6 @@ pub enum GroupState {
 /// The disk in a slot, and since which epoch it is there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct GroupMember {
-    /// The disk.
     pub disk: DiskId,
     /// The epoch in which it took over the slot. It refuses deletes that were decided before.
     pub joined: Epoch,
@@ -45,7 +44,6 @@ pub struct GroupMember {
 /// A slot that is moving to another disk. That disk takes it over when it has a verified copy of all its shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SlotMove {
-    /// The slot.
     pub slot: Slot,
     /// The new disk.
     pub to: DiskId,
@@ -54,11 +52,9 @@ pub struct SlotMove {
 /// A placement group: k + m slots on different disks, as few on one server as possible.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
-    /// Its id.
     pub id: GroupId,
     /// The profile of its chunks.
     pub profile: Profile,
-    /// Its epoch.
     pub epoch: Epoch,
     /// Whether it takes new runs.
     pub admission: GroupState,
@@ -95,7 +91,6 @@ pub struct Disk {
     pub id: DiskId,
     /// The server that it is in.
     pub node: NodeId,
-    /// Its class.
     pub class: DiskClass,
 }
 

@@ -105,7 +105,6 @@ impl Profile {
         raw.try_into()
     }
 
-    /// The code.
     pub fn code(self) -> ErasureCode {
         self.code
     }

@@ -16,11 +16,9 @@ pub struct ShardDigest(#[serde(with = "serde_bytes")] pub [u8; 32]);
 /// outvote a disk with wrong data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkDescription {
-    /// The blob.
     pub blob: BlobId,
     /// Index in the blob of the chunk's first segment.
     pub first_segment: u64,
-    /// Its profile.
     pub profile: Profile,
     /// The encrypted length of each of the k data shards, without block checksums. 0 for an empty shard.
     pub data_lengths: Vec<u32>,

@@ -9,7 +9,6 @@ use std::fmt;
 pub struct ShardKey {
     /// The placement group. The disk in its slot `index` has the shard.
     pub group: GroupId,
-    /// The chunk.
     pub chunk: ChunkId,
     /// 0..k are data shards, k..k+m parity.
     pub index: u8,

@@ -181,7 +181,6 @@ fn tee(from: impl Read, mut to: impl Write) -> Counts {
     counts
 }
 
-/// Prints a command.
 pub(crate) fn print_command(command: &Command) {
     eprintln!("\n$ {}", command_line(command));
 }

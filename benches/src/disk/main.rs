@@ -33,7 +33,6 @@ use strongroom_benches::report::Report;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// The options.
 pub(crate) struct Options {
     /// Folder for the disks. Its content is removed.
     folder: PathBuf,

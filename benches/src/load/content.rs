@@ -34,7 +34,6 @@ pub(crate) struct Object {
 }
 
 impl Object {
-    /// The object's key.
     pub(crate) fn key(self) -> String {
         format!("{}-{}", self.length, self.seed)
     }

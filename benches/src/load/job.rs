@@ -16,7 +16,6 @@ pub(crate) struct Job {
     pub(crate) secret_key: String,
     /// The server's process, if it runs on this machine.
     pub(crate) process: Option<u32>,
-    /// The bucket.
     pub(crate) bucket: String,
     /// Number of connections, each with its own thread.
     pub(crate) clients: usize,

@@ -50,7 +50,6 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 /// The number of names with which larger buckets are compared.
 pub(crate) const FEW: u64 = 100_000;
 
-/// The options.
 pub(crate) struct Options {
     /// Folder for the stores. An existing store with the same number of names is used again.
     folder: PathBuf,

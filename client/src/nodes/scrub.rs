@@ -20,7 +20,6 @@ pub struct ScrubReport {
 /// A server that did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnresponsiveNode {
-    /// Its id.
     pub node: NodeId,
     /// Its disks. Nothing is known about their scrub.
     pub disks: Vec<DiskId>,

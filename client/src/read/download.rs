@@ -70,7 +70,6 @@ pub struct ObjectHead {
     pub version: VersionId,
     /// The name of the version in S3. `None`: the bucket is unversioned.
     pub name: Option<ObjectVersion>,
-    /// Length of the object.
     pub length: ByteCount,
     /// When it was committed.
     pub modified: WallTime,
@@ -84,7 +83,6 @@ pub struct ObjectHead {
     pub parts: u32,
     /// The number of its tags.
     pub tags: u32,
-    /// Its lock.
     pub lock: ObjectLock,
 }
 

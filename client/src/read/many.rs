@@ -37,9 +37,7 @@ use types::{ObjectKey, VersionId};
 /// A range to look up.
 #[derive(Clone, Debug)]
 pub struct WantedRange<'b> {
-    /// The bucket.
     pub bucket: &'b Bucket,
-    /// The key of the object.
     pub key: ObjectKey,
     /// A version of it, or the current one.
     pub version: Option<ObjectVersion>,
@@ -49,7 +47,6 @@ pub struct WantedRange<'b> {
 
 /// A range that was looked up, and not read.
 pub struct LocatedRange {
-    /// The version.
     pub version: VersionId,
     /// The ETag of the object.
     pub etag: String,

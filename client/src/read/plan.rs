@@ -22,7 +22,6 @@ pub(crate) struct ShardRead {
     pub(crate) chunk: u64,
     /// The data shard.
     pub(crate) shard: usize,
-    /// The first block of it.
     pub(crate) first_block: usize,
     /// How many blocks. At least one.
     pub(crate) blocks: usize,

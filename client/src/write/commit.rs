@@ -34,7 +34,6 @@ pub(crate) struct UncommittedBlob<'a> {
 /// A committed object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredObject {
-    /// Its version.
     pub version: VersionId,
     /// When it was committed.
     pub modified: WallTime,

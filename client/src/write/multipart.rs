@@ -19,7 +19,6 @@ use types::{Attributes, ObjectKey, VersionId};
 pub struct NewMultipartUpload<'a> {
     /// The bucket of the object.
     pub bucket: &'a Bucket,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The user who begins the upload.
     pub owner: String,
@@ -29,7 +28,6 @@ pub struct NewMultipartUpload<'a> {
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
     /// The object's tags.
     pub tags: Tags,
-    /// The object's lock.
     pub lock: ObjectLock,
 }
 

@@ -42,7 +42,6 @@ const MAX_CONNECTIONS: usize = 256;
 pub struct DrainSignal(Arc<AtomicBool>);
 
 impl DrainSignal {
-    /// Begins to drain.
     pub fn begin(&self) {
         self.0.store(true, Ordering::Relaxed);
     }

@@ -41,7 +41,6 @@ pub struct PolicyCheck {
     pub upgraded: bool,
 }
 
-/// A finding in one policy.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct PolicyFinding {
     /// Such as `bucket corpus`, or `user alice, policy read`.

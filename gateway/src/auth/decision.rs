@@ -45,7 +45,6 @@ pub(crate) enum Clearance {
 pub(crate) enum AclGrant {
     /// The list was not looked at yet.
     Unknown,
-    /// Nothing.
     Nothing,
     /// The permission, as one of many: the list grants it to everybody, or to all signed requests.
     ToEverybody,

@@ -112,7 +112,6 @@ impl DeclaredChecksum {
         Ok(declared)
     }
 
-    /// The declared algorithm.
     pub(crate) fn declared_algorithm(&self) -> Option<ChecksumAlgorithm> {
         match self {
             Self::Nothing => None,

@@ -51,7 +51,6 @@ struct QueueState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueuedFile {
     number: u64,
-    /// The events in it.
     pub(super) events: usize,
 }
 

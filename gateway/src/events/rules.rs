@@ -11,7 +11,6 @@ const MAX_FILTER_BYTES: usize = 1024;
 /// The notifications of a bucket.
 pub(crate) struct NotificationRules(Vec<NotificationRule>);
 
-/// One notification.
 pub(crate) struct NotificationRule {
     /// Its id, which is in its events.
     pub(super) id: String,

@@ -10,7 +10,6 @@ pub(super) type TlsConfigReceiver = watch::Receiver<Arc<rustls::ServerConfig>>;
 
 /// An address served over TLS.
 pub struct TlsEndpoint {
-    /// The address.
     pub address: SocketAddr,
     /// The server's certificate, and which clients may connect. A connection keeps the configuration that it began
     /// with. Each configuration has its own sessions, so no session is resumed under another certificate.

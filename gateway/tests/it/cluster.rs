@@ -123,7 +123,6 @@ impl World {
 }
 
 impl World {
-    /// The id of a user.
     pub(crate) async fn user_id(&self, name: &str) -> String {
         let users = self.service.users().await.expect("listed");
         let found = users.into_iter().find(|user| user.name == name);

@@ -63,7 +63,6 @@ pub enum BackupError {
     /// A folder or file cannot be used.
     #[error("using {}", path.display())]
     Io {
-        /// Its path.
         path: PathBuf,
         /// What went wrong.
         #[source]

@@ -31,7 +31,6 @@ pub struct NodeConfig {
     /// Seed for the randomness of elections. `None`: the system's randomness. With a seed, blocking work runs on the
     /// calling thread.
     pub seed: Option<u64>,
-    /// Its wall clock.
     pub wall_clock: WallClock,
 }
 

@@ -256,7 +256,6 @@ trait PeerQueries {
     async fn level(&self, limit: Duration) -> Option<u32>;
 }
 
-/// A link to one peer.
 pub(crate) enum PeerLink {
     Process(InProcessLink),
     Wire(WireLink),

@@ -55,11 +55,9 @@ pub struct InitializeError(String);
 /// The state of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// Its id.
     pub node: NodeId,
     /// The leader, as far as it knows.
     pub leader: Option<NodeId>,
-    /// The term.
     pub term: u64,
     /// The last entry in its log.
     pub last: Option<u64>,
@@ -394,7 +392,6 @@ impl RaftNode {
         Box::pin(async move { self.peers.wall_is_confirmed().await })
     }
 
-    /// Its id.
     pub fn id(&self) -> NodeId {
         NodeId::new(self.id)
     }

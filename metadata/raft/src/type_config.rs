@@ -64,7 +64,6 @@ pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, openraft::B
 pub struct LogPosition {
     /// The leader's term.
     pub term: u64,
-    /// The leader.
     pub leader: u64,
     /// Its index in the log, from 0.
     pub index: u64,
@@ -174,7 +173,6 @@ pub(crate) struct AppliedMark {
     pub(crate) applied: Option<LogPosition>,
     /// The entry that set its membership.
     servers_at: Option<LogPosition>,
-    /// The membership.
     servers: StoredMembers,
 }
 
@@ -211,7 +209,6 @@ impl AppliedMark {
 pub(crate) enum StoredPayload {
     /// Empty: a new leader's first entry.
     Blank,
-    /// An encoded proposal.
     Proposal(EncodedProposal),
     /// A change of membership.
     Servers(StoredMembers),

@@ -16,7 +16,6 @@ use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 pub struct ClusterKeys {
     /// Ring keys, by version.
     pub rings: Vec<RingKey>,
-    /// The key of the cluster's authority.
     pub authority: AuthorityKey,
     /// The certificate of the authority, in PEM.
     pub ca: String,

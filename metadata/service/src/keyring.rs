@@ -38,10 +38,7 @@ pub use reseal::Resealer;
 pub enum KeyError {
     /// This server does not have the ring key of that version.
     #[error("ring key {version} is not held by this server")]
-    NoRingKey {
-        /// The version.
-        version: u32,
-    },
+    NoRingKey { version: u32 },
     /// It does not open. It is damaged, moved or forged, or its key was destroyed.
     #[error("it does not open")]
     Refused,

@@ -57,7 +57,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct RegistrarConfig {
     /// Signs certificates.
     pub authority: Authority,
-    /// The cluster's id.
     pub cluster: ClusterId,
     /// The cluster's keys.
     pub secrets: SecretsFile,

@@ -95,7 +95,6 @@ pub enum SecretsError {
     /// The key file belongs to another server.
     #[error("the secrets file `slot` belongs to {node} of cluster {cluster}")]
     Foreign {
-        /// Its cluster.
         cluster: ClusterId,
         /// Its server.
         node: NodeId,
@@ -120,7 +119,6 @@ pub enum LogHistory {
 /// The paths of a server's key files.
 #[derive(Clone, Debug)]
 pub struct KeyFiles {
-    /// The root key.
     pub root: PathBuf,
     /// The secrets file. It is called `slot` on the disk.
     pub secrets: PathBuf,
@@ -169,7 +167,6 @@ impl KeyFiles {
 /// The owner of a key file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SecretsOwner {
-    /// The cluster.
     pub cluster: ClusterId,
     /// The server.
     pub node: NodeId,

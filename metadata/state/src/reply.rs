@@ -49,26 +49,20 @@ pub enum Reply {
         /// How many.
         count: u32,
     },
-    /// A session.
     Session(Session),
-    /// A lease.
     Lease(WriteLease),
-    /// A bucket.
     Bucket(Bucket),
     /// When the version became visible.
     Committed {
         /// The proposer's wall clock.
         modified: WallTime,
     },
-    /// A user.
     User(User),
-    /// An access key.
     Key(AccessKeyInfo),
     /// A token's number.
     Token(u64),
     /// A server has joined.
     Enrolled {
-        /// Its id.
         node: NodeId,
         /// What it is for.
         role: ServerRole,
@@ -155,7 +149,6 @@ pub enum Refusal {
     /// Another request had this number.
     #[error("the request's number was used for another request")]
     NumberUsed,
-    /// No such bucket.
     #[error("no such bucket")]
     NoSuchBucket,
     /// The name is taken.
@@ -198,7 +191,6 @@ pub enum Refusal {
         /// The group's epoch.
         current: Epoch,
     },
-    /// The wrap has expired.
     #[error("the data key's wrap has expired")]
     WrapExpired,
     /// The bucket's key of that version is retired or unknown.
@@ -220,7 +212,6 @@ pub enum Refusal {
     /// may propose the same request again.
     #[error("the object's current version is not the expected one")]
     HeadMoved,
-    /// No such object.
     #[error("no such object")]
     NoSuchObject,
     /// No such upload: it never existed, or was completed or aborted.
@@ -245,7 +236,6 @@ pub enum Refusal {
     /// The user name is taken.
     #[error("the user exists")]
     UserExists,
-    /// No such user.
     #[error("no such user")]
     NoSuchUser,
     /// The user has access keys.
@@ -260,7 +250,6 @@ pub enum Refusal {
     /// The name of the named key is in use, or was once.
     #[error("the named key exists, or a removed one had its name")]
     NamedKeyExists,
-    /// No such named key.
     #[error("no such named key")]
     NoSuchNamedKey,
     /// The waiting period of the named key is not over, or its removal was cancelled.

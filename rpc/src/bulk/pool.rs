@@ -66,7 +66,6 @@ pub struct ConnectionPool {
     idle: Mutex<Vec<(Connection, Instant)>>,
 }
 
-/// A request.
 #[derive(Clone, Debug)]
 pub struct BulkRequest {
     /// The HTTP method.

@@ -51,7 +51,6 @@ struct Connection {
     requests: SendRequest<Body>,
     /// The bytes that only its two ends know.
     binding: [u8; 32],
-    /// The certificate of the server.
     server: Arc<PeerCertificate>,
 }
 

@@ -55,7 +55,6 @@ pub enum AdmitError {
     /// The folder could not be created or opened.
     #[error("opening {folder}: {why}")]
     Folder {
-        /// The folder.
         folder: PathBuf,
         /// The reason.
         why: String,
@@ -63,7 +62,6 @@ pub enum AdmitError {
     /// The folder is not empty, or its device failed.
     #[error("{folder}: {source}")]
     Stamp {
-        /// The folder.
         folder: PathBuf,
         /// The reason.
         source: FormatError,

@@ -64,9 +64,7 @@ impl FooterEntry {
 /// What an entry is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
-    /// A shard.
     Shard {
-        /// Its key.
         key: ShardKey,
         /// The epoch in the record's header.
         epoch: Epoch,

@@ -40,10 +40,8 @@ const PLAIN: u8 = 0;
 /// … or inverted.
 const INVERTED: u8 = 0xff;
 
-/// Header of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordHeader {
-    /// The shard's key.
     pub key: ShardKey,
     /// The group's epoch according to the writer.
     pub epoch: Epoch,

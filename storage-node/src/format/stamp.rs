@@ -33,7 +33,6 @@ pub struct Stamp {
     pub cluster: ClusterId,
     /// The server to which it was admitted.
     pub node: NodeId,
-    /// The disk's id.
     pub disk: DiskId,
 }
 
@@ -53,7 +52,6 @@ pub enum FolderContent {
 /// Why bytes are not a valid stamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StampError {
-    /// The stamp is damaged.
     #[error("the stamp is damaged")]
     Damaged,
     /// A later build wrote the stamp.

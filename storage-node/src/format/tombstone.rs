@@ -29,11 +29,9 @@ const CHECKSUM_AT: usize = BLOCK - 2 * CHECKSUM_BYTES;
 /// A range of chunk ids in one slot. All their shards are dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tombstone {
-    /// The group.
     pub group: GroupId,
     /// The slot, which is the index of its shards.
     pub index: u8,
-    /// The first chunk.
     pub first: ChunkId,
     /// The last chunk, which is included.
     pub last: ChunkId,

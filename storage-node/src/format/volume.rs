@@ -31,7 +31,6 @@ impl VolumeId {
         )
     }
 
-    /// Name of the volume's file.
     pub fn file_name(self) -> String {
         format!("volume-{:08x}", self.0)
     }

@@ -75,7 +75,6 @@ pub enum ServeError {
     /// The address cannot be used.
     #[error("listening for shards on {address}")]
     Listen {
-        /// The address.
         address: SocketAddr,
         /// The reason.
         #[source]

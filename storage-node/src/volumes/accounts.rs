@@ -26,7 +26,6 @@ const COMPACTION_GAIN_WITHOUT_HOLES: u64 = 2;
 /// A range of a volume.
 pub(crate) type ByteRange = (ByteOffset, ByteCount);
 
-/// Account of one volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeAccount {
     /// Number of live shards.

@@ -16,7 +16,6 @@ use types::{ByteCount, ByteOffset};
 pub enum Damage {
     /// There is no valid record here, but a valid one follows.
     Record {
-        /// The volume.
         volume: VolumeId,
         /// Start of the gap.
         at: ByteOffset,

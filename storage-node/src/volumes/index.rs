@@ -20,10 +20,8 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use types::{ByteCount, ByteOffset, ChunkId, GroupId, ShardKey, block};
 
-/// Location of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordLocation {
-    /// The volume.
     pub volume: VolumeId,
     /// Position in the volume, in units of 4 KiB.
     block: u32,

@@ -79,11 +79,9 @@ pub enum Action {
     Append(Batch),
     /// Write the footer at `at`, truncate the file after it, and sync. No volume is open then.
     Seal {
-        /// The volume.
         volume: VolumeId,
         /// Position of the footer: after the last record.
         at: ByteOffset,
-        /// The footer.
         footer: Buffer,
     },
     /// Create a volume, and make its name durable.
@@ -99,7 +97,6 @@ pub struct Batch {
     pub decisions: Vec<RequestDecision>,
     /// The open volume, if anything is written.
     pub volume: Option<VolumeId>,
-    /// Shards to write.
     pub writes: Vec<ShardWrite>,
     /// Tombstones to write after the shards, with their positions. No key is in both.
     pub tombstones: Vec<(ByteOffset, TombstoneRecord)>,
@@ -118,7 +115,6 @@ pub enum RequestDecision {
     Delete(usize),
     /// None of the shards to delete exists. Or the shard to move is no longer there.
     Gone,
-    /// It is refused.
     Refuse(PutError),
 }
 
@@ -129,7 +125,6 @@ pub struct ShardWrite {
     pub request: usize,
     /// Position of the record.
     pub at: ByteOffset,
-    /// Header of the record.
     pub header: RecordHeader,
 }
 
@@ -149,10 +144,8 @@ pub struct DeletedShards {
     pub bytes: ByteCount,
 }
 
-/// The open volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenVolume {
-    /// Its id.
     pub volume: VolumeId,
     /// What its records say. All of them are durable.
     pub entries: Vec<FooterEntry>,

@@ -115,7 +115,6 @@ impl ClusterMetrics {
         writeln!(self.0, "{line}").expect("writing to a string cannot fail");
     }
 
-    /// The text.
     pub(crate) fn into_text(self) -> String {
         self.0
     }

@@ -32,7 +32,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// and renewed with a third of that left.
 const EXPIRY_WARNING_SECONDS: i64 = 10 * 24 * 3600;
 
-/// The files of the certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CertificateFiles {
     /// The chain in PEM, the server's certificate first.

@@ -92,7 +92,6 @@ impl DiskFolders {
         self.lock().iter().filter(is_in_use).map(folder).collect()
     }
 
-    /// The folder of a disk.
     pub(crate) fn folder_of(&self, disk: DiskId) -> Option<PathBuf> {
         let folders = self.lock();
         let found = folders.iter().find(|(_, there)| *there == disk);

@@ -20,7 +20,6 @@ use types::Label;
 
 const MAX_NAME_BYTES: usize = 64;
 
-/// The keys of one webhook.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct WebhookKeys {

@@ -8,7 +8,6 @@ const FOLDERS: u64 = 4;
 /// Disks with their own file systems, which may be full or stalled.
 pub(super) const MOUNTED: [u8; 2] = [4, 5];
 
-/// A fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fault {
     /// `kill -9`, then a start.

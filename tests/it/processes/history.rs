@@ -109,7 +109,6 @@ pub(super) struct Worker {
     shared: Arc<Shared>,
     prefix: String,
     dice: Dice,
-    /// Whether it only reads.
     only_reads: bool,
     /// The last known value of each key, for conditions.
     last: BTreeMap<u64, Option<u64>>,

@@ -7,7 +7,6 @@ const SOON: Duration = Duration::from_secs(60);
 /// Changes of a clock, in seconds: to 2040, and back by a week.
 const JUMPS: [i64; 2] = [14 * 365 * 24 * 3600, -7 * 24 * 3600];
 
-/// A fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fault {
     /// `kill -9` of the leader.

@@ -5,10 +5,6 @@ use std::fmt;
 use crate::world::{Epoch, Index};
 
 /// One step of one actor. The fields are indices into the arrays of the world.
-#[expect(
-    missing_docs,
-    reason = "Display says what each variant and field means"
-)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Issue {
@@ -202,7 +198,6 @@ impl fmt::Display for Action {
 }
 
 /// What a step did.
-#[expect(missing_docs, reason = "the names are the meaning")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Event {
     LeaseIssued,

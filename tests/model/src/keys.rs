@@ -88,10 +88,6 @@ pub struct Keys {
 }
 
 /// One step. The last version is never retired, so every run ends.
-#[expect(
-    missing_docs,
-    reason = "Display says what each variant and field means"
-)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Issue { blob: u8 },
@@ -122,7 +118,6 @@ impl fmt::Display for Action {
 }
 
 /// What a step did.
-#[expect(missing_docs, reason = "the names are the meaning")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Event {
     Issued,

@@ -9,7 +9,6 @@ use crate::world::{CHUNKS, GROUPS, Index, Record, SLOTS};
 /// An upload of a scene.
 #[derive(Clone, Copy, Debug)]
 pub struct Planned {
-    /// The gateway.
     pub gateway: Index,
     /// The lease in its commit.
     pub lease: Index,
@@ -34,7 +33,6 @@ pub struct Scene {
     pub members: [[Index; SLOTS]; GROUPS],
     /// The group of each chunk id.
     pub group_of: [Index; CHUNKS],
-    /// The uploads.
     pub uploads: &'static [Planned],
     /// Slots that may move.
     pub movable: &'static [(Index, Index)],

@@ -53,7 +53,6 @@ pub enum Lease {
     Unissued,
     /// Issued to its gateway.
     Live,
-    /// Expired.
     Expired,
 }
 
@@ -116,7 +115,6 @@ pub struct Group {
 /// The state of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Disk {
-    /// Records by chunk and slot.
     pub records: [[Record; SLOTS]; CHUNKS],
     /// For each group and slot, the epoch in which this disk last joined it. 0 means never.
     pub joined: [[Epoch; SLOTS]; GROUPS],
@@ -127,9 +125,7 @@ pub struct Disk {
 /// The current move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Move {
-    /// The group.
     pub group: Index,
-    /// The slot.
     pub slot: Index,
     /// Its disk when the move began.
     pub source: Index,
@@ -152,9 +148,7 @@ pub struct Move {
 /// A swap in the log that is not applied yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Swap {
-    /// The group.
     pub group: Index,
-    /// The slot.
     pub slot: Index,
     /// The new disk.
     pub target: Index,
@@ -190,7 +184,6 @@ pub enum Sweep {
     Idle,
     /// A disk has reported its inventory.
     Inventoried {
-        /// The disk.
         disk: Index,
         /// Its slots, for each chunk.
         held: [Bits; CHUNKS],
@@ -199,7 +192,6 @@ pub enum Sweep {
     },
     /// A disk has decided itself which shards are orphans, and deletes them next.
     Judged {
-        /// The disk.
         disk: Index,
         /// The slots that it will delete, for each chunk.
         doomed: [Bits; CHUNKS],

@@ -21,9 +21,7 @@ use std::fmt;
 /// An operation on a register. All times are from one clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The register.
     pub register: u64,
-    /// What the operation did.
     pub did: Did,
     /// Time of the call.
     pub called: u64,
@@ -44,15 +42,9 @@ pub enum Did {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Violation {
     /// A value was read that was never written, or only later.
-    FromNowhere {
-        /// The register.
-        register: u64,
-        /// The value.
-        value: u64,
-    },
+    FromNowhere { register: u64, value: u64 },
     /// Two values alternated: a read was stale, or a write was lost.
     Stale {
-        /// The register.
         register: u64,
         /// One value. `None` if nothing was written yet.
         one: Option<u64>,

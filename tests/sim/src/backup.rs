@@ -12,7 +12,6 @@ use seal::StorageKey;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A backup.
 pub(crate) struct Backup {
     about: BackupDescription,
     disk: Arc<dyn DiskIo>,

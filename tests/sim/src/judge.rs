@@ -46,7 +46,6 @@ pub struct Listed {
 /// An operation with its times.
 #[derive(Clone, Debug)]
 pub struct Operation {
-    /// What the operation did.
     pub did: Did,
     /// Time of the call.
     pub called: u64,

@@ -57,7 +57,6 @@ pub fn is_access_key_id(id: &str) -> bool {
     is_plain_name(id, MAX_ACCESS_KEY_LENGTH, b"_-")
 }
 
-/// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
     /// The name, as [`is_user_name`] allows it. It is unique in the cluster.
@@ -87,7 +86,6 @@ pub struct AccessKeyInfo {
     pub id: String,
     /// The name of its user.
     pub user: String,
-    /// Its label.
     pub label: Label,
     /// Whether it may be used.
     pub state: AccessKeyState,
@@ -98,11 +96,8 @@ pub struct AccessKeyInfo {
 /// An access key with its secret and its user, as a gateway needs them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credential {
-    /// The key.
     pub key: AccessKeyInfo,
-    /// Its user.
     pub user: User,
-    /// Its secret.
     pub secret: AccessKeySecret,
     /// The documents of all policies that apply to the user: its own, and those of its groups.
     #[serde(default, skip_serializing_if = "codec::is_default")]
@@ -125,7 +120,6 @@ impl fmt::Debug for PolicyDocument {
 pub struct NewAccessKey {
     /// The name of its user.
     pub user: String,
-    /// Its label.
     pub label: Label,
     /// Its id and secret, if they exist already. `None`: both are random.
     pub given: Option<(String, AccessKeySecret)>,

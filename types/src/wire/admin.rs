@@ -27,9 +27,7 @@ pub const TOKEN_LIFETIME_SECONDS: std::ops::RangeInclusive<u64> = 60..=7 * 24 * 
 /// The role of a server process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ServerRole {
-    /// A metadata server.
     Metadata,
-    /// A storage server.
     Storage,
     /// An S3 gateway.
     Gateway,
@@ -38,7 +36,6 @@ pub enum ServerRole {
 /// The state of a metadata server, as its leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetadataMember {
-    /// Its id.
     pub node: NodeId,
     /// Its address for the other servers.
     pub address: String,
@@ -114,7 +111,6 @@ pub struct NewToken {
 /// A token, without its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenInfo {
-    /// Its number.
     pub number: u64,
     /// The role of the server that may join with it.
     pub role: ServerRole,
@@ -144,7 +140,6 @@ pub struct EnrolRequest {
 pub struct EnrolResponse {
     /// Its id. No other server ever gets it.
     pub node: NodeId,
-    /// Its role.
     pub role: ServerRole,
     /// Its certificate, in PEM.
     pub certificate: String,
@@ -190,7 +185,6 @@ pub struct ServerSettings {
 /// A server of the cluster, of any role.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerInfo {
-    /// Its id.
     pub node: NodeId,
     /// Its role. `None` if it only got an id.
     pub role: Option<ServerRole>,
@@ -267,7 +261,6 @@ pub struct BackupInfo {
     pub ring: Option<u32>,
 }
 
-/// The progress of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupProgress {
     /// It is being written.
@@ -318,16 +311,13 @@ pub struct SlotDistribution {
 /// Why slots do not move from a disk, or to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotMoveBlocker {
-    /// The disk.
     pub disk: DiskId,
     /// The reason, and what to do about it.
     pub why: String,
 }
 
-/// The slots of one disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSlots {
-    /// The disk.
     pub disk: DiskId,
     /// The server that it is in.
     pub node: NodeId,
@@ -346,9 +336,7 @@ pub struct DiskSlots {
 /// An object that cannot be read while some disks are unavailable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnreadableObject {
-    /// Its bucket's name.
     pub bucket: BucketName,
-    /// Its key.
     pub key: ObjectKey,
 }
 

@@ -22,7 +22,6 @@ pub enum ApprovalSubject {
     AddKey {
         /// The name of its user.
         user: String,
-        /// Its label.
         label: Label,
     },
     /// Allowing single operators to create access keys with any label.
@@ -43,7 +42,6 @@ pub enum ApprovalSubject {
     },
     /// Giving a bucket a label by which others may read it.
     Relabel {
-        /// The bucket.
         bucket: BucketId,
         /// The new label.
         label: Label,

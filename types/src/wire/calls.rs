@@ -31,7 +31,6 @@ pub const CERTIFICATES_PATH: &str = "/certificates";
 /// Who leads the metadata servers, as far as one of them knows. The latest term is right.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Leadership {
-    /// The term.
     pub term: u64,
     /// The leader of that term. `None` if there is none.
     pub leader: Option<NodeId>,
@@ -94,7 +93,6 @@ pub enum RetrySafety {
 /// An encoded call.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// The path.
     pub path: &'static str,
     /// The encoded arguments.
     pub body: Vec<u8>,

@@ -35,7 +35,6 @@ pub enum CertificateRole {
     Monitor,
     /// A storage server.
     Storage,
-    /// A gateway.
     Gateway,
     /// A server that joins with a token. The holder's number is that of the token.
     Joiner,
@@ -55,7 +54,6 @@ impl CertificateRole {
 /// A registered certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateInfo {
-    /// Its role.
     pub role: CertificateRole,
     /// The number of its holder. For a server, its id.
     pub number: u64,
@@ -82,9 +80,7 @@ pub struct CertificateAllowlist {
 /// One holder, and the keys that are admitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllowedHolder {
-    /// The role of the certificates.
     pub role: CertificateRole,
-    /// The number of the holder.
     pub number: u64,
     /// The registered keys that were not withdrawn.
     pub keys: Vec<KeyDigest>,

@@ -13,9 +13,7 @@ pub const UNKNOWN_COPIES: &str = "copies that clients have downloaded or uploade
 /// A bucket that has a copy, in an object, a data set version or an unfinished upload.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CopyHolder {
-    /// Its name.
     pub name: BucketName,
-    /// Its id.
     pub id: BucketId,
 }
 

@@ -33,20 +33,12 @@ pub enum DestructionTarget {
     },
     /// An object with all its versions.
     Object {
-        /// Its bucket.
         bucket: BucketId,
-        /// The name of the bucket.
         name: BucketName,
-        /// Its key.
         key: ObjectKey,
     },
     /// A bucket with everything in it, and its data set versions.
-    Bucket {
-        /// Its id.
-        id: BucketId,
-        /// Its name.
-        name: BucketName,
-    },
+    Bucket { id: BucketId, name: BucketName },
 }
 
 impl DestructionTarget {
@@ -74,7 +66,6 @@ impl fmt::Display for DestructionTarget {
 pub struct DeletionPlan {
     /// Versions of objects.
     pub versions: u64,
-    /// Their bytes.
     pub bytes: u64,
     /// Versions whose data copies have as well. These copies stay readable.
     pub shared: u64,
@@ -115,7 +106,6 @@ impl DeletionPlan {
 /// A position in a bucket: after this version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanPosition {
-    /// The object's key.
     pub key: ObjectKey,
     /// The revision that created the version.
     pub born: u64,
@@ -161,7 +151,6 @@ pub enum DestructionStage {
     WaitingForRecoveryKey,
     /// The metadata servers erase the old ring key.
     Erasing,
-    /// It is done.
     Done,
 }
 
@@ -175,10 +164,8 @@ pub struct ErasedBy {
     pub new_root: bool,
 }
 
-/// A destruction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Destruction {
-    /// Its number.
     pub number: u64,
     /// Why.
     pub reason: String,

@@ -19,7 +19,6 @@ pub const DOWNTIME_RANGE_MS: std::ops::RangeInclusive<u64> = 60_000..=30 * 24 * 
 /// The longest reason, in bytes.
 pub const MAX_REASON: usize = 500;
 
-/// Cluster time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterTime {
     /// Milliseconds in which the cluster has run since it was created, plus the added ones.

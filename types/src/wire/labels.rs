@@ -39,7 +39,6 @@ pub const MAX_REASON: usize = 200;
 /// Gives a bucket another label.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Relabel {
-    /// The bucket.
     pub bucket: BucketId,
     /// The label that it has now.
     pub from: Label,

@@ -58,7 +58,6 @@ pub struct NewNamedKey {
     pub label: Label,
 }
 
-/// A change of a named key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NamedKeyChange {

@@ -85,7 +85,6 @@ pub struct UserGroup {
 pub struct HeldPolicy {
     /// The name, as [`is_policy_name`] allows it.
     pub name: String,
-    /// The document.
     pub document: String,
     /// What its creator has said about it. Empty: nothing.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
@@ -117,17 +116,9 @@ impl fmt::Debug for HeldPolicy {
 #[non_exhaustive]
 pub enum PolicyChange {
     /// Creates a group.
-    AddGroup {
-        /// Its name.
-        name: String,
-        /// Its tenant.
-        tenant: TenantId,
-    },
+    AddGroup { name: String, tenant: TenantId },
     /// Removes a group without members and policies.
-    RemoveGroup {
-        /// Its name.
-        name: String,
-    },
+    RemoveGroup { name: String },
     /// Adds a user to a group of its tenant, or removes it from there.
     SetMember {
         /// The name of the group.
@@ -141,7 +132,6 @@ pub enum PolicyChange {
     SetPolicy {
         /// What it belongs to.
         holder: PolicyHolder,
-        /// Its name.
         name: String,
         /// The new document. `None` removes the policy.
         document: Option<String>,
@@ -159,18 +149,14 @@ pub enum PolicyChange {
     AddPolicy {
         /// What it belongs to.
         holder: PolicyHolder,
-        /// Its name.
         name: String,
-        /// Its document.
         document: String,
         /// What its creator says about it. Later documents do not change it.
         description: String,
     },
     /// Creates a role.
     AddRole {
-        /// Its name.
         name: String,
-        /// Its tenant.
         tenant: TenantId,
         /// Who may assume it: a trust policy.
         trust: String,
@@ -181,7 +167,6 @@ pub enum PolicyChange {
     },
     /// Changes a role. What is `None` stays.
     ChangeRole {
-        /// Its name.
         name: String,
         /// The new trust policy.
         trust: Option<String>,
@@ -191,10 +176,7 @@ pub enum PolicyChange {
         max_seconds: Option<u32>,
     },
     /// Removes a role without policies and buckets.
-    RemoveRole {
-        /// Its name.
-        name: String,
-    },
+    RemoveRole { name: String },
 }
 
 /// Shows no document.
@@ -256,10 +238,8 @@ pub enum PolicyRefusal {
     /// No such role, or it belongs to another tenant.
     #[error("there is no such role")]
     NoSuchRole,
-    /// The role has policies.
     #[error("the role has policies: remove or detach them first")]
     RoleHasPolicies,
-    /// The role owns buckets.
     #[error("the role owns buckets: delete them first")]
     RoleOwnsBuckets,
     /// There are as many roles as there may be.

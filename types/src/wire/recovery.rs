@@ -142,7 +142,6 @@ pub struct BackupCopyStatus {
 /// The backups of one metadata server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerBackups {
-    /// The server.
     pub server: NodeId,
     /// The newest one in its folder.
     pub newest: Option<BackupSummary>,

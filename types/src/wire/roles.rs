@@ -41,7 +41,6 @@ pub fn is_session_name(name: &str) -> bool {
     name.len() >= 2 && is_plain_name(name, 64, b"+=,.@_-")
 }
 
-/// A role.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Role {
     /// The name, as [`is_user_name`](super::accounts::is_user_name) allows it. It is unique among the cluster's roles.
@@ -80,12 +79,10 @@ pub enum SessionOrigin {
     Session {
         /// The id of its access key.
         key: String,
-        /// Its token.
         token: AccessKeySecret,
     },
     /// An identity provider of this tenant knows who it is. The session gets the default label.
     WebIdentity {
-        /// The tenant.
         tenant: TenantId,
         /// Who it is, as `PROVIDER:SUBJECT`. Earlier builds do not say it.
         #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -104,12 +101,10 @@ pub struct NewSession {
     pub seconds: u32,
 }
 
-/// How a role is assumed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssumedRole {
     /// The id of the role whose trust policy was checked. A later role may have the same name.
     pub id: String,
-    /// The name of the role.
     pub name: String,
     /// The name of the session, as [`is_session_name`] allows it.
     pub session: String,
@@ -150,7 +145,6 @@ pub struct SessionCredential {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum FoundSession {
-    /// A session.
     Active(Box<SessionCredential>),
     /// The time of the session is over, and nothing else has ended it.
     Expired,

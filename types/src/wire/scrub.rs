@@ -9,9 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The progress of the scrub of a disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DiskScrubStatus {
-    /// The disk.
     pub disk: DiskId,
-    /// Its state.
     pub doing: ScrubState,
     /// The number of the current round, or of the last one. 0 if there was none.
     pub round: u64,

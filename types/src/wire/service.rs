@@ -85,7 +85,7 @@ macro_rules! service {
         )+}
 
         #[doc = concat!("The calls of [`", stringify!($service), "`].")]
-        #[allow(missing_docs, non_camel_case_types, unused_imports)]
+        #[allow(non_camel_case_types, unused_imports)]
         pub mod $calls {
             use super::*;
             use $crate::codec;

@@ -56,12 +56,10 @@ pub enum Resource {
     Disks,
     /// The scrub of all disks.
     Scrub,
-    /// The scrub of one disk.
     ScrubOf(DiskId),
 }
 
 impl Resource {
-    /// Its path.
     pub fn path(&self) -> String {
         let shard = |disk: &DiskId, key: &ShardKey| {
             let ShardKey {
@@ -128,7 +126,6 @@ pub fn parse_read_query(query: &str) -> Option<(u32, u32)> {
 pub struct Preamble {
     /// The group's epoch as the writer knows it.
     pub epoch: Epoch,
-    /// The description of the chunk.
     pub chunk: ChunkDescription,
 }
 

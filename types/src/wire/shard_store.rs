@@ -14,7 +14,6 @@ use std::any::Any;
 pub struct PutShard {
     /// The disk, according to the writer's group table.
     pub disk: DiskId,
-    /// The shard.
     pub key: ShardKey,
     /// The group's epoch as the writer knows it.
     pub epoch: Epoch,
@@ -29,9 +28,7 @@ pub struct PutShard {
 pub struct ReadShard {
     /// The disk, according to the reader's group table.
     pub disk: DiskId,
-    /// The shard.
     pub key: ShardKey,
-    /// The first block.
     pub first_block: u32,
     /// How many blocks. At least 1. A range that exceeds the shard is an error, not a short answer.
     pub blocks: u32,
@@ -44,16 +41,10 @@ pub enum PutError {
     /// This server does not serve the disk: it is absent, stopped, or on another server. Use another
     /// group.
     #[error("{disk} is not available")]
-    DiskUnavailable {
-        /// The disk.
-        disk: DiskId,
-    },
+    DiskUnavailable { disk: DiskId },
     /// The disk has only its reserve left. Use another group. Deletes still work.
     #[error("{disk} is full")]
-    Full {
-        /// The disk.
-        disk: DiskId,
-    },
+    Full { disk: DiskId },
     /// The group has a newer epoch. Fetch the group table again.
     #[error("epoch {sent:?} of the group is over: this server knows {current:?}")]
     StaleEpoch {
@@ -64,35 +55,20 @@ pub enum PutError {
     },
     /// The disk has a different record with this key. Use a new chunk id: each is written only once.
     #[error("shard {key} was written before with other bytes")]
-    Conflict {
-        /// The shard.
-        key: ShardKey,
-    },
+    Conflict { key: ShardKey },
     /// The request has a wrong length, or a block with a wrong checksum.
     #[error("shard {key} arrived damaged")]
-    Damaged {
-        /// The shard.
-        key: ShardKey,
-    },
+    Damaged { key: ShardKey },
     /// Too many requests wait for this disk. Try again later, or use another group.
     #[error("{disk} is busy")]
-    Busy {
-        /// The disk.
-        disk: DiskId,
-    },
+    Busy { disk: DiskId },
     /// The disk failed the write and was stopped.
     #[error("{disk} failed")]
-    DiskFailed {
-        /// The disk.
-        disk: DiskId,
-    },
+    DiskFailed { disk: DiskId },
     /// There was no answer, so that the shard may be stored or not. The caller's end produces this error; storage
     /// servers never send it.
     #[error("it is not known whether {disk} has stored the shard")]
-    Unanswered {
-        /// The disk.
-        disk: DiskId,
-    },
+    Unanswered { disk: DiskId },
 }
 
 /// Why blocks could not be read. In each case, the caller rebuilds the range from other shards.
@@ -101,44 +77,26 @@ pub enum PutError {
 pub enum ReadError {
     /// This server does not serve the disk.
     #[error("{disk} is not available")]
-    DiskUnavailable {
-        /// The disk.
-        disk: DiskId,
-    },
+    DiskUnavailable { disk: DiskId },
     /// The disk does not have the shard. This starts a repair.
     #[error("shard {key} is not on this disk")]
-    Missing {
-        /// The shard.
-        key: ShardKey,
-    },
+    Missing { key: ShardKey },
     /// A block has a wrong checksum. This starts a repair.
     #[error("shard {key}: block {block} fails its checksum")]
     Corrupt {
-        /// The shard.
         key: ShardKey,
         /// The number of the block.
         block: u32,
     },
     /// The range exceeds the shard.
     #[error("shard {key} has fewer blocks than asked for")]
-    OutOfRange {
-        /// The shard.
-        key: ShardKey,
-    },
+    OutOfRange { key: ShardKey },
     /// Too many requests wait for this disk.
     #[error("{disk} is busy")]
-    Busy {
-        /// The disk.
-        disk: DiskId,
-    },
+    Busy { disk: DiskId },
     /// The device failed to read. This counts as an error of the disk.
     #[error("{disk} failed to read shard {key}")]
-    Io {
-        /// The disk.
-        disk: DiskId,
-        /// The shard.
-        key: ShardKey,
-    },
+    Io { disk: DiskId, key: ShardKey },
 }
 
 impl ReadError {
@@ -154,7 +112,6 @@ impl ReadError {
 /// The state of one disk, as its server sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskReport {
-    /// The disk.
     pub disk: DiskId,
     /// Whether it serves.
     pub state: DiskState,

@@ -30,21 +30,16 @@ pub struct SealedAccess {
     pub sealed: Bytes,
 }
 
-/// One slot of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RunSlot {
-    /// The group.
     pub group: GroupId,
-    /// The run's first chunk.
     pub first_chunk: ChunkId,
-    /// The slot.
     pub slot: Slot,
 }
 
 /// A task to remove shards of a deleted blob from a disk. Shards that the disk does not have count as removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteTask {
-    /// The slot and the run.
     pub at: RunSlot,
     /// The number of chunks in the run.
     pub chunks: u32,
@@ -55,7 +50,6 @@ pub struct DeleteTask {
 /// A task to check the shards of a run on a disk, and to rebuild those that are missing or damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairTask {
-    /// The slot and the run.
     pub at: RunSlot,
     /// The number of chunks in the run.
     pub chunks: u32,
@@ -68,7 +62,6 @@ pub struct RepairTask {
 /// A report that every shard of a run is intact and durable on the slot's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompletedRepair {
-    /// The slot and the run.
     pub at: RunSlot,
     /// The epoch of the task. The report is refused if the slot was closed or moved since.
     pub epoch: Epoch,
@@ -77,9 +70,7 @@ pub struct CompletedRepair {
 /// A task to take over a slot: the disk copies the slot's shards, and keeps them until the task is withdrawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveTask {
-    /// The group.
     pub group: GroupId,
-    /// The slot.
     pub slot: Slot,
     /// The epoch in which the group was closed for the move. The report contains it.
     pub epoch: Epoch,
@@ -88,7 +79,6 @@ pub struct MoveTask {
 /// A storage server's report on a readable disk. The leader keeps it in memory, and distributes slots by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskCapacityReport {
-    /// The disk.
     pub disk: DiskId,
     /// Its capacity in bytes, including used ones. `None` if it accepts no writes.
     pub capacity: Option<ByteCount>,
@@ -100,9 +90,7 @@ pub struct DiskCapacityReport {
 /// Consecutive chunk ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ChunkRange {
-    /// The first.
     pub first: ChunkId,
-    /// The last.
     pub last: ChunkId,
 }
 
@@ -134,7 +122,6 @@ impl ChunkCoverage {
 /// A run of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoveredRun {
-    /// Its chunks.
     pub chunks: ChunkRange,
     /// The number of segments in its last chunk. The other chunks are full. A short chunk has empty data shards, which
     /// are on no disk.
@@ -166,7 +153,6 @@ pub struct ClusterHealth {
 /// The remaining repairs of one disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairBacklog {
-    /// The disk.
     pub disk: DiskId,
     /// Repair tasks.
     pub runs: u64,

@@ -20,7 +20,6 @@ pub struct Usage {
     pub objects: u64,
     /// All versions, except delete markers.
     pub versions: u64,
-    /// Delete markers.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub delete_markers: u64,
     /// Bytes of all versions.
@@ -34,7 +33,6 @@ pub struct Usage {
     /// Versions that the bucket has lost, and that versions of data sets keep.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub kept_versions: u64,
-    /// Their bytes.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub kept_bytes: u64,
 }
@@ -140,7 +138,6 @@ pub struct Quota {
     pub objects: Option<u64>,
 }
 
-/// A change of one limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LimitChange {
     /// No change.
@@ -162,14 +159,11 @@ impl LimitChange {
     }
 }
 
-/// A change of a quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct QuotaChange {
-    /// The limit in bytes.
     #[serde(default)]
     pub bytes: LimitChange,
-    /// The limit in objects.
     #[serde(default)]
     pub objects: LimitChange,
 }
@@ -188,13 +182,11 @@ impl QuotaChange {
 /// What a quota applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QuotaHolder {
-    /// One bucket.
     Bucket(BucketId),
     /// All buckets of a tenant together.
     Tenant(TenantId),
 }
 
-/// The versions of a bucket's key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketKeyVersions {
     /// The version for new data. 0 if the server is of an older build, which does not report it.
@@ -206,13 +198,9 @@ pub struct BucketKeyVersions {
 /// A bucket with its usage and quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketUsage {
-    /// The bucket.
     pub bucket: Bucket,
-    /// Its usage.
     pub usage: UsageCount,
-    /// Its quota.
     pub quota: Quota,
-    /// The versions of its key.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub key: BucketKeyVersions,
     /// What its lifecycle rules have done. `None`: it has none.
@@ -234,13 +222,11 @@ pub struct LifecycleUsage {
 /// A tenant with its usage and quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantUsage {
-    /// The tenant.
     pub tenant: TenantId,
     /// The number of its buckets.
     pub buckets: u64,
     /// The usage of all its buckets.
     pub usage: UsageCount,
-    /// Its quota.
     pub quota: Quota,
 }
 

@@ -5,7 +5,6 @@ use types::{ByteCount, ByteOffset};
 
 /// The function that was called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "named after the trait's functions")]
 pub enum Operation {
     Create,
     Open,

@@ -26,7 +26,6 @@ const BY_NAME_LEVEL: u32 = 7;
 pub(crate) enum TokenVersion {
     /// By its id. Ids count the buckets of all labels, and a client can find the id by trying.
     ById = 1,
-    /// By its name.
     ByName = 2,
 }
 

@@ -16,7 +16,6 @@ use tokio::time::Instant;
 use types::wire::AccountService;
 use types::{Label, LabelCatalogue};
 
-/// The header with the label.
 pub(crate) const LABEL: HeaderName = HeaderName::from_static("x-strongroom-label");
 /// How long names are used before they are read again.
 const MAX_AGE: Duration = Duration::from_secs(5);

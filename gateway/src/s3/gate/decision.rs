@@ -51,7 +51,6 @@ pub(super) enum Place<'p> {
     Account(TenantId, &'p str),
 }
 
-/// The answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Answer {
     Allowed,

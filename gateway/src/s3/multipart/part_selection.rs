@@ -136,7 +136,6 @@ fn etag(parts: &[&UploadedPart]) -> S3Result<String> {
 pub(super) struct CompletionClaims {
     length: Option<ByteCount>,
     checksum: Option<ChecksumClaim>,
-    /// The kind of the checksum.
     kind: Option<ChecksumKind>,
 }
 

@@ -22,7 +22,6 @@ use types::size::ByteCount;
 
 /// The encryption of a new object or part.
 pub(crate) struct NewEncryption {
-    /// What is stored with the object.
     pub(crate) stored: Option<ObjectEncryption>,
     binding: Option<BindingKey>,
     customer: Option<CustomerKey>,

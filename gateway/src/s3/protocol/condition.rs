@@ -17,7 +17,6 @@ use types::wire::metadata::{EtagMatch, WriteCondition};
 /// The conditions of a GET or HEAD.
 #[derive(Default)]
 pub(crate) struct ReadConditions {
-    /// If-Match.
     pub(crate) matches: Option<ETagCondition>,
     /// If-None-Match.
     pub(crate) differs: Option<ETagCondition>,

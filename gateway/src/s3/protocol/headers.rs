@@ -21,7 +21,6 @@ const METADATA_PREFIX: &str = "x-amz-meta-";
 /// Headers of a GET's response that the client sets, instead of the stored ones.
 #[derive(Default)]
 pub(crate) struct ResponseOverrides {
-    /// response-cache-control.
     pub(crate) cache_control: Option<String>,
     /// response-content-disposition.
     pub(crate) disposition: Option<String>,
@@ -31,7 +30,6 @@ pub(crate) struct ResponseOverrides {
     pub(crate) language: Option<String>,
     /// response-content-type.
     pub(crate) media_type: Option<String>,
-    /// response-expires.
     pub(crate) expires: Option<Timestamp>,
 }
 

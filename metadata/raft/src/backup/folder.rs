@@ -88,7 +88,6 @@ impl BackupDescription {
 pub struct StoredBackup {
     /// The name of its folder.
     pub name: String,
-    /// Its description.
     pub about: BackupDescription,
     /// When it was written: by its description, or else by the time of that file.
     pub written: WallTime,

@@ -85,7 +85,6 @@ impl From<AppendCall> for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-/// The result of an append.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum AppendResult {
     /// All entries are durable.

@@ -137,7 +137,6 @@ impl RowSnapshotBuilder {
     }
 }
 
-/// The position of a scan.
 enum ScanPosition {
     Nothing,
     UpTo(Vec<u8>),

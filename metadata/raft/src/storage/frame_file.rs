@@ -29,12 +29,10 @@ const HEADER: usize = 72;
 /// Bytes that one read fetches when frames are read in order.
 const WINDOW: u64 = 1 << 20;
 
-/// The kind of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameFileKind {
     /// A piece of the log.
     Log,
-    /// A snapshot.
     Snapshot,
     /// A piece of the audit trail, as it was written.
     Trail,
@@ -80,16 +78,10 @@ pub(crate) enum FrameError {
     Version(u32),
     /// There is no intact frame where one must be.
     #[error("frame {number} is damaged")]
-    Damaged {
-        /// Its number.
-        number: u64,
-    },
+    Damaged { number: u64 },
     /// A frame is intact but does not open: it comes from another server, or from an attacker.
     #[error("frame {number} does not open under this server's storage key")]
-    DoesNotOpen {
-        /// Its number.
-        number: u64,
-    },
+    DoesNotOpen { number: u64 },
 }
 
 /// An open file of frames.
@@ -154,7 +146,6 @@ impl FrameFile {
         }
     }
 
-    /// The file's id.
     pub(crate) fn id(&self) -> FileId {
         self.id
     }

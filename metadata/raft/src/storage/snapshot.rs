@@ -284,7 +284,6 @@ impl SnapshotStore {
         })
     }
 
-    /// The current snapshot.
     pub(crate) async fn current(&self) -> Option<Arc<SnapshotFile>> {
         self.current.lock().await.clone()
     }

@@ -16,14 +16,11 @@
 use serde::{Deserialize, Serialize};
 use types::wire::trail::TrailHead;
 
-/// A frame of the trail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailFrame<'a> {
     /// The trail before it.
     pub before: TrailHead,
-    /// The trail with it.
     pub after: TrailHead,
-    /// Its records.
     pub records: Vec<&'a [u8]>,
 }
 

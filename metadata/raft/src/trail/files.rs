@@ -18,7 +18,6 @@ const UNFINISHED: &str = "packing";
 /// Plaintext in a frame of a packed file, unless one frame of the trail is larger.
 const PACK: usize = 1 << 20;
 
-/// A file of the trail.
 pub(super) struct TrailFile {
     pub(super) file: FrameFile,
     pub(super) is_packed: bool,

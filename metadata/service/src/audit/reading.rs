@@ -35,9 +35,7 @@ pub struct TrailReading {
 /// What is known of one server's trail.
 #[derive(Serialize, Deserialize)]
 pub struct TrailCheck {
-    /// The server.
     pub server: NodeId,
-    /// Whether it is a member.
     pub is_member: bool,
     /// Whether it records anything now.
     pub on: bool,

@@ -26,7 +26,6 @@ pub struct ReplicaConfig {
     pub raft: NodeConfig,
     /// Its settings for the service.
     pub service: ServerConfig,
-    /// The cluster's id.
     pub cluster: ClusterId,
     /// Its own certificate.
     pub credentials: Credentials,
@@ -67,7 +66,6 @@ pub enum ReplicaError {
     /// It cannot listen on its address.
     #[error("listening on {address}")]
     Listen {
-        /// The address.
         address: SocketAddr,
         /// What went wrong.
         #[source]

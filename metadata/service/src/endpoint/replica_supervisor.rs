@@ -30,7 +30,6 @@ pub type StartReplica<T = Replica, E = ReplicaError> =
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
-/// The state of a replica.
 pub enum ReplicaState<T = Replica> {
     /// It runs.
     Running(Arc<T>),

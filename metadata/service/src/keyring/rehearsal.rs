@@ -14,11 +14,9 @@ use types::wire::metadata::StoredSetting;
 /// What was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rehearsal {
-    /// Buckets.
     pub buckets: u64,
     /// Objects, with the versions that buckets keep.
     pub objects: u64,
-    /// Their bytes.
     pub bytes: u64,
     /// Rows that do not open.
     pub damaged: u64,

@@ -23,7 +23,6 @@ pub struct Resealer {
     present: Arc<BucketKey>,
 }
 
-/// A version of an object.
 type VersionKey<'a> = (&'a ObjectKey, VersionId);
 
 impl Resealer {

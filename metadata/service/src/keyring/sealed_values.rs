@@ -24,7 +24,6 @@ pub struct UploadFacts {
 pub struct PartFacts {
     /// Its ETag, without quotes.
     pub etag: String,
-    /// Its checksums.
     pub checksums: Vec<Checksum>,
     /// Its length, which the row has to repeat.
     pub length: ByteCount,

@@ -40,7 +40,6 @@ const MAX_COPY_BYTES: usize = MAX_COMMAND_BYTES - 1024;
 enum CopyLookup {
     /// It was carried out before, with this answer.
     Answered(Reply),
-    /// The source to copy.
     Source(Box<SourceVersion>),
 }
 

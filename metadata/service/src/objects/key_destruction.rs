@@ -54,7 +54,6 @@ impl MetadataServer {
         self.propose(forget).await.map(drop)
     }
 
-    /// Destroys leftover keys.
     pub(crate) async fn destroy_leftover_keys(&self) -> Result<(), MetadataError> {
         for (bucket, row) in self.read(leftover_bucket_ids).await? {
             match row {

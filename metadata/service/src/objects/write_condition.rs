@@ -12,13 +12,11 @@ use types::wire::metadata::{EtagMatch, MetadataError, WallTime, WriteCondition};
 /// The version that a key shows, with everything that conditions look at.
 #[derive(Clone, Copy)]
 pub struct CurrentVersion<'a> {
-    /// Its id.
     pub version: VersionId,
     /// Its ETag, without quotes.
     pub etag: &'a str,
     /// When it was committed.
     pub modified: WallTime,
-    /// Its length.
     pub length: ByteCount,
 }
 

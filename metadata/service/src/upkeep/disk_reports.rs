@@ -34,7 +34,6 @@ const DYING_AFTER: Duration = Duration::from_secs(600);
 pub(crate) struct DiskReports {
     /// When each disk last asked for slots, and how many it had room for.
     pub(super) heard: HashMap<DiskId, (Instant, u32)>,
-    /// The capacity of each disk.
     pub(super) capacities: HashMap<DiskId, ByteCount>,
     /// Disks that refuse writes: when that was last reported, and for how long it had lasted then.
     pub(super) failing: HashMap<DiskId, (Instant, Duration)>,

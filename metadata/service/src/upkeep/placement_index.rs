@@ -10,7 +10,6 @@ use types::placement::{Group, Slot};
 #[derive(Debug, Default)]
 pub(crate) struct PlacementIndex {
     pub(crate) version: u64,
-    /// By id.
     pub(crate) groups: BTreeMap<GroupId, Group>,
     slots: HashMap<DiskId, Vec<(GroupId, Slot)>>,
     /// Groups in which a slot is moving to another disk.

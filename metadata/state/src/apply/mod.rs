@@ -83,7 +83,6 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
 enum ApplyError {
     /// The command is not allowed.
     Refused(Refusal),
-    /// The store is broken.
     Broken(StoreError),
 }
 

@@ -27,11 +27,8 @@ pub enum CommittedLocation {
 /// The version to copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopiedVersion {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
-    /// The version.
     pub version: VersionId,
 }
 

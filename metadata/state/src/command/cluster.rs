@@ -28,10 +28,7 @@ pub enum ClusterCommand {
     /// Allocates an id for a disk. The disk is stamped with it before it is admitted.
     ReserveDiskId,
     /// Admits a disk under its stamped id.
-    AdmitDisk {
-        /// The disk.
-        disk: Disk,
-    },
+    AdmitDisk { disk: Disk },
     /// Allocates consecutive group ids.
     ReserveGroupIds {
         /// How many.
@@ -47,7 +44,6 @@ pub enum ClusterCommand {
     },
     /// Records a bucket's key. This comes before the bucket that uses it is created.
     InstallKek {
-        /// The bucket.
         bucket: BucketId,
         /// From 1.
         version: u32,
@@ -55,24 +51,15 @@ pub enum ClusterCommand {
         wrapped: Bytes,
     },
     /// Removes every version of a bucket's key. The bucket's id is retired: it was deleted, or never created.
-    DestroyKeks {
-        /// The bucket.
-        bucket: BucketId,
-    },
+    DestroyKeks { bucket: BucketId },
     /// Removes a retired version of a bucket's key, under which nothing is sealed any more. Needs level 5.
-    DestroyKek {
-        /// The bucket.
-        bucket: BucketId,
-        /// The version.
-        version: u32,
-    },
+    DestroyKek { bucket: BucketId, version: u32 },
     /// Creates a user.
     AddUser {
         /// Unique in the cluster.
         name: String,
         /// Random.
         id: String,
-        /// The tenant.
         tenant: TenantId,
     },
     /// Removes a user who has no access keys.
@@ -120,40 +107,30 @@ pub enum ClusterCommand {
     LearnKey {
         /// The access key's id.
         id: String,
-        /// The gateway's node.
         gateway: NodeId,
     },
     /// Admits a disk that replaces a lost one.
     BeginReplacement {
-        /// The lost disk.
         lost: DiskId,
         /// A disk that has never held data, with its stamped id.
         new: Disk,
     },
     /// Moves slots from a lost disk to its replacement: all of these, or none.
     SwapMembers {
-        /// The lost disk.
         lost: DiskId,
         /// Its slots: at most [`crate::apply::MAX_SWAPS`].
         swaps: Vec<MemberSwap>,
     },
     /// Forgets a lost disk that has no slot left.
-    EndReplacement {
-        /// The lost disk.
-        lost: DiskId,
-    },
+    EndReplacement { lost: DiskId },
     /// Starts or stops moving all slots of a disk to others. Needs level 6, as the four commands below.
     DrainDisk {
-        /// The disk.
         disk: DiskId,
         /// Whether the slots should move.
         drain: bool,
     },
     /// Forgets a drained disk that has no slot left.
-    RemoveDisk {
-        /// The disk.
-        disk: DiskId,
-    },
+    RemoveDisk { disk: DiskId },
     /// Starts or stops moving slots from disks with many to disks with few.
     Balance {
         /// Whether slots should move.
@@ -180,13 +157,9 @@ pub enum ClusterCommand {
         label: Option<Label>,
     },
     /// Withdraws a token.
-    RemoveToken {
-        /// The token.
-        token: u64,
-    },
+    RemoveToken { token: u64 },
     /// A server joins with a token, and gets an id. Nobody else can use the token afterwards.
     UseToken {
-        /// The token.
         token: u64,
         /// SHA-256 of the server's public key. The same server may repeat the command.
         #[serde(with = "serde_bytes")]
@@ -217,7 +190,6 @@ pub enum ClusterCommand {
     },
     /// Assigns a disk of a removed server to another server. Needs level 7.
     AdoptDisk {
-        /// The disk.
         disk: DiskId,
         /// The server that has the disk now.
         node: NodeId,
@@ -303,7 +275,6 @@ pub enum RecoveryCommand {
 /// Gives a slot of a lost disk to another disk, by compare-and-set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSwap {
-    /// The group.
     pub group: GroupId,
     /// The slot, which must be on the lost disk.
     pub slot: Slot,
@@ -318,7 +289,6 @@ pub struct MemberSwap {
 pub struct BeginMove {
     /// The group, which must be open.
     pub group: GroupId,
-    /// The slot.
     pub slot: Slot,
     /// A disk that has no slot in the group.
     pub to: DiskId,
@@ -329,7 +299,6 @@ pub struct BeginMove {
 /// Ends the move of a slot, by compare-and-set. If no slot of the group moves, only the epoch rises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndMove {
-    /// The group.
     pub group: GroupId,
     /// The epoch in which the group was closed for the move. The group must still have it.
     pub expects: Epoch,
@@ -349,7 +318,6 @@ pub enum CertificateCommand {
         role: CertificateRole,
         /// Its holder's number.
         number: u64,
-        /// The certificate's key.
         key: KeyDigest,
         /// When it expires, for display.
         expires: WallTime,
@@ -388,7 +356,6 @@ pub enum RingCommand {
     Reserve,
     /// Puts a version in use once a majority of the metadata servers holds it. New values are sealed under it.
     Use {
-        /// The version.
         version: u32,
         /// How many metadata servers had been removed when the key was made: they do not have it.
         removed: u32,
@@ -430,14 +397,11 @@ pub enum NamedKeyCommand {
     },
     /// Enables or disables a key, or begins to remove it.
     Change {
-        /// Its name.
         name: String,
-        /// The change.
         change: NamedKeyChange,
     },
     /// Seals a key again, if it has not changed.
     Reseal {
-        /// Its name.
         name: String,
         /// How it was sealed.
         from: Bytes,
@@ -445,10 +409,7 @@ pub enum NamedKeyCommand {
         to: Bytes,
     },
     /// Removes a key whose waiting period is over.
-    Destroy {
-        /// Its name.
-        name: String,
-    },
+    Destroy { name: String },
 }
 
 /// A step of a destruction of what was deleted. Needs level 7.
@@ -468,13 +429,9 @@ pub enum DestructionCommand {
         targets: Vec<DestructionTarget>,
     },
     /// Cancels one that has not begun.
-    Cancel {
-        /// Its number.
-        number: u64,
-    },
+    Cancel { number: u64 },
     /// Keeps a target, with the buckets that have copies of it, in a sealed row. Needs level 8.
     SealTarget {
-        /// The number of the destruction.
         number: u64,
         /// The place of the target among those of the destruction.
         index: u32,
@@ -482,27 +439,17 @@ pub enum DestructionCommand {
         sealed: Bytes,
     },
     /// Begins one whose waiting time is over: a new ring key becomes due.
-    Begin {
-        /// Its number.
-        number: u64,
-    },
+    Begin { number: u64 },
     /// Has the metadata servers erase all ring keys but the one in use, if nothing is sealed under them any more.
-    Erase {
-        /// Its number.
-        number: u64,
-    },
+    Erase { number: u64 },
     /// A metadata server has erased them.
     Erased {
-        /// The number of the destruction.
         number: u64,
         /// The server.
         by: ErasedBy,
     },
     /// All of them have.
-    End {
-        /// Its number.
-        number: u64,
-    },
+    End { number: u64 },
 }
 
 /// Deletes some of what the next target of a destruction still has, after the waiting time.

@@ -9,7 +9,6 @@ use types::name::ObjectKey;
 /// locked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expire {
-    /// The bucket.
     pub bucket: BucketId,
     /// The revision of the rules. With other rules by now, nothing changes.
     pub rules: u64,
@@ -22,7 +21,6 @@ pub struct Expire {
 /// Something that has expired.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpiredVersion {
-    /// The object's key.
     pub key: ObjectKey,
     /// The version or upload.
     pub version: VersionId,
@@ -33,7 +31,6 @@ pub struct ExpiredVersion {
     pub tags: Option<[u8; 32]>,
 }
 
-/// What has expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExpiredKind {
     /// The current version. It is deleted, or hidden if its bucket keeps versions.

@@ -22,14 +22,11 @@ use types::{ObjectKey, Profile, codec};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NamespaceCommand {
-    /// Opens a session.
     OpenSession {
-        /// The gateway.
         gateway: NodeId,
     },
     /// Keeps a session and its leases alive.
     RenewSession {
-        /// The session.
         session: SessionId,
     },
     /// Leases a range of chunk ids.
@@ -41,7 +38,6 @@ pub enum NamespaceCommand {
     CloseLease {
         /// The session that has the lease.
         session: SessionId,
-        /// The lease.
         lease: LeaseId,
     },
     /// Allocates consecutive blob ids, to be issued to gateways.
@@ -53,19 +49,16 @@ pub enum NamespaceCommand {
     ReserveBucketId,
     /// Ends the reservation of a bucket's id. No bucket can be created under it any more.
     RetireBucketId {
-        /// The bucket.
         bucket: BucketId,
     },
     /// Forgets a retired id whose keys are destroyed.
     ForgetBucketId {
-        /// The bucket.
         bucket: BucketId,
     },
     /// Releases deletions that are held since a restore.
     ReleaseDeletions,
     /// Opens a bucket again that a restore has left open to its owner alone. Needs level 8.
     ReleaseBucket {
-        /// The bucket.
         bucket: BucketId,
     },
     /// Tells the namespace about groups that commits may name.
@@ -75,7 +68,6 @@ pub enum NamespaceCommand {
     },
     /// Raises a group's epoch as commits see it, before any of its slots moves.
     RaiseEpoch {
-        /// The group.
         group: GroupId,
         /// The new epoch.
         epoch: Epoch,
@@ -88,7 +80,6 @@ pub enum NamespaceCommand {
     DeleteBucket(DeleteBucket),
     /// Gives a bucket to another owner.
     ChangeOwner {
-        /// The bucket.
         bucket: BucketId,
         /// The current owner.
         from: String,
@@ -97,7 +88,6 @@ pub enum NamespaceCommand {
     },
     /// Switches a bucket to another installed version of its key. Needs level 5, as the two commands below.
     RotateKek {
-        /// The bucket.
         bucket: BucketId,
         /// The current version.
         from: u32,
@@ -106,7 +96,6 @@ pub enum NamespaceCommand {
     },
     /// Makes a bucket refuse values that are sealed under earlier versions of its key.
     RetireKeks {
-        /// The bucket.
         bucket: BucketId,
         /// Does so only if the last rotation was at this cluster time or before.
         rotated_by_ms: u64,
@@ -121,7 +110,6 @@ pub enum NamespaceCommand {
     CommitPart(CommitPart),
     /// Makes an object of an upload's parts.
     CompleteUpload(CompleteUpload),
-    /// Aborts an upload.
     AbortUpload(AbortUpload),
     /// Aborts uploads that began before a time, the oldest first, as many as one command may.
     ExpireUploads {
@@ -130,7 +118,6 @@ pub enum NamespaceCommand {
     },
     /// Aborts uploads into a deleted bucket, or from before the bucket got its label, as many as one command may.
     ClearBucket {
-        /// The bucket.
         bucket: BucketId,
     },
     /// Removes dead parts of a version, as many as one command may.
@@ -150,7 +137,6 @@ pub enum NamespaceCommand {
     DeleteVersion(DeleteVersion),
     /// Sets the tags of a version.
     SetTags(SetTags),
-    /// Sets a bucket's tags.
     SetBucketTags(SetBucketTags),
     /// Stores or removes a setting of a bucket.
     SetBucketSetting(SetBucketSetting),
@@ -184,9 +170,7 @@ pub enum NamespaceCommand {
     },
     /// Records all runs of a group as missing on a slot, as many as one command may. The reply says where to go on.
     RecordSlot {
-        /// The group.
         group: GroupId,
-        /// The slot.
         slot: Slot,
         /// Starts with the runs that end at or after this chunk.
         from: ChunkId,
@@ -209,7 +193,6 @@ pub enum NamespaceCommand {
     SetQuota {
         /// The bucket or tenant.
         holder: QuotaHolder,
-        /// The change.
         change: QuotaChange,
     },
     /// Removes what has expired by the lifecycle rules of a bucket.
@@ -239,9 +222,7 @@ pub enum NamespaceCommand {
 /// What the namespace knows about a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSummary {
-    /// Its id.
     pub group: GroupId,
-    /// Its epoch.
     pub epoch: Epoch,
     /// The profile of its chunks.
     pub profile: Profile,
@@ -268,9 +249,7 @@ pub struct MakeBucket {
 pub struct Commit {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
     /// The new version, whose id was never used before.
     pub version: VersionId,
@@ -307,9 +286,7 @@ pub struct Commit {
 pub struct Delete {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
     /// The version that it must delete. `None`: any.
     #[serde(default, skip_serializing_if = "codec::is_default")]
@@ -321,9 +298,7 @@ pub struct Delete {
 pub struct SetTags {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
     /// The version that the tags are sealed for.
     pub version: VersionId,
@@ -333,12 +308,10 @@ pub struct SetTags {
     pub tags: Option<SealedTags>,
 }
 
-/// Sets a bucket's tags.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetBucketTags {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
     /// The version of its key that seals them.
     pub kek_version: u32,
@@ -351,9 +324,7 @@ pub struct SetBucketTags {
 pub struct SetBucketSetting {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The kind of the setting.
     pub kind: BucketSetting,
     /// The version of the bucket's key that seals it.
     pub kek_version: u32,
@@ -366,9 +337,7 @@ pub struct SetBucketSetting {
 pub struct SetAttributes {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
     /// The version that the attributes are sealed for.
     pub version: VersionId,
@@ -385,9 +354,7 @@ pub struct CopyObject {
     pub request: RequestId,
     /// The version that is copied as a whole.
     pub source: CopiedVersion,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
     /// The new version, whose id was never used before.
     pub version: VersionId,
@@ -435,7 +402,6 @@ pub struct CopyPart {
     pub bucket: BucketId,
     /// The upload's key.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: VersionId,
     /// The part's number, from 1.
     pub number: u32,
@@ -451,11 +417,9 @@ pub struct CopyPart {
 /// from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResealRows {
-    /// The bucket.
     pub bucket: BucketId,
     /// The version of the bucket's key that the rows are sealed under. It must be the current one.
     pub kek_version: u32,
-    /// The rows.
     pub rows: Vec<ResealedRow>,
 }
 

@@ -16,7 +16,6 @@ pub enum PolicyCommand {
         name: String,
         /// Random.
         id: String,
-        /// The tenant.
         tenant: TenantId,
     },
     /// Removes a group without members and policies.
@@ -39,7 +38,6 @@ pub enum PolicyCommand {
         holder: PolicyHolder,
         /// The id of the holder that the document is sealed for. A later user may have the same name.
         holder_id: String,
-        /// The policy's name.
         name: String,
         /// `None` removes the policy.
         document: Option<SealedPolicy>,
@@ -82,7 +80,6 @@ pub enum RoleCommand {
         name: String,
         /// Random.
         id: String,
-        /// The tenant.
         tenant: TenantId,
         /// The trust policy, sealed under the ring key.
         trust: Bytes,
@@ -93,7 +90,6 @@ pub enum RoleCommand {
     },
     /// Changes a role. What is `None` stays.
     Change {
-        /// The role's name.
         name: String,
         /// The id of the role that the texts are sealed for. A later role may have the same name.
         id: String,
@@ -105,10 +101,5 @@ pub enum RoleCommand {
         max_seconds: Option<u32>,
     },
     /// Removes a role without policies. Whether it owns buckets was checked before.
-    Remove {
-        /// The role's name.
-        name: String,
-        /// The role's id.
-        id: String,
-    },
+    Remove { name: String, id: String },
 }

@@ -36,7 +36,6 @@ impl RequestDigest {
         )
     }
 
-    /// The bucket.
     pub fn delete_bucket(request: &DeleteBucket) -> Self {
         Self::of(2, &[&request.bucket.to_be_bytes()])
     }
@@ -125,7 +124,6 @@ impl RequestDigest {
         Self::of(20, &[&bucket.to_be_bytes(), key.as_str().as_bytes()])
     }
 
-    /// Bucket.
     pub fn set_bucket_tags(bucket: BucketId) -> Self {
         Self::of(21, &[&bucket.to_be_bytes()])
     }

@@ -14,9 +14,7 @@ use types::size::ByteCount;
 pub struct CreateUpload {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
     /// The id of the upload, never used before by an upload or a version.
     pub upload: VersionId,
@@ -36,11 +34,8 @@ pub struct CreateUpload {
 pub struct CommitPart {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: VersionId,
     /// The part's number, from 1.
     pub number: u32,
@@ -68,11 +63,8 @@ pub struct CommitPart {
 pub struct CompleteUpload {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: VersionId,
     /// The version of the bucket's key that seals `attributes` and makes `macs`.
     pub kek_version: u32,

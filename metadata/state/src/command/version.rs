@@ -12,9 +12,7 @@ use types::wire::metadata::{LockChange, ObjectVersion};
 pub struct DeleteVersion {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
     /// The version. `None`: a delete marker becomes the current version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -34,11 +32,8 @@ pub struct DeleteVersion {
 pub struct SetObjectLock {
     /// The request's id. Each request is applied once.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
-    /// The version.
     pub version: VersionId,
     /// The change, as the request asks for it.
     pub change: LockChange,

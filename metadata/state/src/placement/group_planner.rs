@@ -23,7 +23,6 @@ pub enum PlanError {
     /// A group needs one disk for each shard.
     #[error("profile {profile} needs {needed} disks of its class, and there are {found}")]
     TooFewDisks {
-        /// The profile.
         profile: Profile,
         /// k + m.
         needed: usize,

@@ -26,9 +26,7 @@ const MAX_MOVING_GROUPS: usize = 32;
 /// A slot that should move to another disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedMove {
-    /// The group.
     pub group: GroupId,
-    /// The slot.
     pub slot: Slot,
     /// The target disk.
     pub to: DiskId,
@@ -45,7 +43,6 @@ pub struct SlotLayout<'a> {
     pub drained: &'a BTreeSet<DiskId>,
     /// Disks that should not have more slots for their size than others of their class.
     pub balanced: &'a BTreeSet<DiskId>,
-    /// The weights of the disks.
     pub weights: &'a DiskWeights,
     /// The racks of the servers.
     pub racks: &'a Racks,

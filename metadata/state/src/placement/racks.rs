@@ -14,7 +14,6 @@ pub struct Racks(BTreeMap<NodeId, String>);
 /// A rack. A server without a named one counts as a rack of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rack<'r> {
-    /// It has a name.
     Named(&'r str),
     /// Only this server.
     Server(NodeId),

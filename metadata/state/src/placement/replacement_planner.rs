@@ -14,14 +14,12 @@ use crate::tables::GroupEpochRow;
 use types::id::DiskId;
 use types::placement::{Epoch, Group, Slot};
 
-/// A step of the replacement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplacementStep {
     /// The namespace does not know the group, and has to learn it.
     Learn(GroupSummary),
     /// The namespace closes the slot, under this epoch.
     Raise {
-        /// The slot.
         slot: Slot,
         /// An epoch above every earlier one of the group.
         epoch: Epoch,

@@ -17,7 +17,6 @@ use types::wire::metadata::WallTime;
 pub struct BlobPiece {
     /// Number of its part. 0 for a plain PUT.
     pub part: u32,
-    /// The blob.
     pub blob: BlobId,
     /// Where in the blob it begins.
     pub offset: ByteOffset,

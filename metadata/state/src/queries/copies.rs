@@ -184,7 +184,6 @@ pub(crate) fn has_copy(
 /// The records in a stretch of the table that lead to no copy any more.
 #[derive(Debug)]
 pub struct DeadRecords {
-    /// Their keys.
     pub keys: Vec<CopyKey>,
     /// The row key at which the next stretch begins. `None`: this was the last one.
     pub next: Option<Bytes>,

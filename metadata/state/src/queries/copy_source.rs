@@ -17,9 +17,7 @@ use types::wire::metadata::MetadataError;
 /// A range of a version of an object.
 #[derive(Debug)]
 pub struct SourceVersion {
-    /// The version.
     pub of: CopiedVersion,
-    /// The source's bucket.
     pub bucket: BucketRow,
     /// The object's head.
     pub head: HeadRow,

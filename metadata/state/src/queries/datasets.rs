@@ -23,7 +23,6 @@ const MAX_HIDDEN_ROWS: usize = 20_000;
 pub struct FoundDataset {
     /// The version.
     pub dataset: DatasetRow,
-    /// Its bucket.
     pub source: BucketRow,
 }
 
@@ -173,7 +172,6 @@ pub fn find_kept_version(
 pub struct KeptObject {
     /// The id of its read-only bucket.
     pub dataset: BucketId,
-    /// The object's key.
     pub key: ObjectKey,
     /// The object.
     pub head: HeadRow,

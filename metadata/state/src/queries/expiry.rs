@@ -44,9 +44,7 @@ pub(crate) fn rows_of_removal(pieces: usize) -> usize {
 
 /// What a walk over a bucket goes by.
 pub struct ExpiryRules<'r> {
-    /// The bucket.
     pub bucket: BucketId,
-    /// Its rules.
     pub rules: &'r LifecycleRules,
     /// The wall clock.
     pub wall: WallTime,
@@ -163,7 +161,6 @@ impl ExpiryRules<'_> {
 /// When something happened.
 #[derive(Clone, Copy)]
 struct Moment {
-    /// The revision of it.
     revision: u64,
     /// The wall time, if it is known. Nobody has checked it.
     wall: Option<WallTime>,

@@ -19,7 +19,6 @@ pub struct RowPage<T> {
     pub reached: Option<Vec<u8>>,
 }
 
-/// One entry.
 pub enum RowEntry<T> {
     /// An object, a version or an upload.
     Row(Box<T>),

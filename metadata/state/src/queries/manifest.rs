@@ -84,7 +84,6 @@ pub fn draft_manifest<'p>(
 pub struct FoundManifestRow {
     /// Where in the object it ends, according to its key.
     pub end: ByteOffset,
-    /// The row.
     pub row: ManifestRow,
 }
 

@@ -32,9 +32,7 @@ pub struct FoundObject {
     pub labels: LabelDigests,
     /// Whether the bucket keeps versions.
     pub versioning: Versioning,
-    /// The version.
     pub version: VersionId,
-    /// Length of the object.
     pub length: ByteCount,
     /// The version's head. `None` if the bucket does not have the version any more.
     pub head: Option<HeadRow>,

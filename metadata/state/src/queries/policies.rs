@@ -16,11 +16,9 @@ use types::wire::policies::{PolicyHolder, UserGroup};
 pub struct AppliedPolicy {
     /// The id of what it belongs to.
     pub holder_id: String,
-    /// Its name.
     pub name: String,
     /// Whether it belongs to the tenant, and is attached.
     pub attached: bool,
-    /// The policy.
     pub row: PolicyRow,
 }
 

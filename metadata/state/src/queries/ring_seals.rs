@@ -123,7 +123,6 @@ pub fn old_named_keys<R: Rows>(
 /// A row of a user under an earlier ring key, and what it is sealed for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OldAccount {
-    /// The row.
     pub row: SealedAccount,
     /// The id of the user, group, tenant or role.
     pub owner: String,

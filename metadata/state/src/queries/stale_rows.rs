@@ -43,7 +43,6 @@ pub enum ResealPosition {
     KeptHeads(Vec<u8>),
 }
 
-/// A page of stale rows.
 #[derive(Debug)]
 pub struct StaleRowPage {
     /// The rows that are sealed under another version than the current one.

@@ -22,13 +22,11 @@ use types::wire::metadata::{MetadataError, ObjectVersion, Versioning};
 /// A version that was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundVersion {
-    /// Its key.
     pub key: (BucketId, ObjectKey),
     /// The revision that created it.
     pub born: u64,
     /// The revision since which it is not current. `None`: it is the current version.
     pub superseded: Option<u64>,
-    /// The version.
     pub version: KeptVersion,
 }
 

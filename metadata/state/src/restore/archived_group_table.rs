@@ -37,9 +37,7 @@ pub enum ArchivedTableError {
 /// Which disk has which slot, and where the disks' servers are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchivedGroupTable {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The table.
     pub table: GroupTable,
     /// The addresses of servers with disks.
     pub addresses: BTreeMap<NodeId, String>,

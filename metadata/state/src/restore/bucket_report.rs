@@ -7,7 +7,6 @@ use types::name::BucketName;
 /// A bucket that a restore has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoredBucket {
-    /// Its id.
     pub id: BucketId,
     /// Its name from now on.
     pub name: BucketName,

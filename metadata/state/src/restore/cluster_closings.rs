@@ -27,7 +27,6 @@ pub(super) struct NotedCluster {
     /// As in [`TrustRow::closed`].
     #[serde(skip_serializing_if = "is_default")]
     trust_closed: Option<WallTime>,
-    /// The states of named keys, by name.
     #[serde(skip_serializing_if = "is_default")]
     named_keys: BTreeMap<String, NamedKeyState>,
     /// When named keys were removed, by name.

@@ -42,7 +42,6 @@ pub(super) struct NotedBuckets {
     pub(super) locks: BTreeMap<u64, LockChangeRow>,
 }
 
-/// One bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct NotedBucket {
@@ -63,7 +62,6 @@ pub(super) struct NotedBucket {
 /// A setting whose document belongs in the list.
 #[derive(Debug)]
 pub struct WantedSetting {
-    /// The bucket.
     pub bucket: BucketId,
     /// Its kind and revision.
     pub setting: StoredSetting,

@@ -65,7 +65,6 @@ pub enum RestoreRowsError {
 /// A metadata server that was restored from a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoredServer {
-    /// Its id.
     pub node: NodeId,
     /// Who has access, and what stays closed.
     pub access: RestoredAccess,

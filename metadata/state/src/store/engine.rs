@@ -53,7 +53,6 @@ pub trait Engine: Send + Sync {
     fn size_on_disk(&self) -> Result<u64, StoreError>;
 }
 
-/// How an engine is started.
 pub trait StartEngine {
     /// Starts the engine in a folder of its own. A previous user has `let_go` to release the folder.
     ///

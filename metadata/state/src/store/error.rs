@@ -35,7 +35,6 @@ pub enum StoreError {
     /// The store's folder cannot be used.
     #[error("using {path}")]
     Folder {
-        /// The path.
         path: PathBuf,
         /// What went wrong.
         #[source]

@@ -32,7 +32,6 @@ impl LabelDigests {
 }
 
 impl BucketRow {
-    /// Digests of its labels.
     pub fn label_digests(&self) -> LabelDigests {
         LabelDigests {
             present: self.bucket.label.digest(),

@@ -51,9 +51,7 @@ impl ChangeMarks {
 pub struct LockChangeRow {
     /// The revision that made it.
     pub revision: u64,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The version.
     pub version: VersionId,
     /// The lock afterwards.
     pub lock: LockRow,

@@ -115,7 +115,6 @@ pub struct DrainRow {
     pub removed: bool,
 }
 
-/// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserRow {
     /// The user, as the service shows it.
@@ -335,7 +334,6 @@ pub struct ApprovalRow {
     pub expires_ms: u64,
 }
 
-/// The names of labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelNamesRow {
     /// The entries, as an operator has loaded them.
@@ -351,7 +349,6 @@ pub struct LabelWord {
     pub kind: LabelKind,
     /// The name or abbreviation, without case.
     pub word: String,
-    /// The number.
     pub number: u32,
 }
 

@@ -11,7 +11,6 @@ use types::name::ObjectKey;
 /// An object, without its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HashedObject {
-    /// Its bucket.
     pub bucket: BucketId,
     /// SHA-256 of its row key in table `heads`.
     #[serde(with = "serde_bytes")]

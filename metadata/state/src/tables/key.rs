@@ -14,11 +14,9 @@ use types::profile::Profile;
 pub enum ClusterIdKind {
     /// Servers.
     Node = 1,
-    /// Disks.
     Disk = 2,
     /// Placement groups.
     Group = 3,
-    /// Tokens.
     Token = 4,
     /// Requests for approval.
     Approval = 5,
@@ -39,15 +37,11 @@ impl ClusterIdKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum NamespaceIdKind {
-    /// Sessions.
     Session = 1,
-    /// Leases.
     Lease = 2,
     /// Chunks: all groups share one counter.
     Chunk = 3,
-    /// Blobs.
     Blob = 4,
-    /// Buckets.
     Bucket = 5,
 }
 

@@ -119,7 +119,6 @@ pub const ATTACHED_POLICIES: Table<(PolicyHolder, String), ()> =
 /// Roles, by name.
 pub const ROLES: Table<String, RoleRow> = Table::new(0x21, "roles");
 
-/// The names of labels.
 pub const LABEL_NAMES: Table<(), LabelNamesRow> = Table::new(0x22, "label names");
 /// Ends of the metadata servers' audit trails.
 pub const TRAIL_ANCHORS: Table<NodeId, TrailAnchorRow> = Table::new(0x2a, "trail anchors");
@@ -171,18 +170,15 @@ pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");
 pub const NAMESPACE_COUNTERS: Table<NamespaceIdKind, u64> = Table::new(0x41, "namespace counters");
 /// The namespace's revision. Each command that changes an object raises it.
 pub const REVISION: Table<(), u64> = Table::new(0x42, "revision");
-/// Sessions.
 pub const SESSIONS: Table<SessionId, SessionRow> = Table::new(0x43, "sessions");
 /// Sessions by the time at which they expire.
 pub const SESSION_EXPIRY: Table<(u64, SessionId), SessionId> = Table::new(0x44, "session expiry");
-/// Sessions by their gateway.
 pub const GATEWAY_SESSIONS: Table<(NodeId, SessionId), SessionId> =
     Table::new(0x51, "gateway sessions");
 /// Answers that a session may still ask for, by the request's number.
 pub const REPLIES: Table<(SessionId, u64), ReplyRow> = Table::new(0x45, "replies");
 /// Leases, under their session, because they end with it.
 pub const LEASES: Table<(SessionId, LeaseId), LeaseRow> = Table::new(0x46, "leases");
-/// Buckets.
 pub const BUCKETS: Table<BucketId, BucketRow> = Table::new(0x47, "buckets");
 /// Ids of buckets that are not created yet, or are deleted.
 pub const BUCKET_IDS: Table<BucketId, BucketIdRow> = Table::new(0x52, "bucket ids");
@@ -192,7 +188,6 @@ pub const BUCKET_NAMES: Table<(BucketName, [u8; 32]), BucketId> = Table::new(0x4
 pub const HEADS: Table<(BucketId, ObjectKey), HeadRow> = Table::new(0x49, "heads");
 /// Version ids in use, so that none is used twice.
 pub const VERSION_IDS: Table<VersionId, VersionRow> = Table::new(0x4a, "versions");
-/// Blobs.
 pub const BLOBS: Table<BlobId, BlobRow> = Table::new(0x4b, "blobs");
 /// Sealed bytes of blobs that are stored inline.
 pub const INLINE_BLOBS: Table<BlobId, Bytes> = Table::new(0x4c, "inline");

@@ -49,7 +49,6 @@ pub struct DowntimeRow {
     pub approved_by: Option<u64>,
 }
 
-/// A session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionRow {
     /// The gateway that opened it.
@@ -66,7 +65,6 @@ pub struct SessionRow {
 /// The answer to a numbered request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplyRow {
-    /// The digest of the request.
     pub asked: RequestDigest,
     /// The answer.
     pub reply: Reply,
@@ -93,7 +91,6 @@ impl RequestDigest {
 /// A range of chunk ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseRow {
-    /// The first.
     pub first: ChunkId,
     /// How many.
     pub count: u64,
@@ -101,7 +98,6 @@ pub struct LeaseRow {
     pub opened_ms: u64,
 }
 
-/// A bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketRow {
     /// The bucket, as the service shows it.
@@ -143,7 +139,6 @@ pub enum BucketIdRow {
 /// A version with data: the current one of a key, or one that is kept behind it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeadRow {
-    /// Its id.
     pub version: VersionId,
     /// The revision that created it.
     pub born: u64,
@@ -164,7 +159,6 @@ pub struct HeadRow {
     /// Whether S3 shows its id. If not, it is the null version.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub shows_id: bool,
-    /// Its lock.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub lock: LockRow,
     /// The revision since which its key shows it as it is, if not since `born`.
@@ -182,7 +176,6 @@ impl HeadRow {
 /// A piece of a blob that a version refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExtentRow {
-    /// The blob.
     pub blob: BlobId,
     /// Where in the blob it begins.
     pub offset: ByteOffset,
@@ -216,7 +209,6 @@ pub struct VersionRow {
     pub kept: u32,
 }
 
-/// A blob.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobRow {
     /// Plaintext length.
@@ -250,9 +242,7 @@ pub enum BlobRowLocation {
 /// A run as its group sees it. The row's key holds its last chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupRunRow {
-    /// Its first chunk.
     pub first: ChunkId,
-    /// The blob.
     pub blob: BlobId,
     /// Whether disks were told to remove it.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
@@ -262,7 +252,6 @@ pub struct GroupRunRow {
 /// A group as commits see it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupEpochRow {
-    /// Its epoch.
     pub epoch: Epoch,
     /// The profile of its chunks.
     pub profile: Profile,
@@ -275,7 +264,6 @@ pub struct GroupEpochRow {
 pub struct RepairRow {
     /// How many chunks the run has.
     pub chunks: u32,
-    /// The blob.
     pub blob: BlobId,
     /// The revision that recorded it.
     pub born: u64,
@@ -290,7 +278,6 @@ pub struct DeletionHoldRow {
     pub entry: u64,
 }
 
-/// A dead blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadBlobRow {
     /// The revision of its death.
@@ -300,7 +287,6 @@ pub struct DeadBlobRow {
 /// A plain object that was replaced or deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastVersionRow {
-    /// Its length.
     pub length: ByteCount,
     /// Its pieces, in order.
     pub extents: Vec<ExtentRow>,
@@ -318,7 +304,6 @@ pub struct ShardDeletionRow {
 pub struct EarlierLabel {
     /// The last version of the bucket's key that was used under it.
     pub last_kek: u32,
-    /// The label's digest.
     #[serde(with = "serde_bytes")]
     pub digest: [u8; 32],
 }

@@ -6,7 +6,6 @@ use types::wire::metadata::{LegalHold, ObjectLock, Retention, RetentionMode, Wal
 /// The lock of a version, or the one that an upload brings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockRow {
-    /// Its retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionRow>,
     /// Its legal hold. `None`: nobody has ever set it.
@@ -14,7 +13,6 @@ pub struct LockRow {
     pub legal_hold: Option<LegalHold>,
 }
 
-/// A retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetentionRow {
     /// How strong it is.

@@ -12,7 +12,6 @@ use types::wire::policies::PolicyHolder;
 pub struct UserGroupRow {
     /// Random. A later group may have the same name.
     pub id: String,
-    /// The tenant.
     pub tenant: TenantId,
     /// When it was created, by the proposer's wall clock.
     pub created: WallTime,
@@ -23,7 +22,6 @@ pub struct UserGroupRow {
 pub struct RoleRow {
     /// Random. A later role may have the same name.
     pub id: String,
-    /// The tenant.
     pub tenant: TenantId,
     /// When it was created, by the proposer's wall clock.
     pub created: WallTime,

@@ -18,32 +18,24 @@ pub enum SealedAccount {
     AccessKey {
         /// The key's id.
         id: String,
-        /// The secret.
         secret: Bytes,
     },
-    /// A policy.
     Policy {
         /// Who has it.
         holder: PolicyHolder,
-        /// Its name.
         name: String,
-        /// The document.
         document: Bytes,
         /// The description. Empty: there is none.
         description: Bytes,
     },
-    /// A role.
     Role {
-        /// Its name.
         name: String,
         /// The trust policy.
         trust: Option<Bytes>,
-        /// The description.
         description: Bytes,
     },
     /// A key for the tokens of sessions.
     TokenKey {
-        /// Its version.
         version: u32,
         /// The key.
         secret: Bytes,

@@ -20,11 +20,8 @@ use types::wire::metadata::BucketSetting;
 /// Such a row, with its place and everything that its seals are bound to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SealedRow {
-    /// The bucket's tags.
     BucketTags(Bytes),
-    /// A setting of the bucket.
     BucketSetting {
-        /// Its kind.
         kind: BucketSetting,
         /// The sealed document.
         sealed: Bytes,
@@ -35,74 +32,56 @@ pub enum SealedRow {
         key: ObjectKey,
         /// The revision at which it began.
         began: u64,
-        /// The row.
         row: UploadRow,
     },
     /// A part of an upload, or of the object that it has become.
     Part {
-        /// The object's key.
         key: ObjectKey,
-        /// The version.
         version: VersionId,
         /// The part's number, from 1.
         number: u32,
-        /// The row.
         row: PartRow,
     },
     /// A row of an object's manifest.
     Manifest {
-        /// The object's key.
         key: ObjectKey,
-        /// The version.
         version: VersionId,
         /// Length of that version.
         total: ByteCount,
         /// Where in the object the row ends.
         end: u64,
-        /// The row.
         row: ManifestRow,
     },
     /// An object's tags.
     Tags {
-        /// The object's key.
         key: ObjectKey,
-        /// The version.
         version: VersionId,
         /// The sealed tags.
         sealed: Bytes,
     },
     /// An object's head.
     Head {
-        /// The object's key.
         key: ObjectKey,
-        /// The row.
         row: HeadRow,
     },
     /// A version that its key does not show.
     OldVersion {
-        /// The object's key.
         key: ObjectKey,
         /// The revision that created it.
         born: u64,
-        /// The row.
         row: OldVersionRow,
     },
     /// What a key showed before, for versions of data sets.
     KeptHead {
-        /// The object's key.
         key: ObjectKey,
         /// The revision until which the key showed it.
         until: u64,
-        /// The row.
         row: KeptHeadRow,
     },
     /// What guarded a version last that only versions of data sets have.
     LastGuards {
-        /// The object's key.
         key: ObjectKey,
-        /// The version.
         version: VersionId,
-        /// The row.
         row: GuardsRow,
     },
 }

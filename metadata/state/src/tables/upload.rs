@@ -21,7 +21,6 @@ use types::wire::metadata::WallTime;
 /// A multipart upload under way.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UploadRow {
-    /// Its id.
     pub upload: VersionId,
     /// When it began. Lifecycle rules count the following midnight from it.
     pub initiated: WallTime,
@@ -65,7 +64,6 @@ pub struct PartRow {
 /// A piece of a blob that a part refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PieceRow {
-    /// The blob.
     pub blob: BlobId,
     /// Where in the blob it begins.
     pub offset: ByteOffset,
@@ -98,7 +96,6 @@ pub struct ManifestRow {
 pub struct ManifestEntry {
     /// Number of its part. All pieces of a part have the same number.
     pub part: u32,
-    /// The blob.
     pub blob: BlobId,
     /// Where in the blob it begins.
     pub offset: ByteOffset,

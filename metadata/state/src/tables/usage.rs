@@ -31,16 +31,13 @@ pub struct BucketUsageRow {
 pub enum CountPosition {
     /// Before everything.
     Start,
-    /// An object.
     Object {
-        /// The object's key.
         key: ObjectKey,
     },
     /// After all objects, whatever their keys are.
     Objects,
     /// A part of an upload under way. Number 0 stands for the upload itself.
     Part {
-        /// The object's key.
         key: ObjectKey,
         /// The revision at which the upload began.
         began: u64,

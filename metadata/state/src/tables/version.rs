@@ -12,7 +12,6 @@ pub struct OldVersionRow {
     /// The revision since which it is not the current version. `None`: it is a delete marker, and current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub superseded: Option<u64>,
-    /// The version.
     pub version: KeptVersion,
 }
 
@@ -21,14 +20,12 @@ pub struct OldVersionRow {
 pub enum KeptVersion {
     /// A version with data.
     Object(HeadRow),
-    /// A delete marker.
     DeleteMarker(MarkerRow),
 }
 
 /// A delete marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkerRow {
-    /// Its id.
     pub version: VersionId,
     /// When it was created. Lifecycle rules count the following midnight from it.
     pub modified: WallTime,
@@ -54,7 +51,6 @@ impl KeptVersion {
         }
     }
 
-    /// Whether it is the null version.
     pub fn is_null(&self) -> bool {
         self.name() == ObjectVersion::Null
     }

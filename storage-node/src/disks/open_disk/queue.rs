@@ -30,7 +30,6 @@ pub enum DeleteError {
     /// there now. Drop it.
     #[error("the delete was decided in {sent:?}, and the disk joined the slot in {joined:?}")]
     StaleEpoch {
-        /// Epoch of the delete.
         sent: Epoch,
         /// Epoch in which the disk joined.
         joined: Epoch,
@@ -38,37 +37,22 @@ pub enum DeleteError {
     /// According to the group table that this server knows, another disk holds the slot. Or it knows no table yet.
     #[error("{disk} does not hold {slot:?} of {group}, as far as this server knows")]
     NotHeld {
-        /// The disk.
         disk: DiskId,
-        /// The group.
         group: GroupId,
-        /// The slot.
         slot: Slot,
     },
     /// The disk is absent, stopped or on another server.
     #[error("{disk} is not available")]
-    DiskUnavailable {
-        /// The disk.
-        disk: DiskId,
-    },
+    DiskUnavailable { disk: DiskId },
     /// Even the space that is reserved for deletes is used up.
     #[error("{disk} has no room for a tombstone")]
-    Full {
-        /// The disk.
-        disk: DiskId,
-    },
+    Full { disk: DiskId },
     /// Too many requests wait for this disk. Retry later.
     #[error("{disk} is busy")]
-    Busy {
-        /// The disk.
-        disk: DiskId,
-    },
+    Busy { disk: DiskId },
     /// The disk failed and was stopped.
     #[error("{disk} failed")]
-    DiskFailed {
-        /// The disk.
-        disk: DiskId,
-    },
+    DiskFailed { disk: DiskId },
 }
 
 enum QueueError {

@@ -79,7 +79,6 @@ pub(in crate::upkeep) enum SourceError {
     Unavailable,
 }
 
-/// Decodes one shard.
 pub(in crate::upkeep) struct ShardDecoder<'a> {
     lost: &'a LostShard<'a>,
     coder: &'a ErasureCoder,

@@ -9,7 +9,6 @@ use disk::{BLOCK, Buffer};
 use types::wire::metadata::WallTime;
 use types::{ChunkId, DiskId, GroupId, ShardKey};
 
-/// The file's name.
 pub const FILE_NAME: &str = "scrub";
 /// The version that this build writes, and the only one so far.
 pub const VERSION: u16 = 1;

@@ -17,7 +17,6 @@ use types::{ChunkId, ShardKey};
 /// long.
 const MAX_REST_SHARE: u32 = 8;
 
-/// An amount of shards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ShardAmount {
     pub(super) shards: u64,

@@ -128,7 +128,6 @@ impl Machine {
 }
 
 impl CommandTemplates {
-    /// Fills in a template.
     pub(in crate::command) fn fill(template: &str, machine: &Machine, role: ServerRole) -> String {
         fill(template, &machine.host, &machine.name, role)
     }

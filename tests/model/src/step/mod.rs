@@ -24,7 +24,6 @@ use crate::{
 /// The data path in one scene.
 #[derive(Clone, Copy, Debug)]
 pub struct DataPath {
-    /// The scene.
     pub scene: Scene,
     /// The rules that apply.
     pub fences: Fences,

@@ -143,7 +143,6 @@ pub(crate) struct Stored<'a> {
     pub(crate) holds: bool,
 }
 
-/// An event.
 pub(crate) enum Event {
     /// A gateway sends a numbered request, for the first time or again.
     Asked(RequestId),

@@ -25,7 +25,6 @@ impl Kept {
     }
 }
 
-/// Versions by their ids.
 pub(super) type Versions = BTreeMap<VersionId, Kept>;
 
 /// The versions in the rows that an entry changes: before it, and after it.

@@ -8,18 +8,14 @@ use crate::profile::Profile;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bucket {
-    /// Its id.
     pub id: BucketId,
     /// The tenant that it belongs to.
     pub tenant: TenantId,
     /// The id of the user who owns it.
     pub owner: String,
-    /// Its name.
     pub name: BucketName,
-    /// Its label.
     pub label: Label,
     /// The profile of its objects.
     pub profile: Profile,
@@ -68,7 +64,6 @@ pub enum BucketSetting {
     Notification,
     /// Who owns the objects that others write.
     Ownership,
-    /// The bucket policy.
     Policy,
     /// Which kinds of public access are blocked.
     PublicAccessBlock,
@@ -124,7 +119,6 @@ impl BucketSetting {
 /// Says that a bucket has a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredSetting {
-    /// Its kind.
     pub kind: BucketSetting,
     /// The revision that stored its document. A document with the same revision has not changed.
     pub revision: u64,
@@ -138,9 +132,7 @@ pub const MAX_SETTING_BYTES: usize = 96 << 10;
 pub struct SetBucketSetting {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The kind.
     pub kind: BucketSetting,
     /// Its document, at most [`MAX_SETTING_BYTES`] long. `None` removes the setting.
     pub document: Option<String>,
@@ -156,7 +148,6 @@ impl fmt::Debug for SetBucketSetting {
     }
 }
 
-/// Creates a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateBucket {
     /// The request number. The command takes effect once, however often it is sent.
@@ -167,7 +158,6 @@ pub struct CreateBucket {
     pub owner: String,
     /// Its name, which is unique among the buckets with its label.
     pub name: BucketName,
-    /// Its label.
     pub label: Label,
     /// The profile of its objects. `None`: the cluster's default.
     pub profile: Option<Profile>,
@@ -178,16 +168,13 @@ pub struct CreateBucket {
 pub struct DeleteBucket {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
 }
 
-/// Sets the tags of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetBucketTags {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
     /// All its tags. `None` removes the tag set.
     pub tags: Option<Tags>,

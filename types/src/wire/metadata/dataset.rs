@@ -15,9 +15,7 @@ const SEPARATOR: &str = "--v";
 /// The bucket that a data set version belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatasetSource {
-    /// The bucket.
     pub bucket: BucketId,
-    /// Its name.
     pub name: BucketName,
 }
 
@@ -46,7 +44,6 @@ pub struct Dataset {
 pub struct DatasetObjects {
     /// How many.
     pub objects: u64,
-    /// Their bytes.
     pub bytes: u64,
 }
 
@@ -83,7 +80,6 @@ impl DatasetObjects {
 pub struct NameDataset {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
     /// Its number, from 1 on.
     pub number: u32,

@@ -96,7 +96,6 @@ pub enum MetadataError {
     /// The user name is taken.
     #[error("the user exists")]
     UserExists,
-    /// No such user.
     #[error("no such user")]
     NoSuchUser,
     /// The user has access keys, or owns buckets.
@@ -111,7 +110,6 @@ pub enum MetadataError {
     /// The name of the named key is or was in use.
     #[error("the named key exists, or a removed one had its name")]
     NamedKeyExists,
-    /// No such named key.
     #[error("no such named key")]
     NoSuchNamedKey,
     /// The token was used by another server, was removed, or has expired.
@@ -177,13 +175,9 @@ pub enum MetadataError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ExceededQuota {
-    /// The bucket's, of bytes.
     BucketBytes,
-    /// The bucket's, of objects.
     BucketObjects,
-    /// The tenant's, of bytes.
     TenantBytes,
-    /// The tenant's, of objects.
     TenantObjects,
 }
 

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 /// that the object version had in its bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectGuards {
-    /// Its tags.
     pub tags: Tags,
     /// As in [`Attributes::owner`](crate::Attributes::owner).
     pub owner: Option<String>,

@@ -11,7 +11,6 @@ use std::fmt;
 /// Lists the objects of a bucket, in the byte order of their keys.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListObjects {
-    /// The bucket.
     pub bucket: BucketId,
     /// Only keys that begin with this.
     pub prefix: String,
@@ -33,14 +32,10 @@ impl fmt::Debug for ListObjects {
     }
 }
 
-/// One entry of a listing.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ListEntry {
-    /// An object.
     Object {
-        /// Its key.
         key: ObjectKey,
-        /// Its length.
         length: ByteCount,
         /// When it was committed.
         modified: WallTime,
@@ -70,7 +65,6 @@ impl fmt::Debug for ListEntry {
     }
 }
 
-/// One page of a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListPage {
     /// In byte order.

@@ -51,9 +51,7 @@ impl LookupRange {
 /// Looks an object up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lookup {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The requested range.
     pub wanted: LookupRange,
@@ -66,13 +64,10 @@ pub struct Lookup {
 /// The answer to a lookup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LocatedObject {
-    /// The version.
     pub version: VersionId,
-    /// The length of the object.
     pub length: ByteCount,
     /// When it was committed.
     pub modified: WallTime,
-    /// Its attributes.
     pub attributes: Attributes,
     /// Where the requested range begins.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
@@ -93,7 +88,6 @@ pub struct LocatedObject {
     /// this version up again before. 0: there is no limit.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub valid_for_ms: u64,
-    /// Its lock.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub lock: ObjectLock,
 }

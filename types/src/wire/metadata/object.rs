@@ -17,11 +17,9 @@ use std::fmt;
 pub struct WrittenRun {
     /// The lease of its chunk ids.
     pub lease: LeaseId,
-    /// The group.
     pub group: GroupId,
     /// The group's epoch in which its shards were acknowledged.
     pub epoch: Epoch,
-    /// The first chunk id.
     pub first_chunk: ChunkId,
     /// The number of chunks.
     pub chunks: u32,
@@ -53,13 +51,10 @@ pub enum WrittenLocation {
 pub struct CommitObject {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The id of the version. The gateway chooses it at random.
     pub version: VersionId,
-    /// Its attributes.
     pub attributes: Attributes,
     /// The issued blob with its bytes.
     pub blob: BlobId,
@@ -71,13 +66,11 @@ pub struct CommitObject {
     pub length: ByteCount,
     /// Where the bytes are.
     pub place: WrittenLocation,
-    /// Its tags.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub tags: Tags,
     /// The condition that the replaced version must meet.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub condition: WriteCondition,
-    /// Its lock.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub lock: ObjectLock,
     /// The version whose bytes were read for it, if it is a copy.
@@ -90,9 +83,7 @@ pub struct CommitObject {
 pub struct DeleteObject {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The condition that the deleted version must meet.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
@@ -104,9 +95,7 @@ pub struct DeleteObject {
 pub struct SetTags {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// All its tags.
     pub tags: Tags,
@@ -117,20 +106,15 @@ pub struct SetTags {
 pub struct SetObjectAcl {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The list. `None`: nobody but its owner has a permission by a list.
     pub acl: Option<Acl>,
 }
 
-/// The source of a copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopySource {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The version that the gateway has looked up. `SourceChanged` if the bucket does not have it any more.
     pub version: VersionId,
@@ -145,15 +129,11 @@ pub struct CopyObject {
     pub request: RequestId,
     /// The source, of which everything is copied.
     pub source: CopySource,
-    /// The bucket of the copy.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The id of the new version. The gateway chooses it at random.
     pub version: VersionId,
-    /// Its attributes.
     pub attributes: Attributes,
-    /// Its tags.
     pub tags: Tags,
     /// The condition that the replaced version must meet.
     pub condition: WriteCondition,
@@ -167,7 +147,6 @@ pub struct CopyObject {
 pub struct CopyPart {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The source.
     pub source: CopySource,
     /// Where the range begins in the source.
     pub first: ByteOffset,
@@ -177,7 +156,6 @@ pub struct CopyPart {
     pub bucket: BucketId,
     /// The upload's key.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: VersionId,
     /// The part's number, 1 to 10 000.
     pub number: u32,

@@ -64,9 +64,7 @@ pub struct DefaultRetention {
 /// The length of a retention, in the unit that its user chose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RetentionPeriod {
-    /// Days.
     Days(u32),
-    /// Years.
     Years(u32),
 }
 
@@ -98,9 +96,7 @@ impl RetentionPeriod {
 pub struct SetBucketLock {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// Its lock.
     pub lock: BucketLock,
 }
 
@@ -109,11 +105,8 @@ pub struct SetBucketLock {
 pub struct SetObjectLock {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
-    /// The change.
     pub change: LockChange,
     /// Whether a retention in governance mode may be shortened or removed.
     pub bypass: bool,
@@ -125,7 +118,6 @@ pub struct SetObjectLock {
 pub enum LockChange {
     /// Its retention from now on. `None` removes it.
     Retention(Option<Retention>),
-    /// Its legal hold.
     LegalHold(LegalHold),
 }
 

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 /// A session of a gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
-    /// Its id.
     pub id: SessionId,
     /// Milliseconds of cluster time after which it expires, unless it is renewed.
     pub ttl_ms: u64,
@@ -19,9 +18,7 @@ pub struct Session {
 /// A range of chunk ids that only this gateway may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteLease {
-    /// Its id.
     pub id: LeaseId,
-    /// The first chunk id.
     pub first: ChunkId,
     /// The number of chunk ids.
     pub count: u64,
@@ -34,9 +31,7 @@ pub struct WriteLease {
 /// A blob id with a new data key, and the proof that the service issued both.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IssuedBlob {
-    /// The id.
     pub blob: BlobId,
-    /// Its key.
     pub key: DataKey,
     /// The key, wrapped for this bucket, blob, session and expiry. The commit has to contain it.
     pub wrap: Bytes,
@@ -47,9 +42,7 @@ pub struct IssuedBlob {
 /// The question whether a body of this length fits into the quotas now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaCheck {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The length of the body.
     pub length: ByteCount,

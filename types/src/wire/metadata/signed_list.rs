@@ -12,17 +12,14 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A line of a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum ListLine {
     /// The first line of a page.
     Start(ListStart),
-    /// An object.
     Object(ListedObject),
     /// The last signed line of a page.
     End(ListEnd),
-    /// The signature.
     Signature(ListSignature),
 }
 
@@ -46,7 +43,6 @@ pub struct ListStart {
 /// An object, as S3 clients see it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedObject {
-    /// Its key.
     pub key: String,
     /// Its length.
     pub bytes: u64,

@@ -17,9 +17,7 @@ use std::fmt;
 pub struct CreateUpload {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The id of the upload. The gateway chooses it at random.
     pub upload: VersionId,
@@ -31,7 +29,6 @@ pub struct CreateUpload {
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
     /// The object's tags.
     pub tags: Tags,
-    /// The object's lock.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub lock: ObjectLock,
 }
@@ -39,9 +36,7 @@ pub struct CreateUpload {
 /// An unfinished upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upload {
-    /// Its id.
     pub id: VersionId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// When it began.
     pub initiated: WallTime,
@@ -58,11 +53,8 @@ pub struct Upload {
 pub struct CommitPart {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: VersionId,
     /// 1 to 10 000.
     pub number: u32,
@@ -101,9 +93,7 @@ impl fmt::Debug for CommitPart {
 /// Lists the parts of an upload, or of the object that it has become.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListParts {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
     /// The upload, or the current version of the object. Otherwise the answer is `NoSuchUpload`.
     pub upload: VersionId,
@@ -113,18 +103,14 @@ pub struct ListParts {
     pub limit: u32,
 }
 
-/// A part.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UploadedPart {
-    /// Its number.
     pub number: u32,
-    /// Its length.
     pub length: ByteCount,
     /// When it was committed.
     pub modified: WallTime,
     /// Its ETag, without quotes.
     pub etag: String,
-    /// Its checksums.
     pub checksums: Vec<Checksum>,
     /// The revision in which it was committed. A part that is uploaded again gets another one.
     pub born: u64,
@@ -141,7 +127,6 @@ impl fmt::Debug for UploadedPart {
     }
 }
 
-/// One page of parts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartPage {
     /// The upload. `None` if it has become an object.
@@ -157,11 +142,8 @@ pub struct PartPage {
 pub struct CompleteUpload {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: VersionId,
     /// The parts of the object, in ascending order of their numbers. 1 to 10 000. All others are deleted.
     pub parts: Vec<SelectedPart>,
@@ -174,7 +156,6 @@ pub struct CompleteUpload {
 /// A part as the gateway has listed it. `PartChanged` if it was uploaded again since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SelectedPart {
-    /// Its number.
     pub number: u32,
     /// Its revision.
     pub born: u64,
@@ -185,11 +166,8 @@ pub struct SelectedPart {
 pub struct AbortUpload {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key of the object.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: VersionId,
 }
 
@@ -197,7 +175,6 @@ pub struct AbortUpload {
 /// began.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListUploads {
-    /// The bucket.
     pub bucket: BucketId,
     /// Only keys that begin with this.
     pub prefix: String,
@@ -225,7 +202,6 @@ impl fmt::Debug for ListUploads {
 #[allow(clippy::large_enum_variant, reason = "nearly all entries are uploads")]
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UploadEntry {
-    /// An upload.
     Upload(Upload),
     /// All keys that begin with this.
     CommonPrefix(String),
@@ -241,7 +217,6 @@ impl fmt::Debug for UploadEntry {
     }
 }
 
-/// One page of uploads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UploadPage {
     /// In order.

@@ -39,7 +39,6 @@ pub enum ObjectVersion {
 pub struct SetVersioning {
     /// The request number. The command takes effect once, however often it is sent.
     pub request: RequestId,
-    /// The bucket.
     pub bucket: BucketId,
     /// `Enabled` or `Suspended`.
     pub versioning: Versioning,
@@ -64,19 +63,16 @@ pub struct DeletedObject {
     pub marker: bool,
 }
 
-/// The tags of one version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionTags {
     /// The version. `None`: the bucket is unversioned.
     pub version: Option<ObjectVersion>,
-    /// Its tags.
     pub tags: Tags,
 }
 
 /// Lists the versions and delete markers of a bucket: by key in byte order, and the newest of a key first.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListVersions {
-    /// The bucket.
     pub bucket: BucketId,
     /// Only keys with this prefix.
     pub prefix: String,
@@ -103,27 +99,21 @@ pub struct VersionPosition {
 pub enum VersionEntry {
     /// A version with data.
     Object {
-        /// Its key.
         key: ObjectKey,
         /// Its name.
         version: ObjectVersion,
-        /// Whether it is the current one.
         current: bool,
-        /// Its length.
         length: ByteCount,
         /// When it was committed.
         modified: WallTime,
         /// Its ETag, without quotes.
         etag: String,
-        /// Its checksum algorithms.
         checksums: Vec<(ChecksumAlgorithm, ChecksumKind)>,
         /// As in [`Attributes::owner`](crate::Attributes::owner).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         owner: Option<String>,
     },
-    /// A delete marker.
     DeleteMarker {
-        /// Its key.
         key: ObjectKey,
         /// Its name.
         version: ObjectVersion,

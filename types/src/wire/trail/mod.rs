@@ -162,7 +162,6 @@ pub struct TrailPosition {
     pub records: u64,
 }
 
-/// A piece of a trail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TrailPiece {
     /// A frame, opened: records with the hash of the frame before.
@@ -176,7 +175,6 @@ pub enum TrailPiece {
 pub struct TrailPage {
     /// Whether the server records anything now.
     pub on: bool,
-    /// The pieces.
     pub pieces: Vec<TrailPiece>,
     /// Where the next page begins. `None`: the trail ends here.
     pub next: Option<TrailPosition>,

@@ -43,7 +43,6 @@ const OBJECT_PREFIXES: [&str; 5] = [
     "x-amz-object-lock-",
     "x-amz-server-side-encryption",
 ];
-/// Fields of the signature.
 const SIGNATURE_FIELDS: [&str; 4] = [
     "x-amz-algorithm",
     "x-amz-credential",

@@ -40,7 +40,6 @@ pub(crate) struct LogGapError {
 
 /// Where a requested entry is.
 pub(super) enum FoundEntry {
-    /// In the cache.
     Cached(Entry),
     /// On the disk.
     Stored(EntryLocation),

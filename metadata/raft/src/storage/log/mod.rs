@@ -98,7 +98,6 @@ pub enum LogOpenError {
     Version {
         /// Its name.
         file: String,
-        /// Its version.
         version: u32,
     },
     /// The storage key in this server's key file is not the log's key.

@@ -23,7 +23,6 @@ pub const MAX_COMMIT_ROWS: usize = 900;
 
 /// A new blob, as its command describes it.
 pub(in crate::apply) struct NewBlob<'a> {
-    /// Its id.
     pub(in crate::apply) id: BlobId,
     /// Plaintext length.
     pub(in crate::apply) length: ByteCount,

@@ -9,7 +9,6 @@ use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::DELETION_HOLD;
 
-/// Whether deletions are held.
 pub(in crate::apply) fn are_deletions_held(rows: &impl Rows) -> Result<bool, StoreError> {
     DELETION_HOLD.contains(rows, &())
 }

@@ -82,7 +82,6 @@ enum RequestState {
     Answered(Reply),
     /// It has not been applied yet.
     New {
-        /// The request's session.
         session: SessionRow,
         /// The session's answers below this number may be forgotten.
         answered_below: u64,

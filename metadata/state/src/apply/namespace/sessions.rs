@@ -51,7 +51,6 @@ pub(in crate::apply) fn tick(txn: &mut Txn<'_>, tick: &Tick) -> ApplyResult {
     Ok(Reply::Time { now_ms })
 }
 
-/// Cluster time.
 pub(in crate::apply) fn cluster_time_ms(rows: &impl Rows) -> Result<u64, StoreError> {
     Ok(CLOCK.get(rows, &())?.unwrap_or_default().now_ms)
 }

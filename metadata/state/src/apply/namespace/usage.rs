@@ -131,7 +131,6 @@ pub(in crate::apply) fn release_kept(
     Ok(())
 }
 
-/// An upload begins.
 pub(in crate::apply) fn begin_upload(
     rows: &impl Rows,
     key: &UploadKey,

@@ -14,7 +14,6 @@ use disk::{BLOCK, Buffer};
 use std::time::Duration;
 use types::DiskId;
 
-/// The file's name.
 pub const FILE_NAME: &str = "orphans";
 /// The version that this build writes, and the only one so far.
 pub const VERSION: u16 = 1;

@@ -71,7 +71,6 @@ pub enum ReleaseError {
     /// There are more orphans than the operator has seen.
     #[error("{waiting} orphans wait on {disk} by now: look at them again")]
     MoreWaiting {
-        /// The disk.
         disk: DiskId,
         /// Their number.
         waiting: u64,
