@@ -29,7 +29,13 @@ const SBOM: (&str, &str) = ("cargo-cyclonedx", "0.5.10");
 /// What a signature says that it is for.
 const NAMESPACE: &str = "strongroom";
 /// Of this checkout, beside `deploy/`.
-const DOCUMENTS: [&str; 5] = ["README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE", "docs"];
+const DOCUMENTS: [&str; 5] = [
+    "README.md",
+    "CHANGELOG.md",
+    "SECURITY.md",
+    "LICENSE",
+    "docs",
+];
 const SUMS: &str = "SHA256SUMS";
 
 #[derive(clap::Args)]
