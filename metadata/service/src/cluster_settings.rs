@@ -1,20 +1,15 @@
-//! The settings that this server runs with, and how operators change those of the cluster.
-//!
-//! Every linearizable read also reads the cluster's row. So a server knows of a change before it answers anything from
-//! rows that contain the change. `types::cluster_settings` says how the row and the server's file combine.
+//! How operators see and change the settings of the cluster.
 
+use crate::known_settings::KnownSettings;
 use crate::peer_calls::SETTINGS_PATH;
 use crate::registrar::Registrar;
 use crate::registrar::bootstrap::BootstrapError;
-use crate::server::{MetadataServer, ServerConfig, lock, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use futures::future::join_all;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
-use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{CLUSTER_SETTINGS, GROUPS};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use metadata_state::tables::GROUPS;
 use std::time::Duration;
 use types::cluster_settings::{
     Setting, SettingChange, SettingValue, SettingValues, SettingsReport,
@@ -24,80 +19,6 @@ use types::{NodeId, Profile, codec};
 
 /// How long another server may take to confirm that it has the cluster's values.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A server's file, and the cluster's values as the server has last read them.
-pub struct KnownSettings {
-    file: SettingValues,
-    cluster: Mutex<SettingValues>,
-    /// False until the first linearizable read. The rows that a server starts with may be old.
-    is_confirmed: AtomicBool,
-}
-
-impl KnownSettings {
-    pub(crate) fn new(config: &ServerConfig) -> Self {
-        let mut file = config.other_settings.clone();
-        let seconds = |delay: Duration| SettingValue::Number(delay.as_secs());
-        let profile = SettingValue::Profile(config.default_profile);
-        file.set(Setting::PROFILE, profile);
-        file.set(Setting::RECLAIM_AFTER, seconds(config.reclaim_after));
-        file.set(Setting::ABANDONED_AFTER, seconds(config.abandoned_after));
-        Self {
-            file,
-            cluster: Mutex::default(),
-            is_confirmed: AtomicBool::new(false),
-        }
-    }
-
-    pub fn is_on(&self, setting: Setting) -> bool {
-        self.in_force(setting) == Some(SettingValue::Flag(true))
-    }
-
-    /// `None` means never.
-    pub fn number(&self, setting: Setting) -> Option<u64> {
-        match self.in_force(setting)? {
-            SettingValue::Number(number) => Some(number),
-            _ => None,
-        }
-    }
-
-    /// A setting that counts seconds, in milliseconds.
-    pub(crate) fn millis(&self, setting: Setting) -> u64 {
-        let seconds = self.number(setting).unwrap_or(u64::MAX);
-        seconds.saturating_mul(1000)
-    }
-
-    pub(crate) fn profile(&self) -> Profile {
-        match self.in_force(Setting::PROFILE) {
-            Some(SettingValue::Profile(profile)) => profile,
-            other => unreachable!("every server has a profile, and this one has {other:?}"),
-        }
-    }
-
-    pub(crate) fn is_confirmed(&self) -> bool {
-        self.is_confirmed.load(Ordering::Acquire)
-    }
-
-    /// Takes the values in the rows that the server starts with, unless a read has been faster.
-    pub(crate) fn assume(&self, store: &Store) {
-        let mut cluster = lock(&self.cluster);
-        if let (false, Ok(Some(values))) = (self.is_confirmed(), CLUSTER_SETTINGS.get(store, &())) {
-            *cluster = values;
-        }
-    }
-
-    /// Takes the values during a linearizable read. No batch is applied then, so old values never replace newer ones.
-    pub(crate) fn confirm(&self, store: &Store) -> Result<(), StoreError> {
-        let values = CLUSTER_SETTINGS.get(store, &())?.unwrap_or_default();
-        let mut cluster = lock(&self.cluster);
-        *cluster = values;
-        self.is_confirmed.store(true, Ordering::Release);
-        Ok(())
-    }
-
-    pub(crate) fn in_force(&self, setting: Setting) -> Option<SettingValue> {
-        setting.in_force(&lock(&self.cluster), &self.file)
-    }
-}
 
 impl MetadataServer {
     /// The settings as of the last read. Nothing may be removed by them, since they may be old.
@@ -143,7 +64,7 @@ impl Registrar {
     pub async fn settings_report(&self) -> Result<SettingsReport, MetadataError> {
         let server = self.server();
         let level = server.read(feature_level::of_cluster).await?;
-        let cluster = lock(&server.settings.cluster).clone();
+        let cluster = server.settings.cluster().clone();
         let members = self.node().members().into_iter();
         let files = members.map(|member| async move {
             (

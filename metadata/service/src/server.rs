@@ -8,8 +8,8 @@
 //! this module only caches data that can be lost at any time: buckets' labels, reserved ids, the group table.
 
 use crate::audit::state::CallAudit;
-use crate::cluster_settings::KnownSettings;
 use crate::keyring::{BucketKey, KeyError, Keyring};
+use crate::known_settings::KnownSettings;
 use crate::remembered::{CachedAccessList, ClockReading, ConfirmedClock, DatasetSearches};
 use crate::upkeep::disk_reports::DiskReports;
 use crate::upkeep::placement_index::PlacementIndex;
@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
-use types::cluster_settings::SettingValues;
+use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::id::{BucketId, NodeId, SessionId};
 use types::placement::GroupTable;
 use types::profile::Profile;
@@ -73,6 +73,16 @@ impl Pace {
 }
 
 impl ServerConfig {
+    fn setting_values(&self) -> SettingValues {
+        let mut file = self.other_settings.clone();
+        let seconds = |delay: Duration| SettingValue::Number(delay.as_secs());
+        let profile = SettingValue::Profile(self.default_profile);
+        file.set(Setting::PROFILE, profile);
+        file.set(Setting::RECLAIM_AFTER, seconds(self.reclaim_after));
+        file.set(Setting::ABANDONED_AFTER, seconds(self.abandoned_after));
+        file
+    }
+
     /// The defaults: seven days, six hours, ten minutes, and a sixteenth of the safe number of seals.
     pub fn new(default_profile: Profile) -> Self {
         Self {
@@ -140,7 +150,7 @@ impl MetadataServer {
         Arc::new_cyclic(|this| Self {
             log,
             keys: Arc::new(keys),
-            settings: Arc::new(KnownSettings::new(&config)),
+            settings: Arc::new(KnownSettings::new(config.setting_values())),
             config,
             buckets: Arc::default(),
             sessions: Mutex::default(),

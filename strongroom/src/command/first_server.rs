@@ -3,7 +3,7 @@
 use super::write_line;
 use crate::connection_file::ConnectionFile;
 use crate::files::{self, FileAccess};
-use crate::role::metadata_settings::MetadataArgs;
+use crate::role::metadata_args::MetadataArgs;
 use crate::server_folder::ServerFolder;
 use anyhow::{Result, ensure};
 use ca::{Authority, CertificateRequest, Identity, Role};

@@ -5,7 +5,8 @@
 
 use super::first_server::{self, FirstServer};
 use crate::role::metadata::{RunningMetadataServer, SharedProcess, write_server_secrets};
-use crate::role::metadata_settings::{MetadataArgs, MetadataSettings};
+use crate::role::metadata_args::MetadataArgs;
+use crate::role::metadata_settings::MetadataSettings;
 use crate::role::random_cluster_id;
 use anyhow::{Result, ensure};
 use ca::Authority;

@@ -13,7 +13,7 @@ use super::write_line;
 use crate::files::{self, FileAccess};
 use crate::metadata_connection::connect_metadata;
 use crate::role::metadata::write_server_secrets;
-use crate::role::metadata_settings::MetadataArgs;
+use crate::role::metadata_args::MetadataArgs;
 use crate::role::shared_settings::SharedSettings;
 use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, bail, ensure};

@@ -9,7 +9,7 @@ use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::source::BackupSource;
 use crate::command::output::display;
 use crate::files;
-use crate::role::metadata_settings::MetadataArgs;
+use crate::role::metadata_args::MetadataArgs;
 use crate::role::read_config;
 use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, ensure};

@@ -15,7 +15,7 @@ use crate::files::{self, FolderLock};
 use crate::listen_address::connectable;
 use crate::role::event_targets::dev_webhooks;
 use crate::role::gateway::{self, GatewaySettings, LocalServers, RunningGateway};
-use crate::role::metadata_settings::MetadataArgs;
+use crate::role::metadata_args::MetadataArgs;
 use crate::role::process_config::{CommonArgs, ProcessConfig, wait_for_group_table};
 use crate::role::storage::{RunningStorageServer, StorageSettings};
 use crate::server_folder::ServerFolder;

@@ -1,7 +1,7 @@
 //! The flags of `strongroom dev`: those of the three roles, with defaults for one host, and a few of its own.
 
 use crate::role::gateway::GatewayArgs;
-use crate::role::metadata_settings::MetadataArgs;
+use crate::role::metadata_args::MetadataArgs;
 use crate::role::storage_part::UpkeepArgs;
 use clap::builder::RangedU64ValueParser;
 

@@ -3,8 +3,9 @@
 use super::event_targets::{NatsKeys, WebhookKeys, event_targets};
 use super::gateway_part::{GatewayPart, GatewayPartConfig, S3Tls};
 use super::process_config::{
-    AddressSources, CommonArgs, ProcessConfig, ServerAddresses, required, wait_for_group_table,
+    AddressSources, CommonArgs, ProcessConfig, required, wait_for_group_table,
 };
+use super::server_addresses::ServerAddresses;
 use super::storage_part::StoragePart;
 use super::{machine_memory, read_config};
 use crate::admin::OPERATORS;

@@ -8,7 +8,8 @@
 //! hands over leadership first. If its part in Raft stops for good, the process ends, so that systemd starts it again.
 
 use super::audit_sinks::{ArchiveConfig, ArchiveSink, SyslogConfig, SyslogSink};
-use super::metadata_settings::{MetadataArgs, MetadataSettings, server_config};
+use super::metadata_args::MetadataArgs;
+use super::metadata_settings::{MetadataSettings, server_config};
 use super::process_config::credentials;
 use crate::admin::OPERATORS;
 use crate::admin::report::{HealthEndpoint, ReadyWhen, Report, member_addresses};

@@ -23,14 +23,17 @@ pub(crate) mod gateway_part;
 mod group_table_file;
 mod machine_memory;
 pub(crate) mod metadata;
+pub(crate) mod metadata_args;
 pub(crate) mod metadata_settings;
 pub(crate) mod process_config;
 mod remembered_servers;
+mod server_addresses;
 pub(crate) mod shared_settings;
 pub(crate) mod storage;
 pub(crate) mod storage_part;
 
-pub(crate) use process_config::{ServerAddresses, credentials};
+pub(crate) use process_config::credentials;
+pub(crate) use server_addresses::ServerAddresses;
 
 use crate::traces::TraceExporter;
 use anyhow::{Context, Result};

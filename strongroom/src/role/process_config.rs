@@ -4,6 +4,7 @@
 //! counts. Cluster, role and node come from the certificate. So no key can contradict them.
 
 use super::remembered_servers::RememberedServers;
+use super::server_addresses::ServerAddresses;
 use crate::admin::report::MetadataServerAddresses;
 use crate::background_task::BackgroundTask;
 use crate::certificates::renewal;
@@ -14,68 +15,18 @@ use client::RemoteMetadata;
 use rpc::{AddressResolver, FallbackAddresses};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::GroupTable;
 use types::wire::UpkeepService;
-use types::{ClusterId, HostAddress, IdError, NodeId};
+use types::{ClusterId, HostAddress, NodeId};
 
 /// Between two attempts to reach the metadata servers at start.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Between two warnings that the process still waits for them.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
-
-/// Servers and where they listen: `id = "address"` in a file, `ID=ADDRESS,…` elsewhere.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(
-    try_from = "BTreeMap<String, HostAddress>",
-    into = "BTreeMap<String, HostAddress>"
-)]
-pub(crate) struct ServerAddresses(pub(crate) BTreeMap<NodeId, HostAddress>);
-
-impl From<ServerAddresses> for BTreeMap<String, HostAddress> {
-    fn from(servers: ServerAddresses) -> Self {
-        let text = |(id, address): (NodeId, HostAddress)| (id.get().to_string(), address);
-        servers.0.into_iter().map(text).collect()
-    }
-}
-
-impl TryFrom<BTreeMap<String, HostAddress>> for ServerAddresses {
-    type Error = String;
-
-    fn try_from(raw: BTreeMap<String, HostAddress>) -> Result<Self, String> {
-        let parse = |(id, address): (String, HostAddress)| {
-            let id: Result<NodeId, IdError> = id.parse();
-            id.map(|id| (id, address))
-                .map_err(|error| error.to_string())
-        };
-        raw.into_iter()
-            .map(parse)
-            .collect::<Result<_, _>>()
-            .map(Self)
-    }
-}
-
-impl FromStr for ServerAddresses {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let parse = |pair: &str| {
-            let (id, address) = pair.split_once('=')?;
-            Some((id.trim().parse().ok()?, address.trim().parse().ok()?))
-        };
-        let pairs = text.split(',').map(|pair| {
-            parse(pair)
-                .ok_or_else(|| format!("{pair:?} is not ID=ADDRESS, such as 4=10.0.0.4:9100"))
-        });
-        pairs.collect::<Result<_, _>>().map(Self)
-    }
-}
 
 /// Keys that storage servers and gateways have in common.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -319,34 +270,6 @@ pub(crate) fn credentials(certificate: &Path, key: &Path, ca: &Path) -> Result<C
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// A list of servers reads the same from a file and from a variable. What is not an address is refused.
-    #[test]
-    fn server_lists_are_read() {
-        #[derive(Deserialize)]
-        struct File {
-            storage: ServerAddresses,
-        }
-        let file: File =
-            toml::from_str("[storage]\n4 = \"10.0.0.4:9100\"\n5 = \"[::1]:9100\"\n6 = \"store6.example.org:9100\"\n").unwrap();
-        let from_variable: ServerAddresses =
-            "4=10.0.0.4:9100, 5=[::1]:9100, 6=store6.example.org:9100"
-                .parse()
-                .unwrap();
-        assert_eq!(file.storage, from_variable);
-        assert!(from_variable.0.into_keys().eq([4, 5, 6].map(NodeId::new)));
-        for bad in [
-            "",
-            "4",
-            "4=",
-            "x=10.0.0.4:9100",
-            "4=10.0.0.4",
-            "4=10.0.0.4:9100,",
-        ] {
-            assert!(bad.parse::<ServerAddresses>().is_err(), "{bad}");
-        }
-        assert!(toml::from_str::<File>("[storage]\nfour = \"10.0.0.4:9100\"\n").is_err());
-    }
 
     /// A key on the command line takes precedence over the file.
     #[test]

@@ -6,7 +6,7 @@
 //! Configured addresses take precedence. If the configuration changes, the record is ignored: after a restore, the
 //! servers from before must not be asked.
 
-use super::process_config::ServerAddresses;
+use super::server_addresses::ServerAddresses;
 use crate::background_task::BackgroundTask;
 use crate::files::{self, FileAccess};
 use anyhow::Result;

@@ -3,7 +3,7 @@
 //! They are all keys but the server's folder and its addresses, wherever they were set. The small files that they name
 //! come along, since a new machine may lack them. As text they are TOML, with the tables `keys` and `files`.
 
-use super::metadata_settings::MetadataArgs;
+use super::metadata_args::MetadataArgs;
 use crate::files::{self, FileAccess};
 use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result};

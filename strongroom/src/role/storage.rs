@@ -9,9 +9,10 @@
 
 use super::group_table_file::GroupTableFile;
 use super::process_config::{
-    AddressSources, CommonArgs, ProcessConfig, ServerAddresses, required, wait_for_group_table,
+    AddressSources, CommonArgs, ProcessConfig, required, wait_for_group_table,
 };
 use super::read_config;
+use super::server_addresses::ServerAddresses;
 use super::storage_part::{StoragePart, StoragePartConfig, UpkeepArgs};
 use crate::admin::OPERATORS;
 use crate::admin::report::{
