@@ -51,7 +51,7 @@ impl MetadataServer {
         let created = self.create_groups(profile).await;
         created.map_err(|error| match error {
             BootstrapError::Service(error) => error,
-            error => MetadataError::DisksUnchanged(format!("{profile} does not fit them: {error}")),
+            error => MetadataError::DisksUnchanged(error.to_string()),
         })
     }
 }

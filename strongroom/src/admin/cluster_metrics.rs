@@ -156,6 +156,7 @@ mod tests {
             }],
             deletes: 0,
             waiting: 0,
+            profile: None,
             recovery: None,
         });
         gathered.uploads(true);

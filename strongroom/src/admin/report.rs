@@ -110,8 +110,9 @@ impl Report {
         let table = timeout(METADATA_TIMEOUT, sources.table());
         let (health, table) = join(sources.health(all_disks), table).await;
         let table = table.ok().and_then(Result::ok);
-        status.profile = self.known_profile(table.as_ref());
-        status.refused = self.upload_refusal(table.as_ref(), status.profile, all_disks);
+        let set = health.as_ref().and_then(|health| health.profile);
+        status.profile = set.unwrap_or(self.known_profile(table.as_ref()));
+        status.refused = self.upload_refusal(table.as_ref(), set, all_disks);
         status.health = health;
         status.all_disks = others;
         if let Some(keeper) = &sources.keeper {
@@ -139,12 +140,15 @@ impl Report {
     fn upload_refusal(
         &self,
         table: Option<&GroupTable>,
-        profile: Profile,
+        of_new_buckets: Option<Profile>,
         disks: &[DiskReport],
     ) -> Option<String> {
+        let mut profiles = of_new_buckets
+            .into_iter()
+            .chain([self.known_profile(table)]);
         match self.ready {
             ReadyWhen::MetadataAnswers => None,
-            _ => upload_refusal(table, profile, disks),
+            _ => profiles.find_map(|profile| upload_refusal(table, profile, disks)),
         }
     }
 
@@ -162,7 +166,7 @@ impl Report {
             let (health, buckets, table) = join3(sources.health(&disks), buckets, table).await;
             health.iter().for_each(|health| metrics.health(health));
             let table = table.ok().and_then(Result::ok);
-            let profile = self.known_profile(table.as_ref());
+            let profile = health.and_then(|health| health.profile);
             metrics.uploads(
                 self.upload_refusal(table.as_ref(), profile, &disks)
                     .is_some(),

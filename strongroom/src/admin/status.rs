@@ -364,6 +364,7 @@ mod tests {
                 deletes: 0,
                 waiting: 0,
                 recovery: None,
+                profile: None,
             }),
             upkeep: UpkeepStatus::default(),
             encryption: None,

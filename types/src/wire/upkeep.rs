@@ -148,6 +148,9 @@ pub struct ClusterHealth {
     /// Whether the metadata could be restored. `None` from older builds, and from servers that write no backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    /// The profile of new buckets, if the cluster has that setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profile: Option<crate::Profile>,
 }
 
 /// The remaining repairs of one disk.

@@ -84,6 +84,7 @@ fn coverage_and_health() {
         deletes: 5,
         waiting: 6,
         recovery: None,
+        profile: None,
     };
     golden("health", &health);
 }

@@ -11,6 +11,7 @@ use crate::upkeep::disks_of_servers::disks_of_removed_servers;
 use crate::upkeep::repair_tally::{RepairTally, TallyBuilder};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use types::cluster_settings::Setting;
 use types::id::DiskId;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::ClusterHealth;
@@ -19,12 +20,15 @@ impl MetadataServer {
     pub(crate) async fn health(&self, away: Vec<DiskId>) -> Result<ClusterHealth, MetadataError> {
         let tally = self.tally().await?;
         let recovery = self.recovery().await?;
+        let is_set = self.settings.cluster().get(Setting::PROFILE).is_some();
+        let profile = is_set.then(|| self.settings.profile());
         self.read_placed(move |store, placement| {
             let mut away = BTreeSet::from_iter(away);
             // The caller may not know these yet.
             away.extend(disks_of_removed_servers(store)?);
             Ok(ClusterHealth {
                 recovery,
+                profile,
                 ..tally.health(placement, &away)
             })
         })

@@ -78,6 +78,7 @@ impl RepairTally {
             deletes: self.deletes,
             waiting: self.waiting,
             recovery: None,
+            profile: None,
         }
     }
 
