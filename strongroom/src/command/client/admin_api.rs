@@ -102,7 +102,13 @@ impl AdminApi {
         let (status, answer) = self.send(method, path, body, timeout).map_err(|error| {
             let node = self.identity.as_ref().and_then(|identity| identity.node);
             let name = node.map_or_else(String::new, |node| format!("{node} at "));
-            anyhow!("{name}{address} does not answer: {}", error.root_cause())
+            let cause = error.root_cause().to_string();
+            match cause.contains("alert: AccessDenied") {
+                true => anyhow!(
+                    "{name}{address} refuses your certificate: it is revoked, or it is an auditor's"
+                ),
+                false => anyhow!("{name}{address} does not answer: {cause}"),
+            }
         })?;
         if status.is_success() {
             return Ok(answer);

@@ -3,17 +3,19 @@
 use super::admin_api::{AdminApi, PROBE_TIMEOUT, first_answer, in_turn};
 use crate::connection_file::ConnectionFile;
 use crate::files;
-use crate::metadata_connection::connect_metadata;
 use crate::role::{ServerAddresses, block_on, credentials};
 use anyhow::{Context, Result, anyhow, ensure};
 use ca::{CertificateRequest, Credentials, Identity, PeerCertificate, Role};
 use client::{MetadataRouter, ROLE_REFUSED, RemoteMetadata};
+use rpc::{AddressBook, AddressResolver};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use types::wire::EnrolmentService;
+use types::wire::calls::RemoteServices;
 use types::wire::metadata::MetadataError;
 use types::{HostAddress, NodeId};
 
@@ -100,10 +102,16 @@ impl Cluster {
         let cluster = Identity::from_certificate(&caller.certificate())?.cluster;
         let (written_in, listed) = (format!("[metadata] of {file}"), self.listed()?);
         block_on(async {
-            let servers = connect_metadata(caller, cluster, &addresses, &written_in)?;
+            let book = AddressBook::written_in(&written_in);
+            for (node, address) in &addresses {
+                book.set(*node, address.clone());
+            }
+            let ids: Vec<NodeId> = addresses.keys().copied().collect();
+            let resolver: Arc<dyn AddressResolver> = Arc::new(book.clone());
+            let servers = RemoteServices(MetadataRouter::start(caller, cluster, &ids, &resolver)?);
             tokio::select! {
                 answer = ask(&servers) => answer,
-                never = discover_late(listed, &servers.0) => match never {},
+                never = discover_late(listed, &servers.0, &book) => match never {},
             }
         })
     }
@@ -171,13 +179,21 @@ fn discover(servers: Vec<AdminApi>) -> Result<MetadataAddresses> {
 }
 
 /// Adds the metadata servers that others name, if the known ones are silent.
-async fn discover_late(listed: Vec<AdminApi>, router: &MetadataRouter) -> Infallible {
+async fn discover_late(
+    listed: Vec<AdminApi>,
+    router: &MetadataRouter,
+    book: &AddressBook,
+) -> Infallible {
     tokio::time::sleep(DISCOVER_AFTER).await;
     if router.member_addresses().borrow().is_empty() {
         let (sender, found) = oneshot::channel();
         // The runtime would wait for a blocking task of its own before the command ends.
         std::thread::spawn(move || drop(sender.send(discover(listed))));
         if let Ok(Ok(found)) = found.await {
+            // A known server may listen elsewhere now, as that of `dev` does after each start.
+            for (node, address) in &found {
+                book.set(*node, address.clone());
+            }
             router.add_remembered(&found);
         }
     }
@@ -214,7 +230,7 @@ fn explain(error: anyhow::Error, role: Role) -> anyhow::Error {
         Some(_) if is_role_refused(&error) => Some(match role {
             Role::Operator => EARLIER_BUILD.to_owned(),
             _ => {
-                format!("{ROLE_REFUSED}: it is for the role {role}; use an operator's certificate")
+                format!("{ROLE_REFUSED}: yours has the role {role}; use an operator's certificate")
             }
         }),
         Some(refusal @ MetadataError::Unavailable(_)) => Some(format!(
