@@ -21,7 +21,7 @@ pub(crate) struct Options {
 enum Action {
     /// List the certificates of operators, monitors and auditors
     Ls,
-    /// Revoke all certificates of an operator, for good
+    /// Revoke all certificates that an operator has now
     Rm {
         /// The operator's number, as `operator ls` shows it
         number: u64,
@@ -62,10 +62,24 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 (_, true) => (CertificateRole::Auditor, "auditor"),
                 _ => (CertificateRole::Operator, "operator"),
             };
-            cluster.ask(async |servers: &RemoteMetadata| {
+            let is_known = cluster.ask(async |servers: &RemoteMetadata| {
+                let known = servers
+                    .operators()
+                    .await
+                    .context("asking for the operators")?;
                 let withdrawn = servers.withdraw_operator(role, number).await;
-                withdrawn.with_context(|| format!("revoking the certificates of {name} {number}"))
+                withdrawn
+                    .with_context(|| format!("revoking the certificates of {name} {number}"))?;
+                Ok(known
+                    .iter()
+                    .any(|it| (it.role, it.number) == (role, number)))
             })?;
+            // Certificates that earlier builds made are not known until they are used, so this is no error.
+            if !is_known {
+                eprintln!(
+                    "note: the cluster knew no certificate of {name} {number}; check the number with `strongroom operator ls`"
+                );
+            }
             write_line(&format!("all certificates of {name} {number} are revoked"))
         }
     }
