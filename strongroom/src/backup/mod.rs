@@ -21,9 +21,7 @@ pub(crate) mod source;
 use metadata::KnownSettings;
 use std::time::Duration;
 use types::cluster_settings::Setting;
-
-/// The names of scheduled backups begin with this. Only these are ever removed.
-const SCHEDULED: &str = "scheduled-";
+use types::wire::admin::SCHEDULED_BACKUP as SCHEDULED;
 
 /// How many scheduled backups are kept.
 fn kept_backups(settings: &KnownSettings) -> usize {

@@ -112,7 +112,7 @@ fn name_at(now: OffsetDateTime) -> String {
 }
 
 async fn write(registrar: &Registrar, name: &str) -> Result<()> {
-    let by = registrar.begin_backup(name.to_owned()).await?;
+    let by = registrar.begin_scheduled_backup(name.to_owned())?;
     loop {
         match registrar.backed_up(by, name.to_owned()).await? {
             BackupProgress::Writing { .. } => {}

@@ -21,6 +21,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
+/// Begins the names of the backups that the schedule makes and removes.
+pub const SCHEDULED_BACKUP: &str = "scheduled-";
+
 /// The allowed lifetime of a token in seconds: a minute to a week.
 pub const TOKEN_LIFETIME_SECONDS: std::ops::RangeInclusive<u64> = 60..=7 * 24 * 3600;
 

@@ -87,6 +87,7 @@ impl Registrar {
     }
 
     async fn begin_backup(&self, name: String) -> Result<NodeId, MetadataError> {
+        super::backups::refuse_scheduled_name(&name)?;
         self.start_backup(name).map(|_| self.node().id())
     }
 

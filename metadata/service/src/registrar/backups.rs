@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 use types::NodeId;
-use types::wire::admin::{BackupInfo, BackupProgress};
+use types::wire::admin::{BackupInfo, BackupProgress, SCHEDULED_BACKUP};
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::{BackupCopyStatus, BackupSummary, RecoveryStatus};
 
@@ -81,6 +81,14 @@ impl Registrar {
         Ok(outcome)
     }
 
+    /// Begins a backup for the schedule, whose names operators cannot use.
+    ///
+    /// # Errors
+    /// Another backup is being written, or the name is taken.
+    pub fn begin_scheduled_backup(&self, name: String) -> Result<NodeId, MetadataError> {
+        self.start_backup(name).map(|_| self.node().id())
+    }
+
     /// The progress of a backup with this name that a server has begun.
     pub(super) async fn backed_up(
         &self,
@@ -110,6 +118,7 @@ impl Registrar {
 
     /// Begins a backup, and waits for its end.
     pub(super) async fn backup(&self, name: String) -> Result<BackupInfo, MetadataError> {
+        refuse_scheduled_name(&name)?;
         let outcome = self.start_backup(name)?;
         match timeout(LEGACY_WAIT, outcome).await {
             Ok(written) => written.map_err(MetadataError::MembersUnchanged),
@@ -214,6 +223,16 @@ impl MetadataServer {
         if let Some(backups) = &mut *self.own_backups() {
             backups.newest = newest;
         }
+    }
+}
+
+/// Only the last few backups with such names are kept. So one operator could push out all real ones.
+pub(super) fn refuse_scheduled_name(name: &str) -> Result<(), MetadataError> {
+    match name.starts_with(SCHEDULED_BACKUP) {
+        true => Err(MetadataError::Malformed(format!(
+            "names that begin with {SCHEDULED_BACKUP} belong to the schedule; choose another name"
+        ))),
+        false => Ok(()),
     }
 }
 
