@@ -124,6 +124,7 @@ impl Registrar {
     }
 
     async fn remove_member(&self, node: NodeId) -> Result<(), MetadataError> {
+        self.refuse_own_process(node)?;
         let (_, members) = self.node().membership();
         if members.contains_key(&node.get()) {
             self.remove_with_trail(node).await?;

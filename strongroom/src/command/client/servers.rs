@@ -134,7 +134,10 @@ impl Cluster {
         let (mut known, mut members) = (None::<ClusterStatus>, None);
         let others = iter::once_with(|| {
             let found: &Result<Vec<Member>> = members.insert(self.members_within(STATUS_TIMEOUT));
-            self.in_turn(found.as_deref().unwrap_or_default())
+            // The storage server of `dev --disks 0` cannot reach servers that have not joined with a token.
+            let knows = |one: &&Member| one.role == Role::Gateway || !one.disks.is_empty();
+            let knowing: Vec<Member> = found.iter().flatten().filter(knows).cloned().collect();
+            self.in_turn(&knowing)
         });
         let listed = in_turn(self.listed()?, PROBE_TIMEOUT);
         let complete = first_answer(listed.chain(others.flatten()), |server| {
