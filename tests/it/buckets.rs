@@ -58,7 +58,7 @@ async fn a_bucket_gets_another_label() {
         .unwrap();
     let lower = ["bucket", "relabel", "data", "level 0", "--reason", "a test"];
     let waits = done(&cluster, &lower);
-    assert!(waits.contains("this needs two operators"), "{waits}");
+    assert!(waits.contains("Another operator runs the same"), "{waits}");
 }
 
 /// Every call agrees that a bucket exists from its creation to its deletion.
