@@ -34,6 +34,8 @@ pub(super) async fn bootstrap(
             if servers.are_all_members_local(leader) {
                 let raised = leader.server().raise_level().await;
                 raised.context("raising the feature level")?;
+                let begun = leader.server().begin_usage().await;
+                begun.context("beginning to count usage")?;
             }
             let published = servers.publish_addresses(leader).await;
             published.context("recording the addresses of the metadata servers")?;

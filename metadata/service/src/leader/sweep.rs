@@ -35,6 +35,20 @@ struct RetentionDelays {
 }
 
 impl MetadataServer {
+    /// Turns on usage now, and not at the next round. Until then a new cluster refuses versioning and object lock. A
+    /// cluster with many objects is counted further in the background.
+    ///
+    /// # Errors
+    /// When this server does not lead.
+    pub async fn begin_usage(&self) -> Result<(), MetadataError> {
+        for _ in 0..2 {
+            if let Some(command) = self.read(usage_command).await? {
+                self.propose(Command::Namespace(command)).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Proposes everything that is due.
     pub(crate) async fn sweep_round(&self) -> Result<(), MetadataError> {
         let wraps_ms = millis(self.config.wraps_last);
