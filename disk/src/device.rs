@@ -8,7 +8,7 @@
 //!   makes created, renamed and removed names durable.
 //! - After a failed `sync`, nothing is known about the file's unsynced bytes: stop using the disk.
 //!
-//! Offsets and lengths are multiples of [`BLOCK`].
+//! Offsets and lengths are multiples of [`BLOCK`](crate::BLOCK).
 
 use crate::buffer::Buffer;
 use bytes::Bytes;

@@ -4,8 +4,9 @@
 file in STRONGROOM_PROGRAMS: {name: {"installed": {"folder", "version"}} or {"missing": why}}.
 A second cluster allows public buckets. Its variables end with _PUBLIC.
 
-`test_NAME.py` has the tests of a program. Each is a row of the table in docs/reference/s3-compatibility.md,
-with the first line of its docstring. Results go to STRONGROOM_RESULTS.
+`test_NAME.py` has the tests of a program. Each is a row of the table in
+docs/reference/s3-compatibility.md, with the first line of its docstring. Results go to
+STRONGROOM_RESULTS.
 """
 
 import configparser

@@ -1,5 +1,5 @@
-"""The programs of docs/training/frameworks.md: each is killed, resumed on another number of ranks, and
-compared with a local run.
+"""The programs of docs/training/frameworks.md: each is killed, resumed on another number of
+ranks, and compared with a local run.
 """
 
 from __future__ import annotations
