@@ -239,11 +239,15 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
     let mut off_site = start_off_site(hall);
     wait_for_copy(hall);
     let table = hall.folder.join("s/storage/groups-0.table");
-    let noted = fs::read(&table).unwrap();
     hall.run(&["key", "rm", &withdrawn.0]);
-    wait_until("the storage server has noted it", SOON, || {
-        fs::read(&table).is_ok_and(|now| now.len() < noted.len())
-    });
+    // The note is sealed. The first new one may have been fetched before the key was removed, but not the second.
+    for user in ["first", "second"] {
+        let noted = fs::read(&table).unwrap();
+        hall.run(&["user", "add", user]);
+        wait_until("the storage server has noted it", SOON, || {
+            fs::read(&table).is_ok_and(|now| now != noted)
+        });
+    }
 
     let restore = [
         "deploy",
