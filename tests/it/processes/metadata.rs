@@ -338,7 +338,10 @@ fn two_operators_add_time() {
         let arguments = [&approve(length)[..], &["--cluster", &theirs]].concat();
         place::output(&program, &arguments).unwrap()
     };
-    for (refused, why) in [(own, "another operator must"), (second("30d"), "adds 3d, not 30d")] {
+    for (refused, why) in [
+        (own, "another operator must"),
+        (second("30d"), "adds 3d, not 30d"),
+    ] {
         let message = String::from_utf8(refused.stderr).unwrap();
         assert!(
             !refused.status.success() && message.contains(why),

@@ -1,4 +1,4 @@
-//! Commands that change [tags](super::tags).
+//! Commands that change tags.
 
 use super::tags;
 use crate::apply::ApplyResult;
