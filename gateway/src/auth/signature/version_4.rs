@@ -144,7 +144,9 @@ impl<'r> Claim<'r> {
         });
         // Some clients leave characters such as `=` unescaped, and sign the path as they send it.
         let is_escaped = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~/%".contains(&byte);
-        if canonical.is_ok() || sent.bytes().all(is_escaped) {
+        // A path that is no UTF-8 has no canonical form. It is refused later, by name.
+        let is_text = !path.contains(char::REPLACEMENT_CHARACTER);
+        if canonical.is_ok() || is_text && sent.bytes().all(is_escaped) {
             return canonical;
         }
         fits(match self.lifetime {

@@ -247,8 +247,6 @@ impl S3Frontend {
         body: RequestBody,
     ) -> S3Result<Authenticated> {
         let target = &request.target;
-        // A path that is no text has no canonical form to sign.
-        target.check(&request.parts)?;
         let host_bucket = target.bucket.as_deref().filter(|_| target.is_in_host);
         let (identity, encoding) = self
             .verifier
@@ -345,9 +343,7 @@ fn check(
     operation: S3Result<&'static Operation>,
     is_form: bool,
 ) -> S3Result<&'static Operation> {
-    if is_form {
-        request.target.check(&request.parts)?;
-    }
+    request.target.check(&request.parts)?;
     let operation = operation?;
     match &identity.signature {
         None => request_guard::check_anonymous(operation.name, &request.query)?,
