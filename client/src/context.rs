@@ -3,6 +3,7 @@
 use crate::ClientConfig;
 use crate::budget::BufferBudget;
 use crate::error::PutError;
+use crate::fair::share::Weight;
 use crate::lock::lock;
 use crate::nodes::placement::PlacementCache;
 use crate::nodes::read_latency::ReadLatency;
@@ -35,6 +36,7 @@ pub(crate) struct ClientContext {
     pub(crate) sessions: SessionManager,
     pub(crate) groups: PlacementCache,
     pub(crate) budget: BufferBudget,
+    pub(crate) gateway_weight: Weight,
     pub(crate) speed: ReadLatency,
     pub(crate) named_keys: NamedKeyCache,
     pub(crate) read_cache: ReadCache,
@@ -55,6 +57,7 @@ impl ClientContext {
             sessions: SessionManager::new(metadata.clone(), config.node, config.issued_keys_last),
             groups: PlacementCache::new(metadata.clone()),
             budget: BufferBudget::new(config.memory, config.memory_timeout),
+            gateway_weight: Weight::default(),
             speed: ReadLatency::default(),
             named_keys: NamedKeyCache::default(),
             read_cache: ReadCache::new(config.read_cache),

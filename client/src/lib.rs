@@ -38,6 +38,7 @@ mod context;
 mod dataset;
 mod encryption;
 mod error;
+mod fair;
 mod guards;
 mod label;
 mod lock;
@@ -58,6 +59,7 @@ pub use encryption::check_customer_key;
 pub use error::{
     BucketError, DeleteError, GetError, KeyRefusal, ListError, PutError, SlowDownCause,
 };
+pub use fair::share::Share;
 pub use nodes::{BeginScrubError, RemoteStorageNode, ScrubReport, StorageNodes, UnresponsiveNode};
 pub use read::download::{Download, ObjectBody, ObjectHead};
 pub use read::many::{LocatedRange, ReadMemory, WantedRange};
@@ -130,6 +132,12 @@ impl Client {
     /// The memory budget of the whole data path.
     pub fn budget(&self) -> &BufferBudget {
         &self.context.budget
+    }
+
+    /// Sets how much of the disks and links this gateway takes while they are short, relative to other gateways: the
+    /// weight of those who wait here, divided by its mean over all gateways at which somebody waits. At first it is 1.
+    pub fn set_gateway_weight(&self, weight: f64) {
+        self.context.gateway_weight.set(weight);
     }
 
     /// Begins to upload an object. A declared length saves memory; the upload must then have exactly that length.

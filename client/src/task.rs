@@ -1,5 +1,6 @@
 //! A task with an owner: it ends when its owner is dropped.
 
+use crate::fair::share::Share;
 use std::future::Future;
 use tokio::task::JoinHandle;
 use tracing::Instrument;
@@ -9,11 +10,11 @@ use types::wire::origin::Origins;
 pub struct OwnedTask<T>(JoinHandle<T>);
 
 impl<T: Send + 'static> OwnedTask<T> {
-    /// Starts a task. It logs in the span of the request that started it, and asks for the same requester.
+    /// Starts a task. It logs in the span of the request that started it, asks for the same requester, and uses the
+    /// same share.
     pub fn spawn(work: impl Future<Output = T> + Send + 'static) -> Self {
-        Self(tokio::spawn(
-            Origins::current().scope(work).in_current_span(),
-        ))
+        let work = Share::current().scope(Origins::current().scope(work));
+        Self(tokio::spawn(work.in_current_span()))
     }
 
     /// Whether the task has ended.

@@ -1,0 +1,3 @@
+//! Fair shares: who is served next when memory, disks or links are short.
+
+pub(crate) mod share;

@@ -1,0 +1,96 @@
+//! A user's claim on what is short in this gateway.
+//!
+//! A gateway makes one [`Share`] for each user, and opens its scope around each use of the data path. Work outside any
+//! scope belongs to one common share.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
+use types::TenantId;
+
+tokio::task_local! {
+    static CURRENT: Arc<Share>;
+}
+
+static COMMON: LazyLock<Arc<Share>> = LazyLock::new(|| Share::new(TenantId::new(0)));
+
+/// One user of one tenant. Tenants share by their weights, and the users of a tenant by theirs.
+#[derive(Debug)]
+pub struct Share {
+    pub(crate) tenant: TenantId,
+    /// Unique in this process.
+    pub(crate) user: u64,
+    tenant_weight: Weight,
+    user_weight: Weight,
+    waited: AtomicBool,
+}
+
+impl Share {
+    /// A new user. Both weights are 1.
+    pub fn new(tenant: TenantId) -> Arc<Self> {
+        static USERS: AtomicU64 = AtomicU64::new(0);
+        Arc::new(Self {
+            tenant,
+            user: USERS.fetch_add(1, Relaxed),
+            tenant_weight: Weight::default(),
+            user_weight: Weight::default(),
+            waited: AtomicBool::new(false),
+        })
+    }
+
+    /// The share of the work that calls this.
+    pub fn current() -> Arc<Self> {
+        CURRENT
+            .try_with(Arc::clone)
+            .unwrap_or_else(|_| Arc::clone(&COMMON))
+    }
+
+    /// Does work on this share.
+    pub fn scope<F: Future>(self: Arc<Self>, work: F) -> impl Future<Output = F::Output> {
+        CURRENT.scope(self, work)
+    }
+
+    /// Sets the weights in this gateway: of the tenant among tenants, and of the user within the tenant. They also hold
+    /// for work in progress.
+    pub fn set_weights(&self, tenant: f64, user: f64) {
+        self.tenant_weight.set(tenant);
+        self.user_weight.set(user);
+    }
+
+    /// Whether the user had to wait for something since the last call: it would use more if it got more.
+    pub fn take_waited(&self) -> bool {
+        self.waited.swap(false, Relaxed)
+    }
+
+    pub(crate) fn note_wait(&self) {
+        self.waited.store(true, Relaxed);
+    }
+
+    pub(crate) fn tenant_weight(&self) -> f64 {
+        self.tenant_weight.get()
+    }
+
+    pub(crate) fn user_weight(&self) -> f64 {
+        self.user_weight.get()
+    }
+}
+
+/// A positive number that changes while it is in use.
+#[derive(Debug)]
+pub(crate) struct Weight(AtomicU64);
+
+impl Default for Weight {
+    fn default() -> Self {
+        Self(AtomicU64::new(1f64.to_bits()))
+    }
+}
+
+impl Weight {
+    pub(crate) fn get(&self) -> f64 {
+        f64::from_bits(self.0.load(Relaxed))
+    }
+
+    pub(crate) fn set(&self, weight: f64) {
+        assert!(weight.is_normal() && weight > 0.0, "a weight is positive");
+        self.0.store(weight.to_bits(), Relaxed);
+    }
+}
