@@ -9,7 +9,7 @@
 //! rescue   1/4    rebuilding and sending again
 //! ```
 //!
-//! Each lane serves its waiting reservations in order. What always holds:
+//! Each lane serves users in fair order, and the reservations of one user in the order of their arrival. What always holds:
 //!
 //! - The sum of all reservations never exceeds the total.
 //! - An operation that waits holds no memory that others wait for, so that slow clients cannot cause a deadlock. There
@@ -19,19 +19,29 @@
 //! - Uploads leave the reads lane to downloads, however slow and however many they are.
 //! - While memory is short, an upload returns what a slow client does not fill (`write/upload.rs`), and a download
 //!   returns what a slow client does not take (`read/download.rs`). That happens before waiting operations time out.
-//! - Every wait ends: with memory, or with [`BudgetExhausted`].
+//! - Every wait ends: with memory, or with [`BudgetExhausted`]. It lasts longer while others are being served, because
+//!   breaking off a transfer would only bring its bytes a second time.
 
+use crate::fair::semaphore::{FairSemaphore, Limits};
+use crate::fair::share::Share;
 use futures::future::select;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use types::block::FRAMED_BLOCK_BYTES;
 use types::size::ByteCount;
+
+pub(crate) use crate::fair::semaphore::Permit as Reservation;
 
 /// The rescue lane has one part in this many.
 const RESCUE_PART: usize = 4;
 /// The reads lane has one part in this many of the rest.
 const READS_PART: usize = 4;
+/// One part in this many of the common lane and of the reads lane is kept for modest users.
+const EXPRESS_PART: usize = 16;
+/// A user is modest while it holds at most one part in this many of a lane.
+const MODEST_PART: usize = 8;
+/// A wait is renewed this many times while its lane serves others. S3 clients commonly give up after six timeouts.
+const MAX_RENEWALS: usize = 4;
 
 /// No memory became free in time, because too many operations are in progress. Try again later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -49,28 +59,25 @@ pub struct BufferBudget {
     timeout: Duration,
 }
 
-/// Reserved bytes. Dropping it returns them.
-#[derive(Debug)]
-pub(crate) struct Reservation {
-    permit: OwnedSemaphorePermit,
-}
-
 #[derive(Debug)]
 struct Lane {
-    free: Arc<Semaphore>,
+    bytes: FairSemaphore,
     total: usize,
+    /// The largest reservation.
+    most: usize,
 }
 
 impl BufferBudget {
-    /// A budget of `total` bytes, in which a wait lasts at most `timeout`.
+    /// A budget of `total` bytes, in which a wait ends if nobody is served for `timeout`.
     pub(crate) fn new(total: ByteCount, timeout: Duration) -> Self {
         let total = total.as_usize();
         let rescue = total / RESCUE_PART;
         let reads = (total - rescue) / READS_PART;
+        let common = total - rescue - reads;
         Self {
-            common: Lane::new(total - rescue - reads),
-            reads: Lane::new(reads),
-            rescue: Lane::new(rescue),
+            common: Lane::new(common, common / EXPRESS_PART),
+            reads: Lane::new(reads, reads / EXPRESS_PART),
+            rescue: Lane::new(rescue, 0),
             timeout,
         }
     }
@@ -82,7 +89,7 @@ impl BufferBudget {
 
     /// Bytes that are reserved now.
     pub fn used(&self) -> ByteCount {
-        ByteCount::new(self.lanes().map(|lane| lane.used() as u64).sum())
+        ByteCount::new(self.lanes().map(|lane| lane.bytes.used() as u64).sum())
     }
 
     fn lanes(&self) -> impl Iterator<Item = &Lane> {
@@ -102,7 +109,7 @@ impl BufferBudget {
         &self,
         bytes: usize,
     ) -> Result<Reservation, BudgetExhausted> {
-        if bytes > self.reads.total {
+        if bytes > self.reads.most {
             return self.common.reserve(bytes, self.timeout).await;
         }
         let common = pin!(self.common.reserve(bytes, self.timeout));
@@ -113,20 +120,21 @@ impl BufferBudget {
         }
     }
 
-    /// Reserves `bytes` if half of the common lane stays free then. Never waits.
+    /// Reserves `bytes` if half of the common lane stays free then, or within the user's part of that half. Never waits.
     pub(crate) fn try_reserve_spare(&self, bytes: usize) -> Option<Reservation> {
-        let free = self.common.free.available_permits();
-        if free.saturating_sub(bytes) < self.common.total / 2 {
-            return None;
-        }
-        let permits = u32::try_from(bytes).ok()?;
-        let permit = Arc::clone(&self.common.free).try_acquire_many_owned(permits);
-        permit.ok().map(|permit| Reservation { permit })
+        self.common
+            .bytes
+            .try_acquire_spare(&Share::current(), bytes)
     }
 
-    /// The bytes that an upload could reserve now.
+    /// Whether less than half of the common lane is free.
+    pub(crate) fn is_short(&self) -> bool {
+        self.common.bytes.free() < self.common.total / 2 + FRAMED_BLOCK_BYTES
+    }
+
+    /// The bytes that uploads could reserve now.
     pub(crate) fn free_for_uploads(&self) -> usize {
-        self.common.free.available_permits()
+        self.common.bytes.free()
     }
 
     /// The size of the rescue lane.
@@ -144,15 +152,15 @@ impl BufferBudget {
 }
 
 impl Lane {
-    fn new(total: usize) -> Self {
-        Self {
-            free: Arc::new(Semaphore::new(total)),
-            total,
-        }
-    }
-
-    fn used(&self) -> usize {
-        self.total - self.free.available_permits()
+    fn new(total: usize, express: usize) -> Self {
+        let most = total - express;
+        let bytes = FairSemaphore::new(Limits {
+            regular: most,
+            express,
+            modest: total / MODEST_PART,
+            oversized: false,
+        });
+        Self { bytes, total, most }
     }
 
     async fn reserve(
@@ -161,7 +169,7 @@ impl Lane {
         timeout: Duration,
     ) -> Result<Reservation, BudgetExhausted> {
         let exhausted = BudgetExhausted { wanted: bytes };
-        if bytes > self.total {
+        if bytes > self.most {
             tracing::error!(
                 bytes,
                 lane = self.total,
@@ -169,30 +177,18 @@ impl Lane {
             );
             return Err(exhausted);
         }
-        let permits = u32::try_from(bytes).map_err(|_| exhausted)?;
-        let line = Arc::clone(&self.free).acquire_many_owned(permits);
-        match tokio::time::timeout(timeout, line).await {
-            Ok(Ok(permit)) => Ok(Reservation { permit }),
-            _ => Err(exhausted),
+        let share = Share::current();
+        let mut turn = pin!(self.bytes.acquire(&share, bytes));
+        for _ in 0..=MAX_RENEWALS {
+            let served = self.bytes.served();
+            if let Ok(memory) = tokio::time::timeout(timeout, &mut turn).await {
+                return Ok(memory);
+            }
+            if self.bytes.served() == served {
+                break;
+            }
         }
-    }
-}
-
-impl Reservation {
-    /// How many bytes are reserved.
-    pub(crate) fn bytes(&self) -> usize {
-        self.permit.num_permits()
-    }
-
-    /// Adds `more`, which must be of the same lane.
-    pub(crate) fn join(&mut self, more: Self) {
-        self.permit.merge(more.permit);
-    }
-
-    /// Returns what exceeds `bytes`.
-    pub(crate) fn shrink_to(&mut self, bytes: usize) {
-        let excess = self.bytes().saturating_sub(bytes);
-        drop(self.permit.split(excess));
+        Err(exhausted)
     }
 }
 
@@ -226,30 +222,43 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn waits_end() {
         let budget = budget(400);
-        let _held = budget.reserve_for_upload(225).await.unwrap();
+        let _held = budget.reserve_for_upload(211).await.unwrap();
         assert_eq!(
             budget.reserve_for_upload(1).await.unwrap_err(),
             BudgetExhausted { wanted: 1 }
         );
         assert!(
             budget
-                .reserve_for_upload(226)
+                .reserve_for_upload(212)
                 .now_or_never()
                 .unwrap()
                 .is_err()
         );
-        let _read = budget.reserve_for_read(75).now_or_never().unwrap().unwrap();
+        let _read = budget.reserve_for_read(71).now_or_never().unwrap().unwrap();
         assert_eq!(
             budget.reserve_for_read(1).await.unwrap_err(),
             BudgetExhausted { wanted: 1 }
         );
         assert!(
             budget
-                .reserve_for_read(226)
+                .reserve_for_read(212)
                 .now_or_never()
                 .unwrap()
                 .is_err()
         );
+    }
+
+    /// A wait outlasts the timeout while those before it are served, but not for ever.
+    #[tokio::test(start_paused = true)]
+    async fn waits_go_on_while_the_queue_moves() {
+        let budget = budget(400);
+        let turn = async |_| {
+            let memory = budget.reserve_for_upload(200).await;
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            memory.is_ok()
+        };
+        let served = futures::future::join_all((0..9).map(turn)).await;
+        assert_eq!(served, [[true; 7].as_slice(), &[false; 2]].concat());
     }
 
     /// Uploads can neither use the reads lane nor wait in it. A download takes whichever lane is free first, and leaves
@@ -260,7 +269,7 @@ mod tests {
         let held = budget.reserve_for_upload(200).await.unwrap();
         let mut upload = Box::pin(budget.reserve_for_upload(50));
         assert!(upload.as_mut().now_or_never().is_none());
-        let read = budget.reserve_for_read(75).now_or_never().unwrap().unwrap();
+        let read = budget.reserve_for_read(71).now_or_never().unwrap().unwrap();
         let mut second = Box::pin(budget.reserve_for_read(20));
         assert!(second.as_mut().now_or_never().is_none());
         drop(read);
@@ -268,12 +277,12 @@ mod tests {
         drop(held);
         let upload = upload.await.unwrap();
         let common = budget
-            .reserve_for_read(175)
+            .reserve_for_read(161)
             .now_or_never()
             .unwrap()
             .unwrap();
-        let reads = budget.reserve_for_read(55).now_or_never().unwrap().unwrap();
-        assert_eq!(budget.used().get(), 300);
+        let reads = budget.reserve_for_read(51).now_or_never().unwrap().unwrap();
+        assert_eq!(budget.used().get(), 282);
         drop((second, upload, common, reads));
         assert_eq!(budget.used().get(), 0);
     }
@@ -286,9 +295,13 @@ mod tests {
         assert!(budget.try_reserve_spare(1).is_none());
         ahead.shrink_to(50);
         assert_eq!(ahead.bytes(), 50);
-        let _rest = budget.reserve_for_upload(175).await.unwrap();
-        let _read = budget.reserve_for_read(75).await.unwrap();
+        let _rest = budget.reserve_for_upload(161).await.unwrap();
+        let _read = budget.reserve_for_read(71).await.unwrap();
         let _rescue = budget.reserve_for_rescue(100).await.unwrap();
-        assert_eq!(budget.used(), budget.total());
+        assert_eq!(
+            budget.used().get(),
+            400 - 14 - 4,
+            "all but what is kept for others"
+        );
     }
 }

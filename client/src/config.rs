@@ -19,7 +19,7 @@ pub struct ClientConfig {
     pub read_cache: ByteCount,
     /// How much one download may read ahead.
     pub read_ahead_limit: ByteCount,
-    /// How long an operation waits for memory before it fails with `SlowDown`.
+    /// How long an operation waits for memory, while no other one gets any, before it fails with `SlowDown`.
     pub memory_timeout: Duration,
     /// How long the metadata service may be unavailable before an operation gives up. The election of a new leader
     /// takes less.
@@ -32,10 +32,21 @@ pub struct ClientConfig {
     pub issued_keys_last: Duration,
     /// The implementation of the ciphers.
     pub provider: Arc<dyn Provider>,
+    /// When downloads read parity to spread their load.
+    pub balancing: Balancing,
     /// Where chunks are sealed.
     pub sealing: SealingMode,
     /// For the choice of groups, and for the ids of versions. Keys and nonces have sources of their own.
     pub random: RandomSource,
+}
+
+/// When a download reads parity from an idle disk in place of data from a busy one, and decodes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Balancing {
+    /// While the processors of the machine have time to spare.
+    WhileProcessorsIdle,
+    /// Whatever they do. A simulation needs this: its events must not depend on the machine.
+    Always,
 }
 
 /// Where chunks are sealed and coded, which takes some milliseconds of one core for each.
@@ -77,19 +88,20 @@ impl fmt::Debug for RandomSource {
 }
 
 impl ClientConfig {
-    /// Defaults: 512 MiB in all, no cache, 8 MiB for each download, 10 s for each wait, 200 ms grace, AWS-LC on threads.
+    /// Defaults: 512 MiB in all, no cache, 24 MiB for each download, 10 s for each wait, 200 ms grace, AWS-LC on threads.
     pub fn new(node: NodeId) -> Self {
         Self {
             node,
             memory: ByteCount::new(512 * MIB),
             read_cache: ByteCount::new(0),
-            read_ahead_limit: ByteCount::new(8 * MIB),
+            read_ahead_limit: ByteCount::new(24 * MIB),
             memory_timeout: Duration::from_secs(10),
             metadata_timeout: Duration::from_secs(10),
             shard_timeout: Duration::from_secs(10),
             late_shard_grace: Duration::from_millis(200),
             issued_keys_last: Duration::from_secs(120),
             provider: seal::provider::default(),
+            balancing: Balancing::WhileProcessorsIdle,
             sealing: SealingMode::OnThreads,
             random: RandomSource::system(),
         }

@@ -3,10 +3,12 @@
 use crate::ClientConfig;
 use crate::budget::BufferBudget;
 use crate::error::PutError;
-use crate::fair::share::Weight;
 use crate::lock::lock;
+use crate::nodes::disk_queue::DiskQueues;
 use crate::nodes::placement::PlacementCache;
-use crate::nodes::read_latency::ReadLatency;
+use crate::read::hedges::HedgeBudget;
+use crate::read::in_flight::ReadsInFlight;
+use crate::read::processors::Processors;
 use crate::read::read_cache::ReadCache;
 use crate::retry::{CallOutcome, MetadataCaller};
 use crate::session::bucket_lookups::BucketLookups;
@@ -36,8 +38,10 @@ pub(crate) struct ClientContext {
     pub(crate) sessions: SessionManager,
     pub(crate) groups: PlacementCache,
     pub(crate) budget: BufferBudget,
-    pub(crate) gateway_weight: Weight,
-    pub(crate) speed: ReadLatency,
+    pub(crate) queues: DiskQueues,
+    pub(crate) hedges: HedgeBudget,
+    pub(crate) processors: Processors,
+    pub(crate) reads_in_flight: ReadsInFlight,
     pub(crate) named_keys: NamedKeyCache,
     pub(crate) read_cache: ReadCache,
     /// The highest feature level that the metadata service has reported.
@@ -57,8 +61,10 @@ impl ClientContext {
             sessions: SessionManager::new(metadata.clone(), config.node, config.issued_keys_last),
             groups: PlacementCache::new(metadata.clone()),
             budget: BufferBudget::new(config.memory, config.memory_timeout),
-            gateway_weight: Weight::default(),
-            speed: ReadLatency::default(),
+            queues: DiskQueues::default(),
+            hedges: HedgeBudget::default(),
+            processors: Processors::new(config.balancing),
+            reads_in_flight: ReadsInFlight::default(),
             named_keys: NamedKeyCache::default(),
             read_cache: ReadCache::new(config.read_cache),
             feature_level: AtomicU32::new(0),

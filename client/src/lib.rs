@@ -13,6 +13,7 @@
 //! | `read/` | from an object's range to verified plaintext |
 //! | `session/` | the metadata service: the session, what is reserved in it, and the way to the leader |
 //! | `nodes/` | the storage servers: where each disk is, which group takes a chunk, how fast disks answer |
+//! | `fair/` | who is served next when memory, disks or links are short |
 //!
 //! A [`Client`] talks to two services, [`MetadataService`] and [`ShardStore`]. Each may be in this process or behind
 //! [`MetadataRouter`] and [`StorageNodes`]. `write/` and `read/` do not know each other. Decisions are pure functions
@@ -54,7 +55,7 @@ mod write;
 
 pub use bucket::NewBucket;
 pub use budget::{BudgetExhausted, BufferBudget};
-pub use config::{ClientConfig, RandomSource, SealingMode};
+pub use config::{Balancing, ClientConfig, RandomSource, SealingMode};
 pub use encryption::check_customer_key;
 pub use error::{
     BucketError, DeleteError, GetError, KeyRefusal, ListError, PutError, SlowDownCause,
@@ -137,7 +138,7 @@ impl Client {
     /// Sets how much of the disks and links this gateway takes while they are short, relative to other gateways: the
     /// weight of those who wait here, divided by its mean over all gateways at which somebody waits. At first it is 1.
     pub fn set_gateway_weight(&self, weight: f64) {
-        self.context.gateway_weight.set(weight);
+        self.context.queues.gateway_weight.set(weight);
     }
 
     /// Begins to upload an object. A declared length saves memory; the upload must then have exactly that length.

@@ -1,3 +1,14 @@
 //! Fair shares: who is served next when memory, disks or links are short.
+//!
+//! ```text
+//! share.rs       who asks, and with which weights
+//! queue.rs       the order of those who wait
+//! semaphore.rs   bytes that are handed out in this order
+//! ```
+//!
+//! Each lane of the memory budget is such a semaphore, and so is the window of each disk. Nothing is set aside for
+//! anybody: one user alone gets everything.
 
+mod queue;
+pub(crate) mod semaphore;
 pub(crate) mod share;

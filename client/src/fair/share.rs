@@ -65,6 +65,11 @@ impl Share {
         self.waited.store(true, Relaxed);
     }
 
+    /// Both weights in one, where an estimate is enough.
+    pub(crate) fn weight(&self) -> f64 {
+        self.tenant_weight() * self.user_weight()
+    }
+
     pub(crate) fn tenant_weight(&self) -> f64 {
         self.tenant_weight.get()
     }

@@ -91,6 +91,11 @@ impl DiskHealth {
         disks.get(&disk).is_some_and(|unhealthy| unhealthy.suspect)
     }
 
+    /// Whether a disk served in time when it was last needed.
+    pub(crate) fn served_last_time(&self, disk: DiskId, purpose: DiskUse) -> bool {
+        !self.of(purpose).contains_key(&disk)
+    }
+
     /// Whether any disk did not serve a moment ago.
     pub(crate) fn any_unhealthy(&self, purpose: DiskUse) -> bool {
         let now = Instant::now();

@@ -5,8 +5,9 @@
 //!                              `--elsewhere-------> over the wire (remote.rs)
 //! ```
 //!
-//! Beside it: the group table and the choice of groups (`placement.rs`, `group_choice.rs`), what this gateway noticed
-//! about disks (`disk_health.rs`, `read_latency.rs`), and scrubs, which concern every server (`scrub.rs`).
+//! Beside it: the group table and the choice of groups (`placement.rs`, `group_choice.rs`), the requests that wait for
+//! each disk (`disk_queue.rs`), what this gateway noticed about disks (`disk_health.rs`, `disk_timing.rs`, `latency.rs`),
+//! and scrubs, which concern every server (`scrub.rs`).
 //!
 //! A disk stays in its server until that server is removed. A newer table is fetched, at most once a second, for a disk
 //! that is unknown or whose server was removed. What always holds: an answer comes from the server that the table
@@ -14,9 +15,11 @@
 //! disks.
 
 pub(crate) mod disk_health;
+pub(crate) mod disk_queue;
+mod disk_timing;
 mod group_choice;
+pub(crate) mod latency;
 pub(crate) mod placement;
-pub(crate) mod read_latency;
 mod remote;
 mod scrub;
 

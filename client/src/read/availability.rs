@@ -8,8 +8,9 @@
 use crate::context::ClientContext;
 use crate::error::GetError;
 use crate::nodes::disk_health::DiskUse;
+use crate::read::chunk_reader::on_unhealthy_disk;
 use crate::read::extent::Extent;
-use crate::read::fetch::{ReadPath, fetch_blocks, on_unhealthy_disk};
+use crate::read::fetch::{ReadPath, fetch_blocks};
 use crate::read::plan::{ChunkLocation, ReadPlan, ShardRead};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ pub(crate) async fn check_availability<'a>(
             };
             if seems_unavailable(context, group, &chunk, read.shard) && tried.insert(group.id) {
                 let read = ShardRead { blocks: 1, ..read };
-                fetch_blocks(context, extent, &read, ReadPath::DirectOrRebuilt, None).await?;
+                fetch_blocks(context, extent, &read, ReadPath::DirectOrRebuilt).await?;
             }
         }
     }

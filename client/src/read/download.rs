@@ -23,14 +23,13 @@ use crate::budget::Reservation;
 use crate::context::ClientContext;
 use crate::error::{GetError, SlowDownCause};
 use crate::lock::lock;
-use crate::nodes::disk_health::DiskUse;
 use crate::read::availability::check_availability;
 use crate::read::extent::{Extent, ExtentSource};
 use crate::read::extent_window::{ExtentWindow, NextExtent};
-use crate::read::fetch::{ReadPath, fetch_blocks, on_unhealthy_disk};
+use crate::read::fetched::{DECRYPT_AHEAD_BLOCKS, FetchedRead, execute_read, execute_stripe};
 use crate::read::plan::{ReadPlan, ShardRead};
 use crate::read::read_cache::CachedRead;
-use crate::read::shared_reads::SharedShardReads;
+use crate::read::stripe::Stripe;
 use crate::task::OwnedTask;
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -51,14 +50,16 @@ use types::{Attributes, ObjectKey, VersionId};
 /// How many blocks the first and the longest read have.
 const FIRST_READ_BLOCKS: usize = 2;
 pub(crate) const MAX_READ_BLOCKS: usize = 16;
-/// Reads with at least so many blocks are decrypted in their own tasks.
-const DECRYPT_AHEAD_BLOCKS: usize = 8;
 /// The most reads in flight, however short they are.
 const MAX_READS_IN_FLIGHT: usize = 64;
 /// Bytes in flight until the first read is done. More of them would delay it.
 const FIRST_WINDOW: usize = 4 * FRAMED_BLOCK_BYTES;
 /// Bytes in flight after the first read. The window grows from there.
 const NEXT_WINDOW: usize = 2 * MAX_READ_BLOCKS * FRAMED_BLOCK_BYTES;
+/// The window doubles up to this size, which keeps fast disks busy and still fits into the processor's cache.
+const USUAL_WINDOW: usize = 8 * MAX_READ_BLOCKS * FRAMED_BLOCK_BYTES;
+/// Beyond that, it grows by [`NEXT_WINDOW`] each time that the download waits this long for a read.
+const LONG_WAIT: Duration = Duration::from_millis(10);
 /// While memory is short, bytes that the client does not take are kept for 1/8 of the time for which others wait for
 /// memory. They are checked as often, so that others get the memory after twice that time at most.
 const IDLE_PART: u32 = 8;
@@ -150,20 +151,6 @@ pub(crate) fn stream_range(
     DownloadReader::new(context, extents, range).stream()
 }
 
-/// A finished read, and the memory that its bytes use.
-struct FetchedRead {
-    extent: Arc<Extent>,
-    /// What was not returned yet.
-    read: ShardRead,
-    /// The next segments, if they were decrypted ahead.
-    decrypted: VecDeque<Bytes>,
-    /// The blocks after them, still encrypted.
-    blocks: VecDeque<Bytes>,
-    memory: Reservation,
-    /// When the read ended.
-    since: Instant,
-}
-
 struct DownloadReader {
     context: Arc<ClientContext>,
     /// The range of the object that is still to be returned.
@@ -171,8 +158,6 @@ struct DownloadReader {
     /// Extents without a plan.
     extents: ExtentWindow,
     plan: Option<(Arc<Extent>, ReadPlan)>,
-    /// Shards that the reads of the current chunk share.
-    shared_reads: Option<Arc<SharedShardReads>>,
     /// Reads in flight or finished, in order.
     reads: VecDeque<StartedRead>,
     /// The read whose blocks are being returned.
@@ -183,6 +168,8 @@ struct DownloadReader {
     window: usize,
     in_flight: usize,
     longest: usize,
+    /// When the download last had to wait for a read. Until then, the client was not what delayed it.
+    waited_until: Instant,
 }
 
 /// A read that has not begun.
@@ -193,16 +180,17 @@ enum PlannedRead {
 
 /// A read that has its memory.
 enum StartedRead {
-    /// Its blocks were in memory, and are too few to be worth a task.
-    Done(FetchedRead),
+    /// It is part of a stripe that has ended; or its blocks were in memory, and are too few to be worth a task.
+    Done(Result<FetchedRead, GetError>),
     Running(OwnedTask<Result<FetchedRead, GetError>>),
+    Stripe(OwnedTask<Vec<Result<FetchedRead, GetError>>>),
 }
 
 impl PlannedRead {
     fn bytes(&self) -> usize {
         match self {
             Self::Inline(sealed) => sealed.len(),
-            Self::Disk(read) => read.blocks * FRAMED_BLOCK_BYTES,
+            Self::Disk(read) => read.bytes(),
         }
     }
 }
@@ -215,12 +203,12 @@ impl DownloadReader {
             remaining: left,
             extents,
             plan: None,
-            shared_reads: None,
             reads: VecDeque::new(),
             current: None,
             next: None,
             in_flight: 0,
             longest: FIRST_READ_BLOCKS,
+            waited_until: Instant::now(),
         }
     }
 
@@ -245,12 +233,8 @@ impl DownloadReader {
     /// Whether memory is short, and the next bytes have waited for the client for longer than `kept`.
     fn is_idle_too_long(&self, kept: Duration) -> bool {
         let opening = self.current.as_ref();
-        opening.is_some_and(|fetched| fetched.since.elapsed() >= kept)
-            && self
-                .context
-                .budget
-                .try_reserve_spare(FRAMED_BLOCK_BYTES)
-                .is_none()
+        opening.is_some_and(|fetched| fetched.since.max(self.waited_until).elapsed() >= kept)
+            && self.context.budget.is_short()
     }
 
     /// A new reader for the remaining bytes, which holds no memory.
@@ -277,20 +261,42 @@ impl DownloadReader {
                 }
                 self.in_flight -= fetched.memory.bytes();
                 self.current = None;
-                let most = self.context.config.read_ahead_limit.as_usize();
-                self.window = most.min(self.window * 2);
+                self.widen_window(USUAL_WINDOW.min(self.window * 2));
                 continue;
             }
             let Some(read) = self.reads.pop_front() else {
                 return Ok(None);
             };
-            self.current = Some(match read {
-                StartedRead::Done(fetched) => fetched,
-                StartedRead::Running(task) => join_task(task).await?,
-            });
-            let most = self.context.config.read_ahead_limit.as_usize();
-            self.window = self.window.max(NEXT_WINDOW.min(most));
+            self.current = Some(self.wait_for(read).await?);
+            self.widen_window(NEXT_WINDOW);
         }
+    }
+
+    fn widen_window(&mut self, bytes: usize) {
+        let most = self.context.config.read_ahead_limit.as_usize();
+        self.window = self.window.max(bytes.min(most));
+    }
+
+    async fn wait_for(&mut self, read: StartedRead) -> Result<FetchedRead, GetError> {
+        let began = Instant::now();
+        let fetched = match read {
+            StartedRead::Done(fetched) => return fetched,
+            StartedRead::Running(task) => task.join().await,
+            StartedRead::Stripe(task) => {
+                let mut reads = task.join().await.unwrap_or_default().into_iter();
+                let first = reads.next();
+                reads
+                    .rev()
+                    .for_each(|read| self.reads.push_front(StartedRead::Done(read)));
+                first
+            }
+        };
+        let fetched = fetched.ok_or(SlowDownCause::Stopping)??;
+        self.waited_until = self.waited_until.max(fetched.since);
+        if fetched.since.saturating_duration_since(began) >= LONG_WAIT {
+            self.widen_window(self.window + NEXT_WINDOW);
+        }
+        Ok(fetched)
     }
 
     /// Starts reads while the window has room and enough memory is free. Waits for memory or further extents only if
@@ -302,10 +308,14 @@ impl DownloadReader {
             let Some(bytes) = self.plan_next_read(idle).await?.map(PlannedRead::bytes) else {
                 return Ok(());
             };
+            if !idle && (bytes > room || self.reads.len() >= MAX_READS_IN_FLIGHT) {
+                return Ok(());
+            }
+            let stripe = self.next_stripe();
+            let bytes = stripe.as_ref().map_or(bytes, Stripe::bytes);
             let memory = if idle {
                 self.context.budget.reserve_for_read(bytes).await?
             } else if bytes <= room
-                && self.reads.len() < MAX_READS_IN_FLIGHT
                 && let Some(memory) = self.context.budget.try_reserve_spare(bytes)
             {
                 memory
@@ -317,13 +327,16 @@ impl DownloadReader {
             }
             let (extent, planned) = self.next.take().expect("it was just planned");
             self.in_flight += bytes;
-            let started = self.start_read(extent, planned, memory);
+            let started = match stripe {
+                Some(stripe) => self.start_stripe(extent, stripe, memory),
+                None => self.start_read(extent, planned, memory),
+            };
             self.reads.push_back(started);
         }
     }
 
     fn start_read(
-        &mut self,
+        &self,
         extent: Arc<Extent>,
         planned: PlannedRead,
         memory: Reservation,
@@ -331,58 +344,50 @@ impl DownloadReader {
         let read = match planned {
             PlannedRead::Inline(sealed) => {
                 let blocks = VecDeque::from([sealed]);
-                return StartedRead::Done(FetchedRead::new(
+                return StartedRead::Done(Ok(FetchedRead::new(
                     extent,
                     ShardRead::WHOLE,
                     blocks,
                     memory,
-                ));
+                )));
             }
             PlannedRead::Disk(read) => read,
         };
         if read.blocks < DECRYPT_AHEAD_BLOCKS
             && let Ok(chunk) = extent.chunk(read.chunk)
-            && let Some(blocks) = self
-                .context
-                .read_cache
-                .try_get(&CachedRead::of(&chunk, &read))
+            && let Some(blocks) = self.context.read_cache.get(&CachedRead::of(&chunk, &read))
         {
-            return StartedRead::Done(FetchedRead::new(extent, read, blocks, memory));
+            return StartedRead::Done(Ok(FetchedRead::new(extent, read, blocks, memory)));
         }
-        let shared = self.shared_reads_for(&extent, &read);
-        let work = execute_read(Arc::clone(&self.context), extent, read, shared, memory);
+        let work = execute_read(Arc::clone(&self.context), extent, read, memory);
         StartedRead::Running(OwnedTask::spawn(work.boxed()))
     }
 
-    /// The shards that a read shares with others of its chunk, if one of them needs an unhealthy disk.
-    fn shared_reads_for(
+    /// The stripe that begins with the next read, if it is to be read as one.
+    fn next_stripe(&self) -> Option<Stripe> {
+        let (Some((extent, PlannedRead::Disk(first))), Some((_, rest))) = (&self.next, &self.plan)
+        else {
+            return None;
+        };
+        Stripe::choose(&self.context, extent, *first, rest)
+    }
+
+    fn start_stripe(
         &mut self,
-        extent: &Extent,
-        read: &ShardRead,
-    ) -> Option<Arc<SharedShardReads>> {
-        if !self.context.groups.disks.any_unhealthy(DiskUse::Read) {
-            self.shared_reads = None;
-            return None;
+        extent: Arc<Extent>,
+        stripe: Stripe,
+        memory: Reservation,
+    ) -> StartedRead {
+        let (_, rest) = self.plan.as_mut().expect("the stripe is of this plan");
+        for read in &stripe.reads()[1..] {
+            assert_eq!(
+                rest.next(read.blocks),
+                Some(*read),
+                "a stripe follows the plan"
+            );
         }
-        let chunk = extent.chunk(read.chunk).ok()?;
-        self.shared_reads
-            .take_if(|shared| !shared.covers(&chunk, read));
-        if self.shared_reads.is_some() {
-            return self.shared_reads.clone();
-        }
-        let table = self.context.groups.table();
-        let group = table.group(chunk.run.group)?;
-        let (_, plan) = self.plan.as_ref()?;
-        let reads: Vec<ShardRead> = std::iter::once(*read)
-            .chain(plan.reads_of_chunk(read.chunk))
-            .collect();
-        let lost = |read: &ShardRead| on_unhealthy_disk(&self.context, group, read.shard);
-        if !reads.iter().any(lost) {
-            return None;
-        }
-        self.shared_reads =
-            SharedShardReads::new(&chunk, &reads, &self.context.budget).map(Arc::new);
-        self.shared_reads.clone()
+        let work = execute_stripe(Arc::clone(&self.context), extent, stripe, memory);
+        StartedRead::Stripe(OwnedTask::spawn(work.boxed()))
     }
 
     /// The next read. `None` if everything was read, or if its extent is not known yet and `wait` is false.
@@ -410,69 +415,6 @@ impl DownloadReader {
     }
 }
 
-async fn execute_read(
-    context: Arc<ClientContext>,
-    extent: Arc<Extent>,
-    read: ShardRead,
-    shared: Option<Arc<SharedShardReads>>,
-    memory: Reservation,
-) -> Result<FetchedRead, GetError> {
-    let path = ReadPath::DirectOrRebuilt;
-    let blocks = fetch_blocks(&context, &extent, &read, path, shared.as_deref()).await?;
-    let mut fetched = FetchedRead::new(extent, read, blocks, memory);
-    if fetched.blocks.len() >= DECRYPT_AHEAD_BLOCKS {
-        fetched.decrypt_ahead();
-    }
-    Ok(fetched)
-}
-
-impl FetchedRead {
-    fn new(
-        extent: Arc<Extent>,
-        read: ShardRead,
-        blocks: VecDeque<Bytes>,
-        memory: Reservation,
-    ) -> Self {
-        Self {
-            extent,
-            read,
-            decrypted: VecDeque::new(),
-            blocks,
-            memory,
-            since: Instant::now(),
-        }
-    }
-
-    /// Decrypts its blocks, up to one that is damaged. That one is rebuilt when it is needed.
-    fn decrypt_ahead(&mut self) {
-        let mut segment = self.read.first_segment;
-        while let Some(sealed) = self.blocks.front()
-            && let Ok(plain) = self.extent.open(segment, sealed)
-        {
-            self.decrypted.push_back(plain);
-            self.blocks.pop_front();
-            segment += 1;
-        }
-    }
-
-    /// The plaintext of its first segment. `None` if all were returned.
-    async fn next_segment(
-        &mut self,
-        context: &Arc<ClientContext>,
-    ) -> Result<Option<Bytes>, GetError> {
-        if let Some(plain) = self.decrypted.pop_front() {
-            return Ok(Some(plain));
-        }
-        match self.blocks.pop_front() {
-            Some(sealed) => {
-                let plain = open_segment(context, &self.extent, self.read, &sealed).await?;
-                Ok(Some(plain))
-            }
-            None => Ok(None),
-        }
-    }
-}
-
 /// While memory is short, drops the bytes that a slow client does not take.
 async fn release_idle_reader(place: Weak<Mutex<Option<Box<DownloadReader>>>>, kept: Duration) {
     loop {
@@ -485,36 +427,4 @@ async fn release_idle_reader(place: Weak<Mutex<Option<Box<DownloadReader>>>>, ke
             *reader = Some(Box::new(slow.restarted()));
         }
     }
-}
-
-async fn join_task<T: Send + 'static>(task: OwnedTask<Result<T, GetError>>) -> Result<T, GetError> {
-    task.join().await.ok_or(SlowDownCause::Stopping)?
-}
-
-/// Decrypts the segment in the first block of a read. If that fails, rebuilds it from other shards and tries once more.
-pub(crate) async fn open_segment(
-    context: &Arc<ClientContext>,
-    extent: &Arc<Extent>,
-    read: ShardRead,
-    sealed: &[u8],
-) -> Result<Bytes, GetError> {
-    let segment = read.first_segment;
-    if let Ok(plain) = extent.open(segment, sealed) {
-        return Ok(plain);
-    }
-    tracing::warn!(
-        segment,
-        "a stored segment cannot be decrypted; it was damaged or forged"
-    );
-    let damaged = GetError::Damaged { segment };
-    if let ExtentSource::Inline(_) = extent.source() {
-        return Err(damaged);
-    }
-    let read = ShardRead { blocks: 1, ..read };
-    let (context, its) = (Arc::clone(context), Arc::clone(extent));
-    let work =
-        async move { fetch_blocks(&context, &its, &read, ReadPath::RebuiltOnly, None).await };
-    let rebuilt = join_task(OwnedTask::spawn(work.boxed())).await?;
-    let sealed = rebuilt.front().ok_or(damaged.clone())?;
-    extent.open(segment, sealed).map_err(|_| damaged)
 }

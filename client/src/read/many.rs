@@ -16,10 +16,11 @@ use crate::Client;
 use crate::budget::Reservation;
 use crate::context::ClientContext;
 use crate::error::GetError;
-use crate::read::download::{MAX_READ_BLOCKS, ObjectBody, open_segment, stream_range};
+use crate::read::download::{MAX_READ_BLOCKS, ObjectBody, stream_range};
 use crate::read::extent::{Extent, ExtentSource};
 use crate::read::extent_window::{ExtentWindow, record_duration};
 use crate::read::fetch::{ReadPath, fetch_blocks};
+use crate::read::fetched::open_segment;
 use crate::read::plan::ShardRead;
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
@@ -321,7 +322,7 @@ impl MergedRead {
             ReadSource::Inline(sealed) => [sealed.clone()].into(),
             ReadSource::Disk(..) => {
                 let path = ReadPath::DirectOrRebuilt;
-                fetch_blocks(context, extent, &self.read, path, None).await?
+                fetch_blocks(context, extent, &self.read, path).await?
             }
         };
         let mut pieces = Vec::with_capacity(self.users.len());

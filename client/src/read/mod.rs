@@ -1,19 +1,26 @@
 //! Downloads: from an object's range to verified plaintext.
 //!
 //! ```text
-//! extent_window -> extent -> plan -> fetch (rebuilds what is lost) -> download
+//! extent_window -> extent -> plan -> fetch, or stripe -> fetched -> download
+//!                                      `-> chunk_reader -> the queue of each disk
 //! ```
 //!
-//! `many` reads many small ranges together. `read_cache` keeps what was read.
+//! `many` reads many small ranges together. `read_cache` keeps what was read, and `in_flight` shares what is being read.
 //!
 //! No byte is returned before its segment's tag was checked.
 
 mod availability;
+mod chunk_reader;
 pub(crate) mod download;
 mod extent;
 mod extent_window;
 mod fetch;
+mod fetched;
+pub(crate) mod hedges;
+pub(crate) mod in_flight;
 pub(crate) mod many;
 mod plan;
+pub(crate) mod processors;
 pub(crate) mod read_cache;
-mod shared_reads;
+mod source_choice;
+mod stripe;

@@ -9,7 +9,7 @@
 use erasure::{BlobLayout, ChunkLayout, ErasureCoder};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
-use types::block::SEGMENT_BYTES;
+use types::block::{FRAMED_BLOCK_BYTES, SEGMENT_BYTES};
 use types::id::ChunkId;
 use types::manifest::ChunkRun;
 use types::profile::Profile;
@@ -38,6 +38,11 @@ impl ShardRead {
         blocks: 1,
         first_segment: 0,
     };
+
+    /// The memory for its blocks.
+    pub(crate) fn bytes(&self) -> usize {
+        self.blocks * FRAMED_BLOCK_BYTES
+    }
 
     /// The block rows that it reads.
     pub(crate) fn rows(&self) -> Range<usize> {

@@ -79,17 +79,21 @@ impl ReadCache {
         )))
     }
 
-    pub(crate) fn get(&self, read: &CachedRead) -> Option<VecDeque<Bytes>> {
-        let found = self.try_get(read);
-        if found.is_none() && self.0.is_some() {
+    pub(crate) fn contains(&self, read: &CachedRead) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|cache| cache.contains_key(read))
+    }
+
+    /// Counts a read that goes to disks.
+    pub(crate) fn record_miss(&self) {
+        if self.0.is_some() {
             metrics::counter!("strongroom_gateway_read_cache_total", "outcome" => "miss")
                 .increment(1);
         }
-        found
     }
 
-    /// The same for a caller that asks again before it reads from a disk: a miss is not counted.
-    pub(crate) fn try_get(&self, read: &CachedRead) -> Option<VecDeque<Bytes>> {
+    pub(crate) fn get(&self, read: &CachedRead) -> Option<VecDeque<Bytes>> {
         let blocks = self.0.as_ref()?.get(read)?;
         metrics::counter!("strongroom_gateway_read_cache_total", "outcome" => "hit").increment(1);
         Some(blocks.iter().cloned().collect())

@@ -9,14 +9,16 @@
 //! groups do not need it.
 //!
 //! A disk that does not answer in time counts as unhealthy. The next chunks still send their shards to it, but hardly
-//! wait.
+//! wait. A disk that is only busy with other shards is waited for: a shard that is left out has to be repaired, which
+//! costs k reads, and so would add work to a cluster that has too much.
 
 use crate::config::SealingMode;
 use crate::context::ClientContext;
 use crate::error::{PutError, SlowDownCause};
 use crate::nodes::disk_health::DiskUse;
+use crate::nodes::disk_queue::DiskRequest;
+use crate::nodes::latency::SILENT_AFTER;
 use crate::nodes::placement::{FailedPlacements, GroupLoadToken};
-use crate::nodes::read_latency;
 use crate::session::gateway_session::Session;
 use crate::session::lease::Lease;
 use crate::write::chunk_builder::{ChunkBuilder, EncodedChunk, memory_footprint};
@@ -27,6 +29,7 @@ use erasure::ErasureCoder;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use types::id::{BlobId, ChunkId, DiskId};
 use types::placement::Group;
@@ -35,6 +38,8 @@ use types::wire::shard_store::{self, PutShard};
 
 /// How many groups are tried for one chunk.
 const MAX_GROUPS_TRIED: usize = 4;
+/// For how many timeouts of a shard a chunk may wait for busy disks.
+const MAX_BUSY_TIMEOUTS: u32 = 5;
 /// So many segments are coded in about the time that it takes to wake a thread for them.
 const IN_TASK_SEGMENTS: usize = 4;
 
@@ -232,23 +237,28 @@ async fn send_shards(
     let mut stale = false;
     let mut suspects = 0;
     let mut shards = vec![ShardState::Empty; profile.total_shards()];
+    let wanted = |slot| {
+        let bytes = coded.layout.framed_length(slot).as_usize();
+        (bytes > 0).then(|| context.queues.request(disk_of(slot), DiskUse::Write, bytes))
+    };
+    let requests: Vec<_> = (0..shards.len()).map(wanted).collect();
     let mut answers = FuturesUnordered::new();
     for (index, shard) in shards.iter_mut().enumerate() {
-        let Some(payload) = coded.payload(index) else {
+        let (Some(payload), Some(request)) = (coded.payload(index), &requests[index]) else {
             continue;
         };
         *shard = ShardState::Sent;
         let disk = disk_of(index);
         suspects += usize::from(groups.disks.is_suspect(disk, DiskUse::Write));
-        let request = PutShard {
+        let put = PutShard {
             disk,
             key: ShardKey::new(target.group.id, target.chunk, index),
             epoch: target.group.epoch,
             chunk: coded.description.clone(),
             payload,
         };
-        let answer = context.shards.put(request);
-        answers.push(async move { (index, answer.await) });
+        let answer = request.send(context.config.shard_timeout, || context.shards.put(put));
+        answers.push(async move { (index, request, answer.await) });
     }
 
     let sent = Instant::now();
@@ -259,7 +269,7 @@ async fn send_shards(
             // The minimum quorum is reached, or a fallback profile does not need the disks that this group waits for. A
             // disk that says nothing for this long is silent, and another group may do better.
             WriteDecision::Wait if quorum::count_durable(&shards) >= enough_elsewhere => {
-                limit = limit.min(Instant::now() + read_latency::SILENT_AFTER);
+                limit = limit.min(Instant::now() + SILENT_AFTER);
             }
             WriteDecision::Wait => {}
             WriteDecision::QuorumReached => {
@@ -280,17 +290,39 @@ async fn send_shards(
             }
             WriteDecision::Written(_) | WriteDecision::Failed => break,
         }
-        let Ok(Some((index, answer))) = timeout_at(limit, answers.next()).await else {
-            let silent = sent.elapsed() >= read_latency::SILENT_AFTER;
-            mark_late_shards(&mut shards, |slot| match silent {
-                true => groups.disks.mark_unhealthy(disk_of(slot), DiskUse::Write),
-                false => groups.disks.mark_late(disk_of(slot), DiskUse::Write, sent),
-            });
-            break;
-        };
-        shards[index] = record_answer(context, disk_of(index), answer, &mut stale);
+        if let Ok(Some((index, request, answer))) = timeout_at(limit, answers.next()).await {
+            let disk = disk_of(index);
+            let answer = answer.unwrap_or(Err(shard_store::PutError::Unanswered { disk }));
+            shards[index] = record_answer(context, disk, answer, &mut stale);
+            if request.shows_slow_disk(&target.group) {
+                groups.disks.mark_unhealthy(disk, DiskUse::Write);
+            }
+            continue;
+        }
+        let awaited = (0..shards.len()).filter(|slot| shards[*slot] == ShardState::Sent);
+        let left =
+            awaited.filter_map(|slot| time_left(context, disk_of(slot), requests[slot].as_ref()?));
+        if let Some(left) = left.max()
+            && sent.elapsed() < context.config.shard_timeout * MAX_BUSY_TIMEOUTS
+        {
+            limit = Instant::now() + left.min(context.config.late_shard_grace);
+            continue;
+        }
+        let silent = sent.elapsed() >= SILENT_AFTER;
+        mark_late_shards(&mut shards, |slot| match silent {
+            true => groups.disks.mark_unhealthy(disk_of(slot), DiskUse::Write),
+            false => groups.disks.mark_late(disk_of(slot), DiskUse::Write, sent),
+        });
+        break;
     }
     WriteAttempt { shards, stale }
+}
+
+/// How much longer a late shard is waited for, because its disk is only busy. `None` if the disk is at fault.
+fn time_left(context: &ClientContext, disk: DiskId, request: &DiskRequest<'_>) -> Option<Duration> {
+    let left = request.time_left(request.slow_after().max(context.config.late_shard_grace));
+    let is_healthy = context.groups.disks.served_last_time(disk, DiskUse::Write);
+    (is_healthy && !left.is_zero()).then_some(left)
 }
 
 fn record_answer(

@@ -33,7 +33,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::time::sleep;
 use types::attributes::Checksum;
-use types::block::{FRAMED_BLOCK_BYTES, SEAL_OVERHEAD, SEGMENT_BYTES};
+use types::block::{SEAL_OVERHEAD, SEGMENT_BYTES};
 use types::manifest::{CHUNKS_PER_RUN, INLINE_LIMIT};
 use types::profile::Profile;
 use types::size::{ByteCount, MIB};
@@ -375,10 +375,7 @@ async fn release_idle_memory(
         };
         if let Some(filling) = &mut *lock(&parked_chunk)
             && filling.is_stalled()
-            && context
-                .budget
-                .try_reserve_spare(FRAMED_BLOCK_BYTES)
-                .is_none()
+            && context.budget.is_short()
         {
             filling.release_unused();
         }

@@ -206,6 +206,21 @@ async fn wrong_blocks_with_correct_checksums_are_rebuilt() {
     }
 }
 
+/// The same if such blocks were used to rebuild the range of a lost disk.
+#[tokio::test(start_paused = true)]
+async fn wrong_blocks_do_not_spoil_a_rebuild() {
+    let world = World::new("4+2");
+    let bytes = noise(600_000, 1);
+    world.put("object", &bytes, 1 << 20).await.unwrap();
+    for liar in 2..=6 {
+        world.disks.fault(1, Fault::Absent);
+        world.disks.fault(liar, Fault::Lies);
+        let read = world.get("object", LookupRange::All).await;
+        assert!(read.as_ref() == Ok(&bytes), "{liar}: {:?}", read.err());
+        world.disks.heal();
+    }
+}
+
 /// With three disks lost that a range needs, a GET fails before its first byte, or at the first byte that it cannot
 /// return. All bytes before are right.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

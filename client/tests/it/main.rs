@@ -8,6 +8,7 @@ mod copies;
 mod degraded;
 mod encryption;
 mod fake;
+mod links;
 mod long;
 mod lookups;
 mod many;

@@ -29,14 +29,24 @@ async fn read(world: &World, bytes: &[u8]) -> Duration {
 }
 
 impl World {
-    /// No disk answers, and this many reads of the first one wait until their clients give up. They use up their
-    /// hedges, and the client learns nothing from them.
+    /// Stores small objects, which all begin on the first disk. Reads of one object would be shared.
+    async fn put_small(&self) -> Vec<String> {
+        let names: Vec<String> = (0..200).map(|number| number.to_string()).collect();
+        for name in &names {
+            self.put(name, &noise(5000, 1), 1 << 20).await.unwrap();
+        }
+        names
+    }
+
+    /// No disk answers, and many reads of the first one wait until their clients give up. They use up the hedges, and
+    /// the client learns nothing from them.
     async fn waste_hedges(&self, disks: u64) {
+        let names = self.put_small().await;
         for disk in 1..=disks {
             self.disks.fault(disk, Fault::Silent);
         }
-        let wait = || timeout(LATE, self.get("object", range(0, 1000)));
-        for given_up in join_all((0..40).map(|_| wait())).await {
+        let wait = async |name: &String| timeout(LATE, self.get(name, LookupRange::All)).await;
+        for given_up in join_all(names.iter().map(wait)).await {
             assert!(given_up.is_err(), "none answers");
         }
         self.disks.heal();
@@ -46,10 +56,14 @@ impl World {
 /// More downloads than there are hedges wait for one disk. The others use what the first ones have found out.
 #[tokio::test(start_paused = true)]
 async fn one_silent_disk_does_not_use_up_the_hedges() {
-    let (world, bytes) = filled("4+2").await;
+    let world = World::new("4+2");
+    let names = world.put_small().await;
     world.disks.fault(1, Fault::Silent);
     let began = Instant::now();
-    join_all((0..200).map(|_| read(&world, &bytes))).await;
+    let read = async |name: &String| world.get(name, LookupRange::All).await.unwrap();
+    for bytes in join_all(names.iter().map(read)).await {
+        assert!(bytes == noise(5000, 1));
+    }
     assert!(began.elapsed() < LATE, "{:?}", began.elapsed());
 }
 

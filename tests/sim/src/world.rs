@@ -235,6 +235,7 @@ impl World {
         let chance = Mutex::new(dice);
         let config = ClientConfig {
             read_ahead_limit: window,
+            balancing: client::Balancing::Always,
             sealing: SealingMode::InTask,
             random: RandomSource::from(move || lock(&chance).next_word()),
             memory: ByteCount::new(128 << 20),

@@ -1,6 +1,7 @@
 //! Disks in memory. They refuse what a storage server refuses.
 
 use super::calls::LEASE_STRIDE;
+use super::links::Links;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -45,6 +46,7 @@ pub(crate) struct Disks {
     pub(crate) reads: AtomicU64,
     /// Milliseconds that disk 0 takes to answer. Each further disk takes a hundredth more.
     pub(crate) latency: AtomicU64,
+    pub(crate) links: Links,
 }
 
 #[derive(Default)]
@@ -213,6 +215,7 @@ impl ShardStore for Disks {
                 return std::future::pending().await;
             }
             self.work(request.disk).await;
+            self.links.carry(request.disk, request.payload.len()).await;
             self.state.lock().unwrap().put(request)
         }
         .boxed()
@@ -225,7 +228,9 @@ impl ShardStore for Disks {
                 return std::future::pending().await;
             }
             self.work(request.disk).await;
-            self.state.lock().unwrap().read(request)
+            let framed = self.state.lock().unwrap().read(request)?;
+            self.links.carry(request.disk, framed.len()).await;
+            Ok(framed)
         }
         .boxed()
     }

@@ -2,6 +2,7 @@
 
 mod calls;
 mod disks;
+mod links;
 mod multipart;
 mod objects;
 mod service;
@@ -9,6 +10,7 @@ mod state;
 mod versions;
 
 pub(crate) use disks::{Disks, Fault};
+pub(crate) use links::PACKET_BYTES;
 pub(crate) use service::Service;
 pub(crate) use state::Lie;
 
@@ -71,6 +73,7 @@ pub(crate) fn config() -> ClientConfig {
         memory: ByteCount::new(128 * MIB),
         memory_timeout: Duration::from_secs(30),
         metadata_timeout: Duration::from_secs(2),
+        balancing: client::Balancing::Always,
         late_shard_grace: Duration::from_millis(20),
         ..ClientConfig::new(NodeId::new(7))
     }

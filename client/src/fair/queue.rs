@@ -1,0 +1,215 @@
+//! The order in which waiting requests are served: fair among tenants, and among the users of a tenant.
+//!
+//! This is self-clocked fair queueing (Golestani, 1994) on two levels. Each tenant has a virtual time, which advances by
+//! the bytes that it gets, divided by its weight. The tenant whose next request would end first in virtual time is
+//! served. Its users take turns in the same way. A newcomer begins at the time of the last request that was served, so
+//! nobody saves up a claim by being idle, and nothing is remembered about those who do not wait.
+
+use crate::fair::share::Share;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use types::TenantId;
+
+/// Waiting requests. Those of one user are served in the order of their arrival.
+pub(super) struct FairQueue<T> {
+    tenants: Vec<Tenant<T>>,
+    clock: f64,
+}
+
+struct Tenant<T> {
+    id: TenantId,
+    time: f64,
+    users: Vec<User<T>>,
+    users_clock: f64,
+}
+
+struct User<T> {
+    share: Arc<Share>,
+    time: f64,
+    requests: VecDeque<(usize, T)>,
+}
+
+impl<T> Default for FairQueue<T> {
+    fn default() -> Self {
+        Self {
+            tenants: Vec::new(),
+            clock: 0.0,
+        }
+    }
+}
+
+impl<T> FairQueue<T> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.tenants.is_empty()
+    }
+
+    /// Whether a request of this user waits.
+    pub(super) fn has(&self, share: &Share) -> bool {
+        self.find(share).is_some()
+    }
+
+    pub(super) fn push(&mut self, share: &Arc<Share>, bytes: usize, request: T) {
+        let known = self.tenants.iter().position(|one| one.id == share.tenant);
+        let at = known.unwrap_or_else(|| {
+            self.tenants.push(Tenant {
+                id: share.tenant,
+                time: self.clock,
+                users: Vec::new(),
+                users_clock: 0.0,
+            });
+            self.tenants.len() - 1
+        });
+        let tenant = &mut self.tenants[at];
+        match tenant.position(share) {
+            Some(at) => tenant.users[at].requests.push_back((bytes, request)),
+            None => tenant.users.push(User {
+                share: Arc::clone(share),
+                time: tenant.users_clock,
+                requests: [(bytes, request)].into(),
+            }),
+        }
+    }
+
+    /// Takes the request whose turn it is, if `fits` accepts its bytes. No other request overtakes it.
+    pub(super) fn pop_if(
+        &mut self,
+        fits: impl FnOnce(usize) -> bool,
+    ) -> Option<(Arc<Share>, usize, T)> {
+        let turns = self.tenants.iter().map(Tenant::end_of_next);
+        let (at, end) = earliest(turns)?;
+        let tenant = &mut self.tenants[at];
+        let (number, users_end) = tenant.next_user();
+        let user = &mut tenant.users[number];
+        if !fits(user.next_bytes()) {
+            return None;
+        }
+        let (bytes, request) = user.requests.pop_front()?;
+        let share = Arc::clone(&user.share);
+        (user.time, tenant.time) = (users_end, end);
+        tenant.users_clock = tenant.users_clock.max(users_end);
+        self.clock = self.clock.max(end);
+        self.forget_if_idle(at, number);
+        Some((share, bytes, request))
+    }
+
+    /// Takes a request of this user out of the queue.
+    pub(super) fn remove(
+        &mut self,
+        share: &Share,
+        is_it: impl Fn(&T) -> bool,
+    ) -> Option<(usize, T)> {
+        let (at, number) = self.find(share)?;
+        let requests = &mut self.tenants[at].users[number].requests;
+        let removed = requests.remove(requests.iter().position(|(_, one)| is_it(one))?);
+        self.forget_if_idle(at, number);
+        removed
+    }
+
+    fn find(&self, share: &Share) -> Option<(usize, usize)> {
+        let at = self.tenants.iter().position(|one| one.id == share.tenant)?;
+        Some((at, self.tenants[at].position(share)?))
+    }
+
+    fn forget_if_idle(&mut self, tenant: usize, user: usize) {
+        let users = &mut self.tenants[tenant].users;
+        if users[user].requests.is_empty() {
+            users.remove(user);
+        }
+        if users.is_empty() {
+            self.tenants.remove(tenant);
+        }
+        if self.tenants.is_empty() {
+            self.clock = 0.0;
+        }
+    }
+}
+
+impl<T> Tenant<T> {
+    fn position(&self, share: &Share) -> Option<usize> {
+        self.users
+            .iter()
+            .position(|one| one.share.user == share.user)
+    }
+
+    /// The user whose turn it is, and the user's time after that turn.
+    fn next_user(&self) -> (usize, f64) {
+        let end = |user: &User<T>| user.time + user.next_bytes() as f64 / user.share.user_weight();
+        earliest(self.users.iter().map(end)).expect("a tenant in the queue has a user")
+    }
+
+    fn end_of_next(&self) -> f64 {
+        let user = &self.users[self.next_user().0];
+        self.time + user.next_bytes() as f64 / user.share.tenant_weight()
+    }
+}
+
+impl<T> User<T> {
+    fn next_bytes(&self) -> usize {
+        self.requests.front().map_or(0, |(bytes, _)| *bytes)
+    }
+}
+
+/// The first of the lowest times, with its position.
+fn earliest(times: impl Iterator<Item = f64>) -> Option<(usize, f64)> {
+    times.enumerate().min_by(|a, b| a.1.total_cmp(&b.1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn user(tenant: u64, tenant_weight: u32, weight: u32) -> Arc<Share> {
+        let share = Share::new(TenantId::new(tenant));
+        share.set_weights(tenant_weight.into(), weight.into());
+        share
+    }
+
+    /// The part of the bytes that each user gets, while each keeps `depth` requests of its size waiting.
+    fn parts(users: &[(Arc<Share>, usize, usize)]) -> Vec<f64> {
+        let mut queue = FairQueue::default();
+        for (number, (share, bytes, depth)) in users.iter().enumerate() {
+            (0..*depth).for_each(|_| queue.push(share, *bytes, number));
+        }
+        let mut served = vec![0; users.len()];
+        while served.iter().sum::<usize>() < 100_000 {
+            let (share, bytes, number) = queue.pop_if(|_| true).unwrap();
+            served[number] += bytes;
+            queue.push(&share, bytes, number);
+        }
+        served
+            .iter()
+            .map(|bytes| *bytes as f64 / 100_000.0)
+            .collect()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+
+        /// Tenants get bytes by their weights, and so do their users, however large and however many their requests are.
+        #[test]
+        fn bytes_follow_weights(
+            [t1, t2, u1, u2] in [1u32..10, 1u32..10, 1u32..10, 1u32..10],
+            sizes in [10usize..200, 10usize..200, 10usize..200],
+            depths in [2usize..50, 2usize..50, 2usize..50],
+        ) {
+            let users = [user(1, t1, u1), user(1, t1, u2), user(2, t2, 1)];
+            let users: Vec<_> = (0..3).map(|n| (users[n].clone(), sizes[n], depths[n])).collect();
+            let first = f64::from(t1) / f64::from(t1 + t2);
+            let within = f64::from(u1) / f64::from(u1 + u2);
+            let expected = [first * within, first * (1.0 - within), 1.0 - first];
+            for (part, expected) in parts(&users).into_iter().zip(expected) {
+                prop_assert!((part - expected).abs() < 0.01, "{part} {expected}");
+            }
+        }
+    }
+
+    /// Users with one small request at a time, who are forgotten between two requests, cannot starve large ones.
+    #[test]
+    fn newcomers_do_not_starve_others() {
+        let mut users = vec![(user(1, 1, 1), 1000, 5)];
+        users.extend((0..9).map(|_| (user(1, 1, 1), 10, 1)));
+        let parts = parts(&users);
+        assert!((0.09..0.12).contains(&parts[0]), "{parts:?}");
+    }
+}

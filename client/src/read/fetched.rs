@@ -1,0 +1,159 @@
+//! A read of a download from its start to its plaintext: fetches its blocks, and decrypts them.
+
+use crate::budget::Reservation;
+use crate::context::ClientContext;
+use crate::error::{GetError, SlowDownCause};
+use crate::read::extent::{Extent, ExtentSource};
+use crate::read::fetch::{ReadPath, fetch_blocks};
+use crate::read::plan::ShardRead;
+use crate::read::stripe::Stripe;
+use crate::task::OwnedTask;
+use bytes::Bytes;
+use futures::FutureExt;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Reads with at least so many blocks are decrypted in their own tasks.
+pub(super) const DECRYPT_AHEAD_BLOCKS: usize = 8;
+
+/// A finished read, and the memory that its bytes use.
+pub(super) struct FetchedRead {
+    pub(super) extent: Arc<Extent>,
+    /// What was not returned yet.
+    pub(super) read: ShardRead,
+    /// The next segments, if they were decrypted ahead.
+    decrypted: VecDeque<Bytes>,
+    /// The blocks after them, still encrypted.
+    blocks: VecDeque<Bytes>,
+    pub(super) memory: Reservation,
+    /// When the read ended.
+    pub(super) since: Instant,
+}
+
+pub(super) async fn execute_read(
+    context: Arc<ClientContext>,
+    extent: Arc<Extent>,
+    read: ShardRead,
+    memory: Reservation,
+) -> Result<FetchedRead, GetError> {
+    let blocks = fetch_blocks(&context, &extent, &read, ReadPath::DirectOrRebuilt).await?;
+    Ok(FetchedRead::new(extent, read, blocks, memory).decrypt_ahead())
+}
+
+/// The same for each read of a stripe, with its part of the memory.
+pub(super) async fn execute_stripe(
+    context: Arc<ClientContext>,
+    extent: Arc<Extent>,
+    stripe: Stripe,
+    mut memory: Reservation,
+) -> Vec<Result<FetchedRead, GetError>> {
+    let fetched = stripe
+        .reads()
+        .iter()
+        .zip(stripe.fetch(&context, &extent).await);
+    let finish = |(read, blocks): (&ShardRead, Result<_, GetError>)| {
+        let memory = memory.split(read.bytes());
+        Ok(FetchedRead::new(Arc::clone(&extent), *read, blocks?, memory).decrypt_ahead())
+    };
+    fetched.map(finish).collect()
+}
+
+impl FetchedRead {
+    pub(super) fn new(
+        extent: Arc<Extent>,
+        read: ShardRead,
+        blocks: VecDeque<Bytes>,
+        memory: Reservation,
+    ) -> Self {
+        Self {
+            extent,
+            read,
+            decrypted: VecDeque::new(),
+            blocks,
+            memory,
+            since: Instant::now(),
+        }
+    }
+
+    /// Decrypts its blocks, up to one that is damaged. That one is rebuilt when it is needed.
+    fn decrypt_ahead(mut self) -> Self {
+        if self.blocks.len() < DECRYPT_AHEAD_BLOCKS {
+            return self;
+        }
+        let mut segment = self.read.first_segment;
+        while let Some(sealed) = self.blocks.front()
+            && let Ok(plain) = self.extent.open(segment, sealed)
+        {
+            self.decrypted.push_back(plain);
+            self.blocks.pop_front();
+            segment += 1;
+        }
+        self
+    }
+
+    /// The plaintext of its first segment. `None` if all were returned.
+    pub(super) async fn next_segment(
+        &mut self,
+        context: &Arc<ClientContext>,
+    ) -> Result<Option<Bytes>, GetError> {
+        if let Some(plain) = self.decrypted.pop_front() {
+            return Ok(Some(plain));
+        }
+        match self.blocks.pop_front() {
+            Some(sealed) => {
+                let plain = open_segment(context, &self.extent, self.read, &sealed).await?;
+                Ok(Some(plain))
+            }
+            None => Ok(None),
+        }
+    }
+}
+
+/// Decrypts the segment in the first block of a read. If that fails, gets it from other shards.
+pub(super) async fn open_segment(
+    context: &Arc<ClientContext>,
+    extent: &Arc<Extent>,
+    read: ShardRead,
+    sealed: &[u8],
+) -> Result<Bytes, GetError> {
+    let segment = read.first_segment;
+    if let Ok(plain) = extent.open(segment, sealed) {
+        return Ok(plain);
+    }
+    tracing::warn!(
+        segment,
+        "a stored segment cannot be decrypted; it was damaged or forged"
+    );
+    if let ExtentSource::Inline(_) = extent.source() {
+        return Err(GetError::Damaged { segment });
+    }
+    let read = ShardRead { blocks: 1, ..read };
+    let work = recover_segment(Arc::clone(context), Arc::clone(extent), read);
+    let recovered = OwnedTask::spawn(work.boxed()).join().await;
+    recovered.ok_or(SlowDownCause::Stopping)?
+}
+
+/// Leaves out one shard after the other, its own first, until the segment opens. The block may have been rebuilt, so any
+/// shard can be the wrong one.
+async fn recover_segment(
+    context: Arc<ClientContext>,
+    extent: Arc<Extent>,
+    read: ShardRead,
+) -> Result<Bytes, GetError> {
+    let segment = read.first_segment;
+    let shards = extent.chunk(read.chunk)?.layout.profile().total_shards();
+    let mut first_error = None;
+    for suspect in (read.shard..shards).chain(0..read.shard) {
+        let error = match fetch_blocks(&context, &extent, &read, ReadPath::Without(suspect)).await {
+            Ok(blocks) => match blocks.front().map(|sealed| extent.open(segment, sealed)) {
+                Some(Ok(plain)) => return Ok(plain),
+                _ => GetError::Damaged { segment },
+            },
+            Err(error @ GetError::Unavailable { .. }) => error,
+            Err(error) => return Err(error),
+        };
+        first_error.get_or_insert(error);
+    }
+    Err(first_error.unwrap_or(GetError::Damaged { segment }))
+}
