@@ -35,6 +35,7 @@ pub use connection::addresses::{
     AddressBook, AddressResolver, FallbackAddresses, TransportStream, connect_tcp,
 };
 pub use connection::dial::{CallError, error_with_causes};
+pub use connection::large_reads::LargeReads;
 pub use connection::throughput::{MinThroughput, StallGuard, WaitingSince};
 pub use service::{
     CallResponse, ChannelBinding, PROOF_HEADER, Request, Service, collect_body, make_response,

@@ -1,6 +1,6 @@
 //! The server's end: limits connections in number and time, and lets running requests finish at the end.
 
-use super::ALPN_HTTP_1_1;
+use super::{ALPN_HTTP_1_1, WRITE_BYTES};
 use crate::connection::accept::{
     ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, bind,
 };
@@ -146,11 +146,12 @@ async fn serve_connection(
     watcher: Watcher,
     mut stopped: watch::Receiver<bool>,
 ) -> io::Result<()> {
-    let (stream, caller) = tokio::select! {
+    let (mut stream, caller) = tokio::select! {
         accepted = entrance.handshake(stream) => accepted?,
         // No request is in progress yet, and a silent peer must not delay the end.
         _ = stopped.wait_for(|stop| *stop) => return Ok(()),
     };
+    stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
     let calling = caller.clone();
     let handle = service_fn(move |request| {
         let answer = calling.clone().call(Arc::clone(&service), request);

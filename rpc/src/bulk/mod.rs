@@ -18,3 +18,6 @@ pub use pool::{BulkRequest, ConnectionPool, PoolLimits};
 
 /// The protocol that both ends name in the TLS handshake.
 const ALPN_HTTP_1_1: &[u8] = b"http/1.1";
+/// TLS encrypts this much before it writes to the socket. With its default of 64 KiB, a shard takes 17 system calls, each
+/// of which wakes the other end.
+const WRITE_BYTES: usize = 256 << 10;

@@ -9,8 +9,8 @@
 //! be safe to repeat. If a call is given up, its connection is closed, so that the next call never reads half an
 //! answer.
 
-use super::ALPN_HTTP_1_1;
 use super::body::{self, ReadBodyError};
+use super::{ALPN_HTTP_1_1, WRITE_BYTES};
 use crate::connection::addresses::AddressResolver;
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
 use crate::trace;
@@ -222,7 +222,8 @@ impl ConnectionPool {
     /// A new connection, or why there is none.
     async fn connect(&self) -> Result<Connection, String> {
         let connect = async {
-            let stream = self.dialer.connect().await?;
+            let mut stream = self.dialer.connect().await?;
+            stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
             let (sender, connection) = http1::handshake(TokioIo::new(stream))
                 .await
                 .map_err(io::Error::other)?;

@@ -5,6 +5,7 @@
 
 use crate::connection::CHANNEL_BINDING_LABEL;
 use crate::connection::addresses::TransportStream;
+use crate::connection::large_reads::LargeReads;
 use crate::service::{CallResponse, ChannelBinding, Request, Service, make_response};
 use crate::trace;
 use ca::{AdmissionPolicy, MutualTls, PeerCertificate};
@@ -185,6 +186,7 @@ impl TlsEntrance {
         &self,
         stream: Box<dyn TransportStream>,
     ) -> io::Result<(TlsStream<Box<dyn TransportStream>>, AuthenticatedCaller)> {
+        let stream: Box<dyn TransportStream> = Box::new(LargeReads::new(stream));
         let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.tls.accept(stream)).await;
         let stream =
             accepted.map_err(|_| io::Error::other("the TLS handshake takes too long"))??;

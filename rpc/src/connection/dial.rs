@@ -1,6 +1,7 @@
 //! The caller's end of a connection, and why a call brought no answer.
 
 use crate::connection::addresses::{AddressResolver, TransportStream};
+use crate::connection::large_reads::LargeReads;
 use ca::{Credentials, Identity};
 use std::future::Future;
 use std::io;
@@ -66,7 +67,10 @@ impl Dialer {
         let node = self.peer.node.unwrap_or_else(|| NodeId::new(0));
         let socket = self.addresses.connect(node);
         let (tls, name) = (self.tls.clone(), self.peer.server_name());
-        async move { tls.connect(name, socket.await?).await }
+        async move {
+            let socket: Box<dyn TransportStream> = Box::new(LargeReads::new(socket.await?));
+            tls.connect(name, socket).await
+        }
     }
 
     pub(crate) fn not_sent(&self, why: impl Into<Arc<str>>) -> CallError {
