@@ -39,6 +39,7 @@ pub use connection::large_reads::LargeReads;
 pub use connection::throughput::{MinThroughput, StallGuard, WaitingSince};
 pub use service::{
     CallResponse, ChannelBinding, PROOF_HEADER, Request, Service, collect_body, make_response,
+    stream_response,
 };
 
 pub use hyper::body::Incoming;

@@ -3,9 +3,12 @@
 use bytes::Bytes;
 use ca::PeerCertificate;
 use futures::future::BoxFuture;
-use http_body_util::{BodyExt, Full, Limited};
+use futures::stream::{BoxStream, Stream, StreamExt};
+use http_body::Frame;
+use http_body_util::{BodyExt, Either, Full, Limited, StreamBody};
 use hyper::body::Incoming;
 use hyper::{Response, StatusCode};
+use std::convert::Infallible;
 use std::sync::Arc;
 
 /// The header in which a caller proves what its certificate does not say.
@@ -19,13 +22,21 @@ pub type Request = hyper::Request<Incoming>;
 pub struct ChannelBinding(pub [u8; 32]);
 
 /// The answer to a request.
-pub type CallResponse = Response<Full<Bytes>>;
+pub type CallResponse = Response<Either<Full<Bytes>, Pieces>>;
+
+type Pieces = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
 
 /// An answer with this status and body.
 pub fn make_response(status: StatusCode, body: impl Into<Bytes>) -> CallResponse {
-    let mut answer = Response::new(Full::new(body.into()));
+    let mut answer = Response::new(Either::Left(Full::new(body.into())));
     *answer.status_mut() = status;
     answer
+}
+
+/// A successful answer whose pieces are sent as they come.
+pub fn stream_response(pieces: impl Stream<Item = Bytes> + Send + 'static) -> CallResponse {
+    let frames = pieces.map(|piece| Ok(Frame::data(piece))).boxed();
+    Response::new(Either::Right(StreamBody::new(frames)))
 }
 
 /// Answers requests.

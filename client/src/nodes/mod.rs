@@ -20,6 +20,7 @@ mod disk_timing;
 mod group_choice;
 pub(crate) mod latency;
 pub(crate) mod placement;
+mod read_batches;
 mod remote;
 mod scrub;
 

@@ -4,6 +4,7 @@
 //! off, the shard may be stored or not, and counts as not acknowledged. The same bytes may be sent again under the same
 //! key. The server itself finds stored shards that belong to no run.
 
+use super::read_batches::ReadBatches;
 use bytes::Bytes;
 use ca::{Credentials, Identity, Role};
 use futures::FutureExt;
@@ -20,7 +21,10 @@ use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadSh
 use types::{ClusterId, DiskId, NodeId, ShardKey, codec};
 
 /// One storage server.
-pub struct RemoteStorageNode(ConnectionPool);
+pub struct RemoteStorageNode {
+    pool: Arc<ConnectionPool>,
+    batches: ReadBatches,
+}
 
 impl RemoteStorageNode {
     /// The server with this id, at the address that `addresses` has for it. Does not connect yet.
@@ -35,12 +39,11 @@ impl RemoteStorageNode {
         limits: PoolLimits,
     ) -> Result<Self, rustls::Error> {
         let peer = Identity::server(cluster, Role::Storage, node);
-        Ok(Self(ConnectionPool::new(
-            credentials,
-            peer,
-            addresses,
-            limits,
-        )?))
+        let pool = Arc::new(ConnectionPool::new(credentials, peer, addresses, limits)?);
+        Ok(Self {
+            batches: ReadBatches::new(Arc::clone(&pool)),
+            pool,
+        })
     }
 
     async fn put_shard(&self, put: PutShard) -> Result<(), PutError> {
@@ -50,7 +53,7 @@ impl RemoteStorageNode {
             target: Resource::Shard(disk, put.key).path(),
             body: vec![shard_http::encode_preamble(&put).into(), put.payload],
         };
-        let answered = self.0.call(&request, MAX_RESPONSE_BYTES).await;
+        let answered = self.pool.call(&request, MAX_RESPONSE_BYTES).await;
         let (status, body) = answered.map_err(|error| {
             tracing::debug!(%disk, key = %put.key, %error, "a shard was not acknowledged");
             match error {
@@ -74,7 +77,7 @@ impl RemoteStorageNode {
         longest: usize,
         away: ReadError,
     ) -> Result<Bytes, ReadError> {
-        let answered = self.0.call(&BulkRequest::get(target), longest).await;
+        let answered = self.pool.call(&BulkRequest::get(target), longest).await;
         let (status, body) = answered.map_err(|error| {
             tracing::debug!(%error, "a storage server did not answer");
             away.clone()
@@ -98,7 +101,7 @@ impl RemoteStorageNode {
             .get(resource.path(), MAX_RESPONSE_BYTES, away.clone())
             .await?;
         codec::decode(&body).map_err(|error| {
-            tracing::warn!(peer = %self.0.peer(), %error, "an answer cannot be read");
+            tracing::warn!(peer = %self.pool.peer(), %error, "an answer cannot be read");
             away
         })
     }
@@ -129,7 +132,7 @@ impl RemoteStorageNode {
             target: disk.map_or(Resource::Scrub, Resource::ScrubOf).path(),
             body: Vec::new(),
         };
-        let (status, body) = match self.0.call(&request, MAX_RESPONSE_BYTES).await {
+        let (status, body) = match self.pool.call(&request, MAX_RESPONSE_BYTES).await {
             Ok(answer) => answer,
             Err(error) => {
                 tracing::debug!(%error, "a storage server did not answer");
@@ -151,7 +154,7 @@ impl RemoteStorageNode {
     /// Logs an answer that this build does not understand. The server runs another build.
     fn log_unexpected_status(&self, status: StatusCode, body: &[u8]) {
         let text = String::from_utf8_lossy(&body[..body.len().min(200)]).into_owned();
-        tracing::warn!(peer = %self.0.peer(), %status, text, "a storage server refused a call");
+        tracing::warn!(peer = %self.pool.peer(), %status, text, "a storage server refused a call");
     }
 }
 
@@ -162,6 +165,9 @@ impl ShardStore for RemoteStorageNode {
 
     fn read(&self, request: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>> {
         async move {
+            if let Some(result) = self.batches.read(request).await {
+                return result;
+            }
             let away = ReadError::DiskUnavailable { disk: request.disk };
             let target = shard_http::format_read_target(&request);
             self.get(target, MAX_SHARD_BYTES, away).await

@@ -139,7 +139,7 @@ async fn any_two_disks_may_be_lost_while_they_are_read() {
 
 /// A download of whole chunks reads no shard twice, however many of their disks are lost. Method: count the reads. The
 /// first shard is read in four short pieces, each of which may need four others. Each following chunk needs four reads.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lost_disks_cost_no_second_read() {
     const CHUNKS: u64 = 8;
     let bytes = noise(usize::try_from(CHUNKS).unwrap() << 22, 1);

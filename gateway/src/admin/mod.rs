@@ -41,7 +41,7 @@ use axum::routing::get;
 use ca::{PeerCertificate, Role};
 use client::Client;
 use futures::future::BoxFuture;
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Either, Full};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
@@ -239,7 +239,7 @@ impl AdminApi {
             .unwrap_or_else(|never| match never {})
             .into_parts();
         match body.collect().await {
-            Ok(body) => Response::from_parts(head, Full::new(body.to_bytes())),
+            Ok(body) => Response::from_parts(head, Either::Left(Full::new(body.to_bytes()))),
             Err(error) => {
                 tracing::error!(%error, "a response of the admin API broke off");
                 rpc::make_response(StatusCode::INTERNAL_SERVER_ERROR, "the response broke off")

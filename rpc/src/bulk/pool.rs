@@ -33,6 +33,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument, Span};
 
+/// The longest body that says why a call was refused.
+const MAX_REFUSAL_BYTES: usize = 64 << 10;
+
 /// Limits of a pool. The defaults are for production.
 #[derive(Clone, Debug)]
 pub struct PoolLimits {
@@ -87,6 +90,14 @@ impl BulkRequest {
     }
 }
 
+/// What becomes of the body of an answer.
+enum Sink<'a> {
+    /// It is returned, and may have this many bytes.
+    Whole(usize),
+    /// If the status is 200, its pieces are passed to a function, which can refuse them. Another body is returned.
+    Pieces(&'a mut (dyn FnMut(Bytes) -> Result<(), String> + Send)),
+}
+
 /// How an attempt on one connection failed.
 enum AttemptError {
     /// Nothing was sent.
@@ -132,13 +143,30 @@ impl ConnectionPool {
         longest: usize,
     ) -> Result<(StatusCode, Bytes), CallError> {
         let span = trace::client_span(&request.method, &request.target, self.peer());
-        self.call_once_more(request, longest).instrument(span).await
+        self.call_once_more(request, Sink::Whole(longest))
+            .instrument(span)
+            .await
+    }
+
+    /// The same, but the body of an answer with status 200 is passed to `take` as it arrives.
+    ///
+    /// # Errors
+    /// When there is no answer, it breaks off, or `take` refuses a piece.
+    pub async fn call_in_pieces(
+        &self,
+        request: &BulkRequest,
+        mut take: impl FnMut(Bytes) -> Result<(), String> + Send,
+    ) -> Result<(StatusCode, Bytes), CallError> {
+        let span = trace::client_span(&request.method, &request.target, self.peer());
+        self.call_once_more(request, Sink::Pieces(&mut take))
+            .instrument(span)
+            .await
     }
 
     async fn call_once_more(
         &self,
         request: &BulkRequest,
-        longest: usize,
+        mut sink: Sink<'_>,
     ) -> Result<(StatusCode, Bytes), CallError> {
         let broken = |why: String| self.dialer.broken(why);
         let _permit = self.permits.acquire().await.expect("never closed");
@@ -146,7 +174,7 @@ impl ConnectionPool {
             // Whether an earlier attempt may have been executed.
             let mut maybe_executed = false;
             if let Some(connection) = self.take_idle() {
-                match self.exchange(connection, request, longest).await {
+                match self.exchange(connection, request, &mut sink).await {
                     Ok(answer) => return Ok(answer),
                     Err(AttemptError::Broken(why)) => return Err(broken(why)),
                     // The server may have closed it while it was idle.
@@ -159,7 +187,7 @@ impl ConnectionPool {
                 false => self.dialer.not_sent(why),
             };
             let connection = self.connect().await.map_err(unsent)?;
-            let answered = self.exchange(connection, request, longest).await;
+            let answered = self.exchange(connection, request, &mut sink).await;
             answered.map_err(|failed| match failed {
                 AttemptError::Unsent(why) => unsent(why),
                 AttemptError::Unanswered(why) | AttemptError::Broken(why) => broken(why),
@@ -174,7 +202,7 @@ impl ConnectionPool {
         &self,
         mut connection: Connection,
         request: &BulkRequest,
-        longest: usize,
+        sink: &mut Sink<'_>,
     ) -> Result<(StatusCode, Bytes), AttemptError> {
         let name = self.peer().server_name();
         let mut head = Request::builder()
@@ -194,9 +222,21 @@ impl ConnectionPool {
             false => AttemptError::Unanswered(error_with_causes(&error)),
         })?;
         let status = response.status();
-        let body = body::read_body(response.into_body(), longest).await;
-        let body =
-            body.map_err(|error: ReadBodyError| AttemptError::Broken(error_with_causes(&error)))?;
+        let broken = |error: ReadBodyError| AttemptError::Broken(error_with_causes(&error));
+        let mut body = response.into_body();
+        let body = match sink {
+            Sink::Whole(longest) => body::read_body(body, *longest).await,
+            Sink::Pieces(_) if status != StatusCode::OK => {
+                body::read_body(body, MAX_REFUSAL_BYTES).await
+            }
+            Sink::Pieces(take) => {
+                while let Some(piece) = body::next_piece(&mut body, None).await.map_err(broken)? {
+                    take(piece).map_err(AttemptError::Broken)?;
+                }
+                Ok(Bytes::new())
+            }
+        };
+        let body = body.map_err(broken)?;
         self.put_back(connection);
         Ok((status, body))
     }

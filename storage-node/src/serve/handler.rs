@@ -1,6 +1,6 @@
 //! Handles one request: checks the caller's role, and answers.
 
-use super::budget::{MemoryBudget, MemoryReservation};
+use super::budget::MemoryBudget;
 use super::meter::{RequestMeter, ServiceMeters};
 use super::{ExtraServices, ServeLimits};
 use crate::format::record_buffer::RecordBuffer;
@@ -9,17 +9,22 @@ use bytes::Bytes;
 use ca::{Identity, PeerCertificate, Role};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::stream::{self, FuturesUnordered, StreamExt};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use rpc::bulk::{BulkLimits, ReadBodyError, declared_length, next_piece};
-use rpc::{CallResponse, Method, MinThroughput, Request, Service, StatusCode, make_response};
+use rpc::bulk::{BulkLimits, ReadBodyError, declared_length, next_piece, read_body};
+use rpc::{
+    CallResponse, Method, MinThroughput, Request, Service, StatusCode, make_response,
+    stream_response,
+};
 use serde::Serialize;
 use std::any::Any;
 use std::sync::Arc;
+use tokio::time::timeout;
 use types::block::FRAMED_BLOCK_BYTES;
-use types::wire::ShardStore;
 use types::wire::shard_http::{self, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
 use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
+use types::wire::{ShardStore, shard_reads};
 use types::{DiskId, ShardKey, codec};
 
 pub(super) struct RequestHandler {
@@ -52,7 +57,11 @@ impl RequestHandler {
         }
     }
 
-    async fn answer(&self, caller: Arc<PeerCertificate>, request: Request) -> CallResponse {
+    async fn answer(
+        self: Arc<Self>,
+        caller: Arc<PeerCertificate>,
+        request: Request,
+    ) -> CallResponse {
         if caller.identity.role == Role::Operator {
             return match &self.extra_services.operators {
                 Some(operators) => Arc::clone(operators).handle(caller, request).await,
@@ -64,6 +73,9 @@ impl RequestHandler {
         }
         let caller = &caller.identity;
         let resource = Resource::parse(request.uri().path());
+        if resource == Some(Resource::Reads) && request.method() == Method::POST {
+            return self.read_several(request.into_body()).await;
+        }
         let meter = self.meters.begin(request.method(), resource);
         let answer = match resource {
             Some(resource) => self.dispatch(caller, request, resource, &meter).await,
@@ -89,7 +101,20 @@ impl RequestHandler {
             (Method::PUT, Resource::Shard(disk, key)) => self.put(disk, key, body, meter).await,
             (Method::GET, Resource::Shard(disk, key)) => {
                 match head.uri.query().and_then(shard_http::parse_read_query) {
-                    Some(range) => self.read(disk, key, range).await,
+                    Some((first_block, blocks)) => {
+                        match self
+                            .read(ReadShard {
+                                disk,
+                                key,
+                                first_block,
+                                blocks,
+                            })
+                            .await
+                        {
+                            Ok(framed) => make_response(StatusCode::OK, framed),
+                            Err(error) => read_error(&error),
+                        }
+                    }
                     None => make_response(
                         StatusCode::BAD_REQUEST,
                         "the query does not name the blocks to read",
@@ -187,27 +212,55 @@ impl RequestHandler {
     /// that is still sending would see a closed connection instead of the answer.
     async fn refuse_busy(&self, disk: DiskId, mut body: Incoming) -> CallResponse {
         let draining = async { while let Some(Ok(_)) = body.frame().await {} };
-        drop(tokio::time::timeout(self.bulk.idle, draining).await);
+        drop(timeout(self.bulk.idle, draining).await);
         put_error(&PutError::Busy { disk })
     }
 
-    async fn read(&self, disk: DiskId, key: ShardKey, (first, blocks): (u32, u32)) -> CallResponse {
+    /// Returns the buffer that the disk was read into. Its memory is reserved until it is sent.
+    async fn read(&self, read: ReadShard) -> Result<Bytes, ReadError> {
         // The storage server knows where the shard ends, and refuses what is beyond.
-        let most = (blocks as usize).saturating_mul(FRAMED_BLOCK_BYTES);
+        let most = (read.blocks as usize).saturating_mul(FRAMED_BLOCK_BYTES);
         // Not counted for the disk: when a reader gives up on a disk that hangs, its memory is free again.
-        let Some(reservation) = self.sent.reserve(most.min(MAX_SHARD_BYTES), None) else {
-            return read_error(&ReadError::Busy { disk });
+        let reservation = self.sent.reserve(most.min(MAX_SHARD_BYTES), None);
+        let reservation = reservation.ok_or(ReadError::Busy { disk: read.disk })?;
+        Ok(reservation.attach_to(self.shards.read(read).await?))
+    }
+
+    /// Each read is counted as if it had come by itself.
+    async fn read_several(self: Arc<Self>, body: Incoming) -> CallResponse {
+        let body = timeout(
+            self.bulk.idle,
+            read_body(body, shard_reads::MAX_REQUEST_BYTES),
+        )
+        .await;
+        let reads = body
+            .ok()
+            .and_then(|body| codec::decode::<Vec<ReadShard>>(&body.ok()?).ok());
+        let is_short = |read: &ReadShard| read.blocks <= shard_reads::MAX_BLOCKS;
+        let reads = reads
+            .filter(|reads| reads.len() <= shard_reads::MAX_READS && reads.iter().all(is_short));
+        let Some(reads) = reads else {
+            return make_response(
+                StatusCode::BAD_REQUEST,
+                "the body is not a short list of short reads",
+            );
         };
-        let read = self.shards.read(ReadShard {
-            disk,
-            key,
-            first_block: first,
-            blocks,
-        });
-        match read.await {
-            Ok(framed) => blocks_answer(framed, reservation),
-            Err(error) => read_error(&error),
-        }
+        let answer = |(number, read): (u8, ReadShard)| {
+            let this = Arc::clone(&self);
+            async move {
+                let meter = this
+                    .meters
+                    .begin(&Method::GET, Some(Resource::Shard(read.disk, read.key)));
+                let result = this.read(read).await;
+                match &result {
+                    Ok(framed) => meter.end_with(StatusCode::OK, framed.len() as u64),
+                    Err(error) => meter.end(&read_error(error)),
+                }
+                stream::iter(shard_reads::encode_answer((number, result)))
+            }
+        };
+        let answers: FuturesUnordered<_> = (0..).zip(reads).map(answer).collect();
+        stream_response(answers.flatten())
     }
 }
 
@@ -217,7 +270,7 @@ impl Service for RequestHandler {
         caller: Arc<PeerCertificate>,
         request: Request,
     ) -> BoxFuture<'static, CallResponse> {
-        async move { self.answer(caller, request).await }.boxed()
+        self.answer(caller, request).boxed()
     }
 }
 
@@ -251,13 +304,8 @@ fn is_for_gateways(method: &Method, resource: Resource) -> bool {
     match resource {
         Resource::Shard(..) => method == Method::PUT,
         Resource::Scrub | Resource::ScrubOf(_) => true,
-        Resource::Description(..) | Resource::Disks => false,
+        Resource::Description(..) | Resource::Reads | Resource::Disks => false,
     }
-}
-
-/// Sends the buffer that the disk was read into.
-fn blocks_answer(framed: Bytes, reservation: MemoryReservation) -> CallResponse {
-    make_response(StatusCode::OK, reservation.attach_to(framed))
 }
 
 fn put_error(error: &PutError) -> CallResponse {

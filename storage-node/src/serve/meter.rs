@@ -169,10 +169,14 @@ impl RequestMeter<'_> {
     }
 
     /// Counts the request with its answer.
-    pub(super) fn end(mut self, answer: &CallResponse) {
+    pub(super) fn end(self, answer: &CallResponse) {
         let bytes = answer.body().size_hint().exact();
-        self.meter.sent.increment(bytes.unwrap_or(0));
-        self.outcome = Outcome::of(self.meter.call, answer.status());
+        self.end_with(answer.status(), bytes.unwrap_or(0));
+    }
+
+    pub(super) fn end_with(mut self, status: StatusCode, bytes: u64) {
+        self.meter.sent.increment(bytes);
+        self.outcome = Outcome::of(self.meter.call, status);
     }
 }
 

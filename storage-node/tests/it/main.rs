@@ -18,6 +18,7 @@ mod orphans;
 mod period;
 mod power;
 mod power_delete;
+mod read_batches;
 mod read_only;
 mod reclaim;
 mod router;

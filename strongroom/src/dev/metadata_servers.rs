@@ -248,7 +248,10 @@ impl LocalMetadata for LocalCalls {
         Some(Box::pin(async move {
             let answer = server.replica.answer(&self.caller, call.path, &call.body);
             let (head, body) = answer.await.into_parts();
-            let Ok(body) = body.collect().await;
+            let body = body
+                .collect()
+                .await
+                .expect("an answer in memory cannot break off");
             (head.status, body.to_bytes())
         }))
     }

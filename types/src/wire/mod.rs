@@ -22,6 +22,7 @@ pub mod roles;
 pub mod scrub;
 pub mod service;
 pub mod shard_http;
+pub mod shard_reads;
 pub mod shard_store;
 pub mod trail;
 pub mod upkeep;

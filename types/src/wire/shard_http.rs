@@ -4,6 +4,7 @@
 //! PUT /shards/DISK/GROUP/CHUNK/INDEX                  body: u32 length, big-endian ‖ Preamble ‖ the payload
 //! GET /shards/DISK/GROUP/CHUNK/INDEX?first=F&blocks=N framed blocks, as the disk holds them
 //! GET /shards/DISK/GROUP/CHUNK/INDEX/description      a ChunkDescription
+//! POST /reads                                         several short reads ([`super::shard_reads`])
 //! GET /disks                                          a list of DiskReport
 //! GET /scrub                                          a list of DiskScrubStatus
 //! POST /scrub                                         begins to scrub every disk that serves
@@ -41,6 +42,7 @@ pub const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 const LENGTH_PREFIX_BYTES: usize = 4;
 const SHARDS_PATH: &str = "/shards/";
+const READS_PATH: &str = "/reads";
 const DISKS_PATH: &str = "/disks";
 const SCRUB_PATH: &str = "/scrub";
 const DESCRIPTION_SEGMENT: &str = "description";
@@ -52,6 +54,8 @@ pub enum Resource {
     Shard(DiskId, ShardKey),
     /// The description of its chunk in its record.
     Description(DiskId, ShardKey),
+    /// Blocks of several shards.
+    Reads,
     /// The disks of the storage server.
     Disks,
     /// The scrub of all disks.
@@ -73,6 +77,7 @@ impl Resource {
         match self {
             Self::Shard(disk, key) => shard(disk, key),
             Self::Description(disk, key) => format!("{}/{DESCRIPTION_SEGMENT}", shard(disk, key)),
+            Self::Reads => READS_PATH.to_owned(),
             Self::Disks => DISKS_PATH.to_owned(),
             Self::Scrub => SCRUB_PATH.to_owned(),
             Self::ScrubOf(disk) => format!("{SCRUB_PATH}/{}", disk.get()),
@@ -82,6 +87,7 @@ impl Resource {
     /// The resource with this path.
     pub fn parse(path: &str) -> Option<Self> {
         let resource = match path {
+            READS_PATH => Self::Reads,
             DISKS_PATH => Self::Disks,
             SCRUB_PATH => Self::Scrub,
             _ => match path.strip_prefix(SCRUB_PATH) {
@@ -236,7 +242,14 @@ mod tests {
             Resource::Description(disk, key()),
         );
         let (scrub, of_one) = (Resource::Scrub, Resource::ScrubOf(disk));
-        for resource in [shard, description, Resource::Disks, scrub, of_one] {
+        for resource in [
+            shard,
+            description,
+            Resource::Reads,
+            Resource::Disks,
+            scrub,
+            of_one,
+        ] {
             assert_eq!(Resource::parse(&resource.path()), Some(resource));
         }
         assert_eq!(of_one.path(), "/scrub/3");
