@@ -5,6 +5,7 @@
 //! ```text
 //! http/      accepts connections, and limits their number, memory and time
 //! auth/      verifies the signature, and has the rules of who may do what
+//! fair/      knows whose share the request uses
 //! s3/        finds the operation, decides its accesses at the gate, runs it over the crate `client`, and verifies
 //!            checksums (`checksum/`)
 //! events/    keeps events about changes until their targets accept them
@@ -33,6 +34,7 @@ mod config;
 mod direct_client;
 mod error_details;
 mod events;
+mod fair;
 mod http;
 mod iam;
 mod iso_date;

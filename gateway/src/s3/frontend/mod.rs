@@ -24,6 +24,7 @@ use crate::auth::refusal_log::RefusalLog;
 use crate::auth::signature::{Identity, Verifier, named_key, version_2};
 use crate::config::GatewayConfig;
 use crate::events::object_events::Notifications;
+use crate::fair::{ActiveUsers, Meter};
 use crate::http::key_revocation::RequestAccessKey;
 use crate::http::limits::Limits;
 use crate::http::request_body::RequestBody;
@@ -54,6 +55,7 @@ pub(crate) struct S3Frontend {
     verifier: Verifier,
     gatehouse: Arc<Gatehouse>,
     resources: Arc<Resources>,
+    users: Arc<ActiveUsers>,
     refusals: RefusalLog,
     iam: Iam,
     cors: Cors,
@@ -107,6 +109,7 @@ impl S3Frontend {
                 config.region.clone(),
             )),
             resources: Arc::new(Resources::new(config.limits.document_memory, notifications)),
+            users: Arc::default(),
             refusals: refusals.clone(),
             label_header: LabelHeader::new(authenticator.accounts()),
             response_buffer: ResponseBuffer::new(config.limits.response_memory),
@@ -223,7 +226,8 @@ impl S3Frontend {
             access_key.set(caller.key());
         }
         let operation = check(&request, &identity, operation, is_form);
-        let gate = Gate::new(Arc::clone(&self.gatehouse), identity, &request, name);
+        let meter = Meter::new(&self.users, &identity.requester);
+        let gate = Gate::new(Arc::clone(&self.gatehouse), identity, &request, name, meter);
         let call = Call::new(request, gate.clone(), Arc::clone(&self.resources));
         let response = match call.request.headers().contains_key("x-amz-copy-source") {
             true => self.run_slowly(call, operation, payload).await,
@@ -362,17 +366,20 @@ fn check(
 }
 
 async fn run(call: &Call, operation: S3Result<&'static Operation>, payload: Payload) -> Response {
-    let result = match operation {
-        Ok(operation) => (operation.run)(call, payload).await,
-        Err(error) => Err(error),
+    let answer = async {
+        let result = match operation {
+            Ok(operation) => (operation.run)(call, payload).await,
+            Err(error) => Err(error),
+        };
+        match result {
+            Ok(response) => response,
+            Err(error) => error_response(
+                &call.request,
+                &Box::pin(call.gate.conclude(&call.request, error)).await,
+            ),
+        }
     };
-    match result {
-        Ok(response) => response,
-        Err(error) => error_response(
-            &call.request,
-            &Box::pin(call.gate.conclude(&call.request, error)).await,
-        ),
-    }
+    call.gate.meter().run(answer).await
 }
 
 fn request_id() -> String {

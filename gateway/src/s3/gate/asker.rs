@@ -10,6 +10,7 @@ use crate::auth::refusal_log::RefusalLog;
 use crate::auth::region::DEFAULT_REGION;
 use crate::auth::signature::Identity;
 use crate::config::SharingConfig;
+use crate::fair::Meter;
 use crate::http::listener::ClientConnection;
 use crate::s3::protocol::request::Request;
 use client::Client;
@@ -44,6 +45,7 @@ pub(crate) struct Gatehouse {
 pub(super) struct Asker {
     pub(super) house: Arc<Gatehouse>,
     pub(super) identity: Identity,
+    pub(super) meter: Arc<Meter>,
     connection: Option<ClientConnection>,
     /// Those that policies can ask for.
     headers: HeaderMap,
@@ -80,6 +82,7 @@ impl Asker {
         identity: Identity,
         request: &Request,
         operation: &str,
+        meter: Arc<Meter>,
     ) -> Self {
         let is_kept = |name: &HeaderName| match name.as_str() {
             "user-agent" | "referer" => true,
@@ -99,6 +102,7 @@ impl Asker {
         Self {
             house,
             identity,
+            meter,
             connection: request.connection,
             headers,
             origins,

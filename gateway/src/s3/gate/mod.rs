@@ -35,6 +35,7 @@ use crate::auth::action::{Action, ActionKind, DELETE_BUCKET, LIST_BUCKET};
 use crate::auth::caller::{Requester, account_id};
 use crate::auth::signature::Identity;
 use crate::config::SharingConfig;
+use crate::fair::Meter;
 use crate::s3::protocol::error::{LOCKED, ToS3, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::request::Request;
 use access::{NO_CHANGE, Scope};
@@ -66,15 +67,20 @@ impl Gate {
         identity: Identity,
         request: &Request,
         operation: &str,
+        meter: Arc<Meter>,
     ) -> Self {
         Self {
-            asker: Arc::new(Asker::new(house, identity, request, operation)),
+            asker: Arc::new(Asker::new(house, identity, request, operation, meter)),
             last: Arc::default(),
         }
     }
 
     pub(crate) fn requester(&self) -> &Requester {
         self.asker.requester()
+    }
+
+    pub(crate) fn meter(&self) -> &Arc<Meter> {
+        &self.asker.meter
     }
 
     /// The region of this gateway as the request sees it.
