@@ -145,6 +145,14 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "Items of batches, by whether they were found",
     ),
     (
+        "strongroom_gateway_hedged_reads_total",
+        "Reads of a shard that were overdue, so that other disks were asked as well",
+    ),
+    (
+        "strongroom_gateway_rebuilt_bytes_total",
+        "Bytes that downloads decoded from parity",
+    ),
+    (
         "strongroom_gateway_read_cache_bytes",
         "Memory that the read cache uses",
     ),
