@@ -16,6 +16,7 @@
 //! | `server` | proposes, reads, and caches buckets and keys |
 //! | `upkeep` | what storage servers pull and report; which disk has which slots |
 //! | `objects`, `accounts`, `usage` | what gateways ask |
+//! | `shares` | weights and ceilings, and how they are divided among gateways |
 //! | `named_keys` | keys to which clients bind objects |
 //! | `audit` | records who asks for what, before it is answered |
 //! | `cluster_settings` | the settings that this server runs with; how operators change them |
@@ -43,6 +44,7 @@ mod remembered;
 mod roles;
 mod server;
 pub mod server_secrets;
+mod shares;
 mod start;
 mod temporary_keys;
 mod upkeep;

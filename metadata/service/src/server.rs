@@ -11,6 +11,7 @@ use crate::audit::state::CallAudit;
 use crate::keyring::{BucketKey, KeyError, Keyring};
 use crate::known_settings::KnownSettings;
 use crate::remembered::{CachedAccessList, ClockReading, ConfirmedClock, DatasetSearches};
+use crate::shares::ShareReports;
 use crate::upkeep::disk_reports::DiskReports;
 use crate::upkeep::placement_index::PlacementIndex;
 use crate::upkeep::repair_tally::RepairTally;
@@ -119,6 +120,7 @@ pub struct MetadataServer {
     /// Held while the tally is made, so that simultaneous requests read the rows only once.
     pub(crate) tally: Arc<tokio::sync::Mutex<Option<Arc<RepairTally>>>>,
     pub(crate) disk_reports: Mutex<DiskReports>,
+    pub(crate) shares: ShareReports,
     /// Held while the list is read again.
     pub(crate) access: tokio::sync::Mutex<Option<CachedAccessList>>,
     /// The state of this server's backups. None if it has no folder for them.
@@ -161,6 +163,7 @@ impl MetadataServer {
             placement_reload: tokio::sync::Mutex::default(),
             tally: Arc::default(),
             disk_reports: Mutex::default(),
+            shares: ShareReports::default(),
             access: tokio::sync::Mutex::default(),
             backups: Mutex::default(),
             clock: Mutex::default(),

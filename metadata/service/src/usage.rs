@@ -57,16 +57,21 @@ impl MetadataServer {
             return Err(Refusal::UsageNotKept.into());
         }
         if let QuotaHolder::Tenant(tenant) = holder {
-            // Users belong to the cluster half, and a tenant exists if it has users. So this is checked here.
-            let known = self.read(tenant_usages).await?;
-            if !known.iter().any(|known| known.tenant == tenant) {
-                return Err(MetadataError::NoSuchTenant);
-            }
+            self.require_tenant(tenant).await?;
         }
         let set = NamespaceCommand::SetQuota { holder, change };
         match self.propose(Command::Namespace(set)).await? {
             Reply::Quota(quota) => Ok(quota),
             _ => Err(unexpected_reply()),
+        }
+    }
+
+    /// A tenant exists if it has users, buckets or a quota. These are in both halves, so no command can check it.
+    pub(crate) async fn require_tenant(&self, tenant: TenantId) -> Result<(), MetadataError> {
+        let known = self.read(tenant_usages).await?;
+        match known.iter().any(|known| known.tenant == tenant) {
+            true => Ok(()),
+            false => Err(MetadataError::NoSuchTenant),
         }
     }
 }

@@ -21,7 +21,7 @@ const IMPURE: [&str; 14] = [
     "f32",
 ];
 /// Tables of the cluster half. They may live on other servers than a namespace one day.
-const CLUSTER_TABLES: [&str; 34] = [
+const CLUSTER_TABLES: [&str; 35] = [
     "ACCESS_KEYS",
     "APPROVALS",
     "ATTACHED_POLICIES",
@@ -49,6 +49,7 @@ const CLUSTER_TABLES: [&str; 34] = [
     "REPLACEMENTS",
     "RING_KEY",
     "ROLES",
+    "SHARE_RULES",
     "TOKENS",
     "TRAIL_ANCHORS",
     "TRAIL_DAYS",

@@ -40,6 +40,7 @@
 //!         copies are recorded; what a destruction has deleted is named only in sealed rows
 //!         certificates of auditors are registered
 //!         the cluster may have settings (`types::cluster_settings` has the level of each)
+//!         tenants, users and roles may have weights and ceilings
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -137,6 +138,8 @@ pub const TOKEN_KEYS: u32 = 8;
 pub const COPY_RECORDS: u32 = 8;
 /// What a destruction has deleted is named only in sealed rows.
 pub const SEALED_TARGETS: u32 = 8;
+/// Tenants, users and roles may have weights and ceilings.
+pub const SHARES: u32 = 8;
 
 /// The level of the cluster half.
 ///

@@ -389,6 +389,8 @@ pub enum Refusal {
     BadRack,
     #[error("there is no such setting, or it cannot have this value")]
     BadClusterSetting,
+    #[error("{}", types::wire::shares::ShareOutOfRange)]
+    BadShare,
     /// There are too many names of labels, those included that numbers in use had before.
     #[error("there are too many names of labels, or too many names in use were changed")]
     TooManyLabelNames,

@@ -24,6 +24,7 @@ pub mod service;
 pub mod shard_http;
 pub mod shard_reads;
 pub mod shard_store;
+pub mod shares;
 pub mod trail;
 pub mod upkeep;
 pub mod usage;

@@ -5,8 +5,9 @@
 
 use super::metadata::{Bucket, WallTime};
 use super::service::service;
+use super::shares::{Allotments, ShareChange, ShareHolder, ShareOverview, ShareRule, UserReport};
 use crate::codec;
-use crate::id::{BucketId, TenantId};
+use crate::id::{BucketId, NodeId, TenantId};
 use crate::name::BucketName;
 use crate::size::ByteCount;
 use serde::{Deserialize, Serialize};
@@ -150,7 +151,7 @@ pub enum LimitChange {
 }
 
 impl LimitChange {
-    fn apply_to(self, before: Option<u64>) -> Option<u64> {
+    pub(super) fn apply_to(self, before: Option<u64>) -> Option<u64> {
         match self {
             Self::Keep => before,
             Self::Unlimited => None,
@@ -231,8 +232,8 @@ pub struct TenantUsage {
 }
 
 service! {
-    /// Shows usage and changes quotas and bucket keys. Unknown buckets and tenants give `NoSuchBucket` and
-    /// `NoSuchTenant`.
+    /// Shows usage and changes quotas, fair shares and bucket keys. Unknown buckets and tenants give `NoSuchBucket`
+    /// and `NoSuchTenant`.
     pub trait UsageService at "/usages/" in usage_calls {
         /// All buckets with their usage, or those with one name, of which there is at most one for each label. In the
         /// order of their names.
@@ -248,6 +249,15 @@ service! {
         /// destroyed when no stored data needs it any more.
         #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: read(bucket))]
         fn rotate_key(bucket: BucketId, from: u32) -> BucketKeyVersions;
+        /// Changes a weight or ceilings, and returns the result.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn set_share(holder: ShareHolder, change: ShareChange) -> ShareRule;
+        /// All weights and ceilings, and up to `rows` rows of who uses what. Only the leader knows the rows.
+        #[call(Idempotent, by: Gateway | Operator, audit: Routine, scope: all_labels())]
+        fn shares(rows: u32) -> ShareOverview;
+        /// Tells the leader what the users of a gateway have done. It keeps that in memory.
+        #[call(NotRepeatable, by: Gateway, audit: Routine, scope: own_id(gateway))]
+        fn report_traffic(gateway: NodeId, users: Vec<UserReport>) -> Allotments;
     }
 }
 

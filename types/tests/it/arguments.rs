@@ -1,6 +1,6 @@
 //! The arguments of every call to the metadata service, against golden files.
 
-use super::{datasets, key, name, object_lock, profile, stored, types, versions};
+use super::{datasets, key, name, object_lock, profile, shares, stored, types, versions};
 use ::golden::check;
 use futures::FutureExt;
 use futures::executor::block_on;
@@ -206,6 +206,10 @@ fn usage_calls(line: &Line) {
     let [change, _]: [QuotaChange; 2] = stored("quota-changes");
     send(line.set_quota(QuotaHolder::Bucket(BUCKET), change));
     send(line.rotate_key(BUCKET, 1));
+    let (user, change) = shares::change();
+    send(line.set_share(user, change));
+    send(line.shares(100));
+    send(line.report_traffic(NODE, vec![shares::report()]));
 }
 
 fn upkeep_calls(line: &Line) {

@@ -10,6 +10,7 @@ mod members;
 mod object_lock;
 mod recovery;
 mod scrub;
+mod shares;
 mod trail;
 mod upkeep;
 mod uploads;

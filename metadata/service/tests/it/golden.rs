@@ -20,6 +20,7 @@ mod policies;
 mod recovery;
 mod rekey;
 mod relabel;
+mod shares;
 mod upkeep;
 mod uploads;
 mod usage;
@@ -512,6 +513,7 @@ fn commands_are_readable_for_ever() {
         .chain(destruction::commands())
         .chain(recovery::commands())
         .chain(cluster_settings::commands())
+        .chain(shares::commands())
         .chain(audit_trails::commands())
         .chain(named_keys::commands())
     {
@@ -643,6 +645,7 @@ fn replies_are_readable_for_ever() {
         .chain(destruction::refusals())
         .chain(recovery::refusals())
         .chain([("bad cluster setting", Refusal::BadClusterSetting)])
+        .chain([("bad share", Refusal::BadShare)])
         .chain(policies::refusals());
     let later = later.chain(named_keys::refusals());
     let later = later.chain(versions::refusals());
@@ -953,6 +956,7 @@ fn rows_are_readable_for_ever() {
     destruction::rows(&mut golden);
     recovery::rows(&mut golden);
     cluster_settings::rows(&mut golden);
+    shares::rows(&mut golden);
     audit_trails::rows(&mut golden);
     named_keys::rows(&mut golden);
     policies::rows(&mut golden);

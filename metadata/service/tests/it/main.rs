@@ -54,6 +54,7 @@ mod rotation;
 mod service;
 mod sessions;
 mod settings;
+mod shares;
 mod store;
 mod sweeps;
 mod tags;

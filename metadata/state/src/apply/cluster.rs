@@ -17,6 +17,7 @@ mod ring_key;
 pub(crate) mod roles;
 mod server_removal;
 mod settings;
+mod shares;
 pub(crate) mod slot_moves;
 
 use super::{ApplyResult, take_ids, was_issued};
@@ -159,6 +160,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
             value,
             in_files,
         } => settings::set(txn, *by, name, *value, *in_files),
+        ClusterCommand::SetShare { holder, change } => shares::set(txn, holder, *change),
     }
 }
 

@@ -16,6 +16,7 @@ use types::wire::destruction::{DestructionTarget, ErasedBy};
 use types::wire::metadata::WallTime;
 use types::wire::named_keys::{NamedKeyChange, NewNamedKey};
 use types::wire::recovery::RecoveryPublicKey;
+use types::wire::shares::{ShareChange, ShareHolder};
 use types::wire::trail::TrailHead;
 use types::{Label, Profile, codec};
 
@@ -252,6 +253,11 @@ pub enum ClusterCommand {
         value: SettingValue,
         /// What the servers run with. The first value of the cluster is compared with it.
         in_files: Option<SettingValue>,
+    },
+    /// Changes a weight or ceilings. Needs level 8.
+    SetShare {
+        holder: ShareHolder,
+        change: ShareChange,
     },
 }
 

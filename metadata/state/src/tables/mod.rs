@@ -20,6 +20,7 @@ mod policies;
 mod recovery;
 mod sealed_account;
 mod sealed_row;
+mod share_holder;
 mod token_key;
 mod upload;
 mod usage;
@@ -41,6 +42,7 @@ use types::placement::{Disk, Group, Slot};
 use types::profile::Profile;
 use types::wire::certificates::{CertificateRole, KeyDigest};
 use types::wire::policies::PolicyHolder;
+use types::wire::shares::{ShareHolder, ShareRule};
 use types::wire::trail::TrailHead;
 
 pub use bucket_label::LabelDigests;
@@ -163,6 +165,8 @@ pub const TOKEN_KEYS: Table<u32, TokenKeyRow> = Table::new(0x33, "token keys");
 pub const SEALED_TARGETS: Table<(u64, u32), Bytes> = Table::new(0x34, "sealed targets");
 /// The settings for which the cluster has a value.
 pub const CLUSTER_SETTINGS: Table<(), SettingValues> = Table::new(0x35, "cluster settings");
+/// Weights and ceilings that differ from the default.
+pub const SHARE_RULES: Table<ShareHolder, ShareRule> = Table::new(0x36, "share rules");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");

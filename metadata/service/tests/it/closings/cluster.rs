@@ -11,6 +11,7 @@ use strongroom_metadata::tables::{
 };
 use strongroom_metadata::{AccessSource, ClosedBecause, Reply, UnknownChanges};
 use types::wire::AccountService;
+use types::wire::UsageService;
 use types::wire::accounts::{AccessKeyState, NewAccessKey};
 use types::wire::certificates::{CertificateRole, KeyDigest};
 use types::wire::metadata::WallTime;
@@ -18,6 +19,7 @@ use types::wire::named_keys::{NamedKeyChange, NamedKeyState, NewNamedKey};
 use types::wire::policies::{PolicyChange, PolicyHolder};
 use types::wire::recovery::RecoveryPublicKey;
 use types::wire::roles::{FoundSession, NewSession, SessionOrigin};
+use types::wire::shares::{ShareChange, ShareHolder};
 use types::{Label, TenantId, codec};
 
 const TENANT: TenantId = TenantId::new(1);
@@ -250,4 +252,31 @@ async fn settings_are_not_weakened() {
         let found = value(&gateway.server.memory_log().0, setting);
         assert_eq!(found, Some(SettingValue::Number(expected)), "{setting}");
     }
+}
+
+/// Weights and ceilings are as in the backup, except those of a user who was removed since.
+#[tokio::test]
+async fn shares_come_back_without_removed_users() {
+    let mut gateway = gateway().await;
+    let heavy = ShareChange {
+        weight: Some(3),
+        ..ShareChange::default()
+    };
+    let user = |name: &str| ShareHolder::User(name.to_owned());
+    for name in ["stays", "goes"] {
+        let server = &gateway.server;
+        server
+            .add_user(name.into(), TenantId::new(1))
+            .await
+            .unwrap();
+        server.set_share(user(name), heavy).await.unwrap();
+    }
+    let backup = gateway.back_up();
+    gateway.server.remove_user("goes".into()).await.unwrap();
+    gateway.restore(&backup).await;
+    let rules = gateway.server.shares(0).await.unwrap().rules;
+    let weights = rules
+        .into_iter()
+        .map(|(holder, rule)| (holder, rule.weight));
+    assert_eq!(weights.collect::<Vec<_>>(), [(user("stays"), 3)]);
 }

@@ -414,6 +414,7 @@ async fn refuses_what_is_over_all_labels(bound: &RemoteMetadata, taken: &str) {
     refused(bound.add_key(new(level(1), Some(given))).await);
     refused(bound.remove_user("steward".into()).await);
     refused(bound.tenant_usages().await);
+    refused(bound.shares(10).await);
     let tenant = QuotaHolder::Tenant(TENANT);
     refused(bound.set_quota(tenant, QuotaChange::default()).await);
 }

@@ -5,6 +5,7 @@
 
 use super::roles;
 use crate::apply::cluster::policy_rows::{forget_policies, refused};
+use crate::apply::cluster::shares::forget_share;
 use crate::apply::level_checks::require_cluster_level;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{PolicyCommand, SealedPolicy};
@@ -22,6 +23,7 @@ use types::wire::policies::{
     MAX_GROUP_POLICY_BYTES, MAX_GROUPS_OF_USER, MAX_TENANT_POLICY_BYTES, MAX_USER_GROUPS,
     MAX_USER_POLICY_BYTES, PolicyHolder, PolicyRefusal,
 };
+use types::wire::shares::ShareHolder;
 
 pub(in crate::apply) fn apply(
     txn: &mut Txn<'_>,
@@ -78,6 +80,7 @@ pub(crate) fn forget_user(txn: &mut Txn<'_>, name: &String) -> Result<(), StoreE
     for group in groups_of(txn, name)? {
         GROUP_MEMBERS.delete(txn, &(name.clone(), group));
     }
+    forget_share(txn, &ShareHolder::User(name.clone()))?;
     forget_policies(txn, &PolicyHolder::User(name.clone()))
 }
 

@@ -1,6 +1,7 @@
 //! Roles. Like that of a user, the id of a role is never used again, and its name can be.
 
 use crate::apply::cluster::policy_rows::{forget_policies, refused};
+use crate::apply::cluster::shares::forget_share;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::RoleCommand;
 use crate::queries::policies::policies_of;
@@ -11,6 +12,7 @@ use crate::tables::{ROLES, RoleRow};
 use types::wire::metadata::WallTime;
 use types::wire::policies::{PolicyHolder, PolicyRefusal};
 use types::wire::roles::MAX_ROLES;
+use types::wire::shares::ShareHolder;
 
 /// Applies a command about roles. The level was checked.
 pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &RoleCommand) -> ApplyResult {
@@ -52,15 +54,16 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &RoleCommand) ->
             if !policies_of(txn, &PolicyHolder::Role(name.clone()))?.is_empty() {
                 return Err(refused(PolicyRefusal::RoleHasPolicies));
             }
-            ROLES.delete(txn, name);
+            forget_role(txn, name)?;
             Ok(Reply::Done)
         }
     }
 }
 
-/// Removes a role with its policies.
+/// Removes a role with its policies and its share.
 pub(crate) fn forget_role(txn: &mut Txn<'_>, name: &String) -> Result<(), StoreError> {
     forget_policies(txn, &PolicyHolder::Role(name.clone()))?;
+    forget_share(txn, &ShareHolder::Role(name.clone()))?;
     ROLES.delete(txn, name);
     Ok(())
 }

@@ -1,0 +1,1 @@
+‚¦holder¤User£ada¦change‚¦weight¨ceilings‚¥bytes¤Keep¨requests¦AtMostÍô

@@ -1,0 +1,86 @@
+//! Compares messages about fair shares with their golden files.
+
+use super::{golden, name, types};
+use types::wire::shares::{
+    Allotment, Allotments, Measures, ReportedRow, ShareChange, ShareHolder, ShareOverview,
+    ShareRule, TrafficCounts, TrafficRow, UserAllotment, UserReport,
+};
+use types::wire::usage::LimitChange;
+use types::{BucketId, TenantId};
+
+const TENANT: TenantId = TenantId::new(2);
+const COUNTS: TrafficCounts = TrafficCounts {
+    read_bytes: 5 << 30,
+    written_bytes: 7,
+    requests: 300,
+    refused: 2,
+};
+
+pub(crate) fn change() -> (ShareHolder, ShareChange) {
+    let change = ShareChange {
+        weight: Some(3),
+        ceilings: Measures {
+            bytes: LimitChange::Keep,
+            requests: LimitChange::AtMost(500),
+        },
+    };
+    (ShareHolder::User("ada".to_owned()), change)
+}
+
+pub(crate) fn report() -> UserReport {
+    UserReport {
+        user: ShareHolder::Role("trainer".to_owned()),
+        tenant: TENANT,
+        elapsed_ms: 1001,
+        waited: true,
+        held_back: Measures {
+            bytes: true,
+            requests: false,
+        },
+        tenant_held_back: Measures::default(),
+        rows: vec![ReportedRow {
+            bucket: Some(BucketId::new(9)),
+            job: "tune".to_owned(),
+            counts: COUNTS,
+        }],
+    }
+}
+
+#[test]
+fn answers_stay_the_same() {
+    let allotment = Allotment {
+        weight: 3,
+        waits_at: 2,
+        parts: Measures {
+            bytes: None,
+            requests: Some(250_000),
+        },
+    };
+    let allotments = Allotments {
+        users: vec![UserAllotment {
+            user: allotment,
+            tenant: allotment,
+        }],
+        gateway_weight: 1_500_000,
+    };
+    golden("allotments", &allotments);
+    let rule = change().1.apply_to(ShareRule::default()).unwrap();
+    let overview = ShareOverview {
+        rules: vec![(ShareHolder::Tenant(TENANT), rule)],
+        rows: vec![TrafficRow {
+            user: ShareHolder::Anonymous(TENANT),
+            tenant: TENANT,
+            user_id: None,
+            bucket: Some(BucketId::new(9)),
+            bucket_name: Some(name()),
+            job: "tune".to_owned(),
+            job_number: 17,
+            total: COUNTS,
+            recent: COUNTS,
+            waits: true,
+            is_held_back: false,
+        }],
+        left_out: 4,
+    };
+    golden("share-overview", &overview);
+}
