@@ -7,8 +7,8 @@ use crate::http::limits::Limits;
 use crate::http::tls_endpoint::TlsEndpoint;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use types::TenantId;
 use types::wire::{AccountService, UsageService};
+use types::{NodeId, TenantId};
 
 /// Where a gateway listens, and within which limits it serves.
 pub struct GatewayConfig {
@@ -37,6 +37,15 @@ pub struct GatewayConfig {
     pub sharing: SharingConfig,
     /// Limits of connections, memory and time.
     pub limits: Limits,
+    /// `None`: this gateway learns no weights and ceilings, and nobody learns what its users do.
+    pub leader: Option<LeaderConfig>,
+}
+
+/// How a gateway reports its traffic to the metadata leader.
+pub struct LeaderConfig {
+    /// The id of this gateway.
+    pub gateway: NodeId,
+    pub usages: Arc<dyn UsageService>,
 }
 
 /// How buckets may be shared.

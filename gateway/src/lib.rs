@@ -5,7 +5,7 @@
 //! ```text
 //! http/      accepts connections, and limits their number, memory and time
 //! auth/      verifies the signature, and has the rules of who may do what
-//! fair/      knows whose share the request uses
+//! fair/      knows whose share the request uses, counts it, and keeps to ceilings
 //! s3/        finds the operation, decides its accesses at the gate, runs it over the crate `client`, and verifies
 //!            checksums (`checksum/`)
 //! events/    keeps events about changes until their targets accept them
@@ -53,7 +53,7 @@ pub use admin::{
 };
 pub use auth::authenticator::Authenticator;
 pub use auth::identity_keys::{IdentityProvider, IdentityProviderError};
-pub use config::{AdminConfig, GatewayConfig, SharingConfig};
+pub use config::{AdminConfig, GatewayConfig, LeaderConfig, SharingConfig};
 pub use direct_client::direct_client;
 pub use events::{
     DEFAULT_MAX_WAITING, EventConfig, EventStatus, EventTarget, Nats, NatsError, Webhook,

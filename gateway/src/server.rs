@@ -11,6 +11,7 @@ use crate::auth::refusal_log::RefusalLog;
 use crate::auth::region::{DEFAULT_REGION, is_region};
 use crate::config::GatewayConfig;
 use crate::events::object_events::Notifications;
+use crate::fair::{ActiveUsers, Reporter};
 use crate::http::limits::Limits;
 use crate::http::listener::{HttpListener, RunningListeners, StartError};
 use crate::http::request_body::RequestBody;
@@ -19,7 +20,7 @@ use crate::iam::Iam;
 use crate::s3::frontend::S3Frontend;
 use crate::s3::protocol::virtual_host::Domains;
 use ca::PeerCertificate;
-use client::Client;
+use client::{Client, OwnedTask};
 use futures::future::BoxFuture;
 use http::Request;
 use hyper::service::service_fn;
@@ -49,6 +50,7 @@ pub struct Gateway {
     listeners: RunningListeners,
     /// Ends after the listeners, once the last refused requests are reported.
     refusals_reported: JoinHandle<()>,
+    _reporter: OwnedTask<()>,
 }
 
 impl Gateway {
@@ -86,12 +88,19 @@ impl Gateway {
                 refusals,
                 region,
             );
+            let users = Arc::new(ActiveUsers::default());
+            let reporter = Reporter::start(
+                Arc::clone(&users),
+                Arc::clone(&client),
+                config.leader.take(),
+            );
             let frontend = Arc::new(S3Frontend::new(
                 &config,
                 domains,
                 client,
                 iam,
                 notifications,
+                users,
             ));
             let drain = DrainSignal::default();
             let draining = drain.clone();
@@ -151,6 +160,7 @@ impl Gateway {
                 drain,
                 listeners,
                 refusals_reported,
+                _reporter: reporter,
             })
         })
     }

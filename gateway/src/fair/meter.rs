@@ -1,30 +1,92 @@
 //! One request, from the check of its signature to the end of its response.
 
 use super::body::MeteredBody;
+use super::ceilings::MAX_PAUSE;
+use super::tally::Row;
 use super::users::{ActiveUser, ActiveUsers};
 use crate::auth::caller::Requester;
-use s3s::{Body, HttpResponse};
+use crate::s3::protocol::error::with_header;
+use http::header::RETRY_AFTER;
+use s3s::{Body, HttpResponse, S3Result, s3_error};
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
+use std::time::Duration;
+use types::BucketId;
 use types::wire::metadata::Bucket;
+use types::wire::shares::Measure;
+
+pub(super) const THROTTLED: &str = "strongroom_gateway_throttled_requests_total";
+/// A client that comes back after this many seconds notices a raised ceiling.
+const MAX_RETRY_AFTER: u64 = 60;
 
 pub(crate) struct Meter {
     users: Arc<ActiveUsers>,
+    transfer: Option<Transfer>,
+    job: Box<str>,
     /// A request without a signature has none until its bucket is found.
-    user: OnceLock<Arc<ActiveUser>>,
+    admission: OnceLock<Admission>,
+    /// That of the first bucket that the request finds.
+    row: OnceLock<Arc<Row>>,
+}
+
+/// How an operation moves bytes of objects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Transfer {
+    Download,
+    Upload,
+    Copy,
+}
+
+struct Admission {
+    user: Arc<ActiveUser>,
+    refusal: Option<(Measure, Duration)>,
 }
 
 impl Meter {
-    pub(crate) fn new(users: &Arc<ActiveUsers>, requester: &Requester) -> Arc<Self> {
-        Arc::new(Self {
+    /// Admits or refuses a signed request: [`Self::check`] says which.
+    pub(crate) fn new(
+        users: &Arc<ActiveUsers>,
+        requester: &Requester,
+        operation: &str,
+        job: &str,
+    ) -> Arc<Self> {
+        let meter = Self {
             users: Arc::clone(users),
-            user: match requester {
-                Requester::User(caller) => users.signed(caller).into(),
-                Requester::Anonymous => OnceLock::new(),
+            transfer: match operation {
+                "GetObject" | "BatchGetObjects" => Some(Transfer::Download),
+                "PutObject" | "PostObject" | "UploadPart" => Some(Transfer::Upload),
+                "CopyObject" | "UploadPartCopy" | "CopyDatasetVersion" => Some(Transfer::Copy),
+                _ => None,
             },
-        })
+            job: job.into(),
+            admission: OnceLock::new(),
+            row: OnceLock::new(),
+        };
+        if let Requester::User(caller) = requester {
+            meter.admit(users.signed(caller));
+        }
+        Arc::new(meter)
+    }
+
+    /// # Errors
+    /// `SlowDown`, if a ceiling has refused the request. It has touched no object then, so the audit does not record it.
+    pub(crate) fn check(&self) -> S3Result<()> {
+        let Some((measure, debt)) = self.admission.get().and_then(|it| it.refusal) else {
+            return Ok(());
+        };
+        let unit = match measure {
+            Measure::Bytes => "bytes",
+            Measure::Requests => "requests",
+        };
+        let error = s3_error!(
+            SlowDown,
+            "You or your tenant have reached a ceiling of {unit} a second. Try again later, or ask an operator to raise it."
+        );
+        let seconds = debt.as_secs().saturating_add(1).min(MAX_RETRY_AFTER);
+        Err(with_header(error, RETRY_AFTER, seconds.into()))
     }
 
     /// Answers the request on its user's share. The body of the response is read on that share too.
@@ -41,13 +103,50 @@ impl Meter {
     }
 
     /// Notes a bucket that the request has found.
-    pub(crate) async fn enter(&self, bucket: &Bucket) {
-        if self.user.get().is_none() {
-            self.user
-                .get_or_init(|| self.users.anonymous(bucket.tenant));
+    ///
+    /// # Errors
+    /// As [`Self::check`].
+    pub(crate) async fn enter(&self, bucket: &Bucket) -> S3Result<()> {
+        if self.admission.get().is_none() {
+            self.admit(self.users.anonymous(bucket.tenant));
             // The scope of the share opens with the next poll.
             tokio::task::yield_now().await;
         }
+        // A version of a data set counts as its bucket.
+        let source = bucket.dataset.as_ref().map(|source| source.bucket);
+        self.row(source.or(Some(bucket.id)));
+        self.check()
+    }
+
+    /// Counts the items of a batch as further requests. A debt refuses later requests, and not this one.
+    pub(crate) fn count_items(&self, items: usize) {
+        if let Some(row) = self.row(None) {
+            row.requests.fetch_add(items as u64, Relaxed);
+        }
+        self.charge(Measure::Requests, items);
+    }
+
+    /// Counts bytes that were read. Returns how long the reader has to pause.
+    pub(crate) fn count_read(&self, bytes: usize) -> Option<Duration> {
+        self.row(None)?.read_bytes.fetch_add(bytes as u64, Relaxed);
+        self.charge(Measure::Bytes, bytes)
+    }
+
+    pub(super) fn count_written(&self, bytes: usize) -> Option<Duration> {
+        let row = self.row(None)?;
+        row.written_bytes.fetch_add(bytes as u64, Relaxed);
+        self.charge(Measure::Bytes, bytes)
+    }
+
+    /// Counts bytes of a copy as read and as written, and pauses at a ceiling.
+    pub(crate) async fn pace_copy(&self, bytes: usize) {
+        if let Some(pause) = self.count_read(bytes).max(self.count_written(bytes)) {
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    pub(super) fn is(&self, transfer: Transfer) -> bool {
+        self.transfer == Some(transfer)
     }
 
     pub(super) fn poll_on_share<T>(
@@ -55,9 +154,127 @@ impl Meter {
         cx: &mut Context<'_>,
         mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
     ) -> Poll<T> {
-        match self.user.get() {
-            Some(user) => pin!(Arc::clone(&user.share).scope(poll_fn(poll))).poll(cx),
+        match self.admission.get() {
+            Some(it) => pin!(Arc::clone(&it.user.share).scope(poll_fn(poll))).poll(cx),
             None => poll(cx),
         }
+    }
+
+    fn admit(&self, user: Arc<ActiveUser>) {
+        self.admission.get_or_init(|| {
+            let (all, is_transfer) = (user.all_ceilings(), self.transfer.is_some());
+            let refusals = all.iter().filter_map(|it| it.refusal(is_transfer));
+            let refusal = refusals.max_by_key(|(_, debt)| *debt);
+            match refusal {
+                Some(_) => metrics::counter!(THROTTLED).increment(1),
+                None => all.iter().for_each(|ceilings| {
+                    ceilings.charge(Measure::Requests, 1);
+                    ceilings.transfers.fetch_add(is_transfer.into(), Relaxed);
+                }),
+            }
+            Admission { user, refusal }
+        });
+    }
+
+    /// The row of the request. The first call chooses it, and counts the request there.
+    fn row(&self, bucket: Option<BucketId>) -> Option<&Row> {
+        let Admission { user, refusal } = self.admission.get()?;
+        Some(self.row.get_or_init(|| {
+            let row = user.tally.row(bucket, &self.job);
+            let count = refusal.map_or(&row.requests, |_| &row.refused);
+            count.fetch_add(1, Relaxed);
+            row
+        }))
+    }
+
+    fn charge(&self, measure: Measure, amount: usize) -> Option<Duration> {
+        let all = self.admission.get()?.user.all_ceilings();
+        let [own, of_tenant] = all.map(|ceilings| ceilings.charge(measure, amount as u64));
+        Some(own.max(of_tenant)?.min(MAX_PAUSE))
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        // A request that has found no bucket counts, too.
+        self.row(None);
+        if let Some(admission) = self.admission.get()
+            && admission.refusal.is_none()
+            && self.transfer.is_some()
+        {
+            for ceilings in admission.user.all_ceilings() {
+                ceilings.transfers.fetch_sub(1, Relaxed);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fair::UploadMeter;
+    use bytes::Bytes;
+    use client::{OwnedTask, Share};
+    use futures::{StreamExt, stream};
+    use http_body::Frame;
+    use http_body_util::{BodyExt, StreamBody};
+    use std::convert::Infallible;
+    use tokio::time::Instant;
+    use types::TenantId;
+    use types::wire::shares::Measures;
+
+    static PIECE: [u8; 1 << 16] = [0; 1 << 16];
+
+    /// A request of a user whose tenant may move ten pieces a second.
+    fn admitted(operation: &str) -> (Arc<Meter>, Arc<ActiveUser>) {
+        let users = Arc::new(ActiveUsers::default());
+        let user = users.anonymous(TenantId::new(1));
+        user.tenant_ceilings.set(Measures {
+            bytes: Some(10_000 << 16),
+            requests: None,
+        });
+        let meter = Meter::new(&users, &Requester::Anonymous, operation, "");
+        meter.admit(Arc::clone(&user));
+        (meter, user)
+    }
+
+    /// A response is read on its user's share after its request has ended, also in tasks, and at its ceiling.
+    /// Method: 110 pieces in paused time, of which ten are the burst.
+    #[tokio::test(start_paused = true)]
+    async fn a_response_stays_on_its_share_and_below_its_ceiling() {
+        let (meter, user) = admitted("GetObject");
+        let share = Arc::clone(&user.share);
+        let pieces = stream::repeat(share).take(110).then(|share| async move {
+            let in_task = OwnedTask::spawn(async { Share::current() }).join().await;
+            assert!(Arc::ptr_eq(&in_task.expect("it has run"), &share));
+            Ok::<_, Infallible>(Frame::data(Bytes::from_static(&PIECE)))
+        });
+        let answer = async {
+            assert!(Arc::ptr_eq(&Share::current(), &user.share));
+            HttpResponse::new(Body::http_body_unsync(StreamBody::new(pieces)))
+        };
+        let (response, began) = (meter.run(answer).await, Instant::now());
+        drop(meter);
+        assert_eq!(user.tenant_ceilings.transfers.load(Relaxed), 1);
+        let whole = BodyExt::collect(response.into_body()).await;
+        assert_eq!(whole.expect("a body").to_bytes().len(), 110 << 16);
+        assert_eq!(began.elapsed().as_secs_f64().round(), 10.0);
+        assert_eq!(user.tally.take()[0].counts.read_bytes, 110 << 16);
+        assert_eq!(user.tenant_ceilings.transfers.load(Relaxed), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn uploads_and_copies_stay_below_their_ceiling() {
+        let (mut upload, began) = (UploadMeter::of(&admitted("UploadPart").0), Instant::now());
+        for _ in 0..110 {
+            upload.count(PIECE.len());
+            upload.ready().await;
+        }
+        assert_eq!(began.elapsed().as_secs_f64().round(), 10.0);
+        let (copy, began) = (admitted("CopyObject").0, Instant::now());
+        for _ in 0..55 {
+            copy.pace_copy(PIECE.len()).await;
+        }
+        assert_eq!(began.elapsed().as_secs_f64().round(), 10.0);
     }
 }

@@ -1,14 +1,34 @@
-//! Fair shares: whose work a request is. The data path serves the users' [`Share`](client::Share)s by their weights.
+//! Fair shares: whose work a request is, what it costs, and whether a ceiling allows it.
 //!
 //! ```text
-//! users   those who have sent requests lately
-//! meter   one request, whose work runs in the scope of its user's share
-//! body    a response that is read in that scope
+//! meter      one request. Its work runs in the scope of its user's share, which the data path serves by weight
+//! body       bodies that are counted, and paused at a ceiling
+//! job        the name of a request's job
+//! users      those who have sent requests lately
+//! tally      what one of them has done, by bucket and job
+//! ceilings   this gateway's part of the ceilings of a user or tenant
+//! reporter   tells the metadata leader each second, and applies its answer
 //! ```
+//!
+//! No request waits for the leader, and none takes a lock that all users share. docs/design/fair-shares.md has the
+//! reasons.
 
 mod body;
+mod ceilings;
+mod job;
 mod meter;
+mod reporter;
+mod tally;
 mod users;
 
+pub(crate) use body::UploadMeter;
+pub(crate) use job::job_name;
 pub(crate) use meter::Meter;
+pub(crate) use reporter::Reporter;
 pub(crate) use users::ActiveUsers;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

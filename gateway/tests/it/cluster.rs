@@ -13,7 +13,9 @@ use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use strongroom_gateway::{Authenticator, Gateway, GatewayConfig, Limits, SharingConfig};
+use strongroom_gateway::{
+    Authenticator, Gateway, GatewayConfig, LeaderConfig, Limits, SharingConfig,
+};
 use types::block::FRAMED_BLOCK_BYTES;
 use types::placement::Disk;
 use types::profile::{DiskClass, Profile};
@@ -82,6 +84,10 @@ impl World {
             events: None,
             sharing: SharingConfig::default(),
             limits: Limits::default(),
+            leader: Some(LeaderConfig {
+                gateway: node,
+                usages: service.clone(),
+            }),
         };
         change(&mut config);
         let high = Label {

@@ -43,6 +43,7 @@ mod quotas;
 mod regions;
 mod server;
 mod settings;
+mod shares;
 mod sharing;
 mod sts;
 mod tagging;

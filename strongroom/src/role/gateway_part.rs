@@ -7,7 +7,7 @@ use anyhow::Result;
 use client::{Client, ClientConfig, RemoteMetadata};
 use gateway::{
     AdminConfig, AdminOperations, Authenticator, EventConfig, Gateway, GatewayConfig,
-    IdentityProvider, Limits, SharingConfig, StatusReporter, TlsEndpoint,
+    IdentityProvider, LeaderConfig, Limits, SharingConfig, StatusReporter, TlsEndpoint,
 };
 use rustls::ServerConfig;
 use std::net::SocketAddr;
@@ -79,6 +79,10 @@ impl GatewayPart {
         report: Arc<dyn StatusReporter>,
         operations: Arc<dyn AdminOperations>,
     ) -> Result<Self> {
+        let leader = LeaderConfig {
+            gateway: config.client.node,
+            usages: Arc::clone(&servers) as _,
+        };
         let client = Client::start(config.client, Arc::clone(&servers) as _, shards);
         let (s3_tls, certificate) = match config.s3_tls {
             Some(tls) => (Some(tls.endpoint), tls.certificate),
@@ -104,6 +108,7 @@ impl GatewayPart {
             identity_providers: config.identity_providers,
             events: config.events,
             limits: config.limits,
+            leader: Some(leader),
         };
         let authenticator = Authenticator::new(servers);
         let gateway = Gateway::start(gateway, Arc::clone(&client), authenticator).await?;

@@ -51,6 +51,7 @@ impl World {
                 events: None,
                 sharing: SharingConfig::default(),
                 limits: Limits::default(),
+                leader: None,
             };
             let identity = Authenticator::new(service.clone());
             let started = Gateway::start(config, client, identity).await;

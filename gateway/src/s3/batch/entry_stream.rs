@@ -173,7 +173,11 @@ impl EntryReader {
                 break;
             }
             let planner = Arc::clone(&self.planner);
-            let lookup = async move { planner.plan(&items).await };
+            let lookup = async move {
+                let entries = planner.plan(&items).await;
+                planner.gate.meter().count_items(items.len());
+                entries
+            };
             self.lookups.push_back(OwnedTask::spawn(lookup));
         }
         let is_ready = |lookup: &OwnedTask<_>| wait || lookup.is_finished();

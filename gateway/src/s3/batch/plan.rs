@@ -46,7 +46,7 @@ pub(super) enum Content {
 
 /// Finds the items of one request.
 pub(super) struct Planner {
-    gate: Gate,
+    pub(super) gate: Gate,
     pub(super) ranges: RangeReader,
     pub(super) resources: Arc<Resources>,
     /// The bucket of items that name none.

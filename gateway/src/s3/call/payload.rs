@@ -1,11 +1,13 @@
 //! The body of a request, as an operation reads it.
 
+use crate::fair::{Meter, UploadMeter};
 use crate::http::upload_body::UploadBody;
 use crate::s3::protocol::error::body_error;
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body_util::BodyExt;
 use s3s::{Body, S3Result};
+use std::sync::Arc;
 use types::size::{ByteCount, GIB};
 
 /// The largest object of one PUT, and the largest part, as on S3.
@@ -14,6 +16,7 @@ pub(crate) const MAX_BODY_LENGTH: u64 = 5 * GIB;
 /// A body that was not read yet.
 pub(crate) struct Payload {
     source: PayloadSource,
+    meter: UploadMeter,
     /// The length that the request announces, without the framing of aws-chunks.
     pub(crate) length: Option<u64>,
     /// The headers after the body. They are known once it was read to its end.
@@ -37,6 +40,7 @@ impl Payload {
     pub(crate) fn sent(body: UploadBody, length: Option<u64>) -> Self {
         Self {
             source: PayloadSource::Sent(body),
+            meter: UploadMeter::default(),
             length,
             trailers: HeaderMap::new(),
         }
@@ -46,9 +50,15 @@ impl Payload {
     pub(crate) fn file(body: Body, allowed: LengthRange) -> Self {
         Self {
             source: PayloadSource::File(body, allowed),
+            meter: UploadMeter::default(),
             length: None,
             trailers: HeaderMap::new(),
         }
+    }
+
+    pub(crate) fn metered(mut self, meter: &Arc<Meter>) -> Self {
+        self.meter = UploadMeter::of(meter);
+        self
     }
 
     /// The lengths that the policy of a form allows. `None`: this is no file of a form.
@@ -62,6 +72,7 @@ impl Payload {
     /// The next piece. `None`: the body has ended, and matches its hash or its signatures.
     pub(crate) async fn next(&mut self) -> S3Result<Option<Bytes>> {
         loop {
+            self.meter.ready().await;
             let frame = match &mut self.source {
                 PayloadSource::Sent(body) => body.frame().await,
                 PayloadSource::File(body, _) => body.frame().await,
@@ -72,7 +83,10 @@ impl Payload {
                 .map(|frame| frame.into_data())
             {
                 None => return Ok(None),
-                Some(Ok(bytes)) => return Ok(Some(bytes)),
+                Some(Ok(bytes)) => {
+                    self.meter.count(bytes.len());
+                    return Ok(Some(bytes));
+                }
                 Some(Err(frame)) => self.trailers = frame.into_trailers().unwrap_or_default(),
             }
         }

@@ -348,7 +348,8 @@ impl CopyTarget {
             .bound_to(self.object.encryption.binding());
         let known = &head.attributes.checksums;
         let (wanted, md5) = (self.new_checksum(known), self.object.encryption.md5());
-        let (mut upload, digests) = copy_stream(download, upload, wanted, known, md5).await?;
+        let (mut upload, digests) =
+            copy_stream(call.gate.meter(), download, upload, wanted, known, md5).await?;
         attributes.etag = self.object.encryption.etag(&digests);
         attributes.checksums = digests.checksums;
         upload.set_lock(self.object.change.lock);

@@ -195,7 +195,8 @@ impl PartTarget {
             false => &[],
         };
         let md5 = encryption.md5();
-        let (part, digests) = copy_stream(download, part, wanted, known, md5).await?;
+        let (part, digests) =
+            copy_stream(call.gate.meter(), download, part, wanted, known, md5).await?;
         let id = (self.upload.id, self.number);
         let etag = encryption.part_etag(&digests, id, length, digests.of(wanted));
         let modified = self

@@ -5,6 +5,7 @@
 use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, versioned};
 use crate::checksum::background::BackgroundHasher;
 use crate::checksum::digest::{BodyDigests, BodyHasher, Md5Use};
+use crate::fair::Meter;
 use crate::s3::call::{Call, MAX_BODY_LENGTH};
 use crate::s3::gate::{Access, Object, Permit};
 use crate::s3::protocol::condition::ReadConditions;
@@ -181,6 +182,7 @@ pub(crate) fn check_copy_length(length: ByteCount) -> S3Result<()> {
 /// The download or the upload fails, or a checksum in `known` differs. On an error the upload is dropped, which
 /// abandons it.
 pub(crate) async fn copy_stream(
+    meter: &Meter,
     mut download: Download,
     mut upload: Upload,
     wanted: ChecksumAlgorithm,
@@ -198,6 +200,7 @@ pub(crate) async fn copy_stream(
     });
     while let Some(bytes) = download.body.next().await {
         let bytes = bytes.map_err(ToS3::to_s3)?;
+        meter.pace_copy(bytes.len()).await;
         hasher.update(bytes.clone()).await;
         upload.write(bytes).await.map_err(ToS3::to_s3)?;
     }

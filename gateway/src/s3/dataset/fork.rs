@@ -35,6 +35,7 @@ pub(super) async fn copy_page(
         .await
         .map_err(ToS3::to_s3)?;
     let keys: Vec<ObjectKey> = page.entries.into_iter().filter_map(key).collect();
+    call.gate.meter().count_items(keys.len());
     let next = keys.last().filter(|_| page.truncated);
     let answer = response::json(&json!({
         "copied": keys.len(),

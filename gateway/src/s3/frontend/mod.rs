@@ -24,7 +24,7 @@ use crate::auth::refusal_log::RefusalLog;
 use crate::auth::signature::{Identity, Verifier, named_key, version_2};
 use crate::config::GatewayConfig;
 use crate::events::object_events::Notifications;
-use crate::fair::{ActiveUsers, Meter};
+use crate::fair::{ActiveUsers, Meter, job_name};
 use crate::http::key_revocation::RequestAccessKey;
 use crate::http::limits::Limits;
 use crate::http::request_body::RequestBody;
@@ -90,6 +90,7 @@ impl S3Frontend {
         client: Arc<Client>,
         iam: Iam,
         notifications: Notifications,
+        users: Arc<ActiveUsers>,
     ) -> Self {
         let (authenticator, refusals) = (iam.authenticator(), iam.refusals());
         Self {
@@ -109,7 +110,7 @@ impl S3Frontend {
                 config.region.clone(),
             )),
             resources: Arc::new(Resources::new(config.limits.document_memory, notifications)),
-            users: Arc::default(),
+            users,
             refusals: refusals.clone(),
             label_header: LabelHeader::new(authenticator.accounts()),
             response_buffer: ResponseBuffer::new(config.limits.response_memory),
@@ -225,8 +226,16 @@ impl S3Frontend {
         if let Requester::User(caller) = &identity.requester {
             access_key.set(caller.key());
         }
-        let operation = check(&request, &identity, operation, is_form);
-        let meter = Meter::new(&self.users, &identity.requester);
+        let job = job_name(request.headers());
+        let meter = Meter::new(
+            &self.users,
+            &identity.requester,
+            name,
+            job.as_deref().unwrap_or_default(),
+        );
+        let operation =
+            (meter.check().and(job)).and_then(|_| check(&request, &identity, operation, is_form));
+        let payload = payload.metered(&meter);
         let gate = Gate::new(Arc::clone(&self.gatehouse), identity, &request, name, meter);
         let call = Call::new(request, gate.clone(), Arc::clone(&self.resources));
         let response = match call.request.headers().contains_key("x-amz-copy-source") {

@@ -82,7 +82,7 @@ impl SeenBucket {
 impl Asker {
     /// Fetches the settings of a bucket, if decisions about this caller depend on them.
     pub(super) async fn see(&self, bucket: Bucket) -> S3Result<SeenBucket> {
-        self.meter.enter(&bucket).await;
+        self.meter.enter(&bucket).await?;
         let matter = self.requester().standing(&bucket) != Standing::Owner
             || self.own_policies().next().is_some()
             || bucket.setting(BucketSetting::Policy).is_some();

@@ -7,6 +7,7 @@ use super::setting_cache::SettingCache;
 use super::settings::AccessSettings;
 use crate::auth::action::{Action, ActionKind};
 use crate::auth::caller::Requester;
+use crate::fair::Meter;
 use crate::s3::protocol::error::{ToS3, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::ownership::ObjectOwnership;
 use client::{Client, GetError};
@@ -46,6 +47,10 @@ impl<T: Target> Permit<T> {
 
     pub(crate) fn requester(&self) -> &Requester {
         self.asker.requester()
+    }
+
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.asker.meter
     }
 
     /// Whether the caller may also do this to the same target. No is not a refusal: the operation does less then.

@@ -214,7 +214,10 @@ async fn scan_once(permit: &Permit<Object>) -> Result<Option<ShardIndex>, ScanEr
     let mut download = download.await?;
     let (version, length) = (download.head.version, download.head.length);
     while let Some(piece) = download.body.next().await {
-        scanner.push(&piece?)?;
+        let piece = piece?;
+        // Others may wait for this index, so the debt is paid by the response.
+        permit.meter().count_read(piece.len());
+        scanner.push(&piece)?;
         if scanner.has_ended() {
             break;
         }

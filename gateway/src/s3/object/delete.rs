@@ -72,6 +72,7 @@ pub(crate) async fn delete_objects(call: &Call, payload: Payload) -> S3Result<Re
         return Err(S3ErrorCode::MalformedXML.into());
     }
     let quiet = delete.quiet.unwrap_or(false);
+    call.gate.meter().count_items(delete.objects.len());
     let outcomes: Vec<(ObjectIdentifier, S3Result<DeletedObject>)> = stream::iter(delete.objects)
         .map(|object| async {
             let outcome = delete_named(call, &bucket, &object).await;

@@ -1,0 +1,268 @@
+//! Tells the metadata leader what the users of this gateway do, and applies its answer.
+//!
+//! ```text
+//! each second             those who had traffic, had to wait, or are in debt; the longest unreported first
+//! when a user wakes up    those who have woken up, so that their ceilings hold from the start
+//! ```
+//!
+//! Without an answer, the gateway is fair by itself: it goes by the weights and the parts of ceilings that it knows.
+
+use super::lock;
+use super::meter::THROTTLED;
+use super::tally::MAX_ROWS;
+use super::users::{ActiveUser, ActiveUsers};
+use crate::config::LeaderConfig;
+use client::{Client, OwnedTask};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use types::wire::metadata::MetadataError;
+use types::wire::shares::{
+    Allotment, Allotments, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, REPORT_INTERVAL, UserAllotment,
+    UserReport,
+};
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The least time between a report about users who have woken up and the next report.
+const WAKE_PAUSE: Duration = Duration::from_millis(100);
+/// How long a leader of an earlier build is left alone. Its audit records each call that it does not know.
+const OLD_LEADER_PAUSE: Duration = Duration::from_secs(30);
+
+pub(crate) struct Reporter {
+    users: Arc<ActiveUsers>,
+    client: Arc<Client>,
+    leader: Option<LeaderConfig>,
+    silent_until: Instant,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    Interval,
+    Wake,
+}
+
+impl Reporter {
+    pub(crate) fn start(
+        users: Arc<ActiveUsers>,
+        client: Arc<Client>,
+        leader: Option<LeaderConfig>,
+    ) -> OwnedTask<()> {
+        metrics::counter!(THROTTLED).increment(0);
+        let reporter = Self {
+            users,
+            client,
+            leader,
+            silent_until: Instant::now(),
+        };
+        OwnedTask::spawn(reporter.run())
+    }
+
+    async fn run(mut self) {
+        let mut ticks = interval(REPORT_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let occasion = tokio::select! {
+                biased;
+                _ = ticks.tick() => Occasion::Interval,
+                () = self.users.woken.notified() => Occasion::Wake,
+            };
+            let (users, reports) = collect(&self.users, occasion, Instant::now());
+            match self.send(reports).await {
+                Some(answer) => {
+                    let allotted = users.iter().zip(answer.users);
+                    allotted.for_each(|(user, allotment)| apply(user, allotment));
+                    let weight = answer.gateway_weight.max(1) as f64 / 1e6;
+                    self.client.set_gateway_weight(weight);
+                }
+                None if occasion == Occasion::Interval => {
+                    users.iter().for_each(|user| go_alone(user));
+                    self.client.set_gateway_weight(1.0);
+                }
+                None => {}
+            }
+            if occasion == Occasion::Wake {
+                sleep(WAKE_PAUSE).await;
+            }
+        }
+    }
+
+    async fn send(&mut self, reports: Vec<UserReport>) -> Option<Allotments> {
+        if reports.is_empty() || Instant::now() < self.silent_until {
+            return None;
+        }
+        let LeaderConfig { gateway, usages } = self.leader.as_ref()?;
+        let answer = timeout(ANSWER_TIMEOUT, usages.report_traffic(*gateway, reports));
+        match answer.await.ok()? {
+            Ok(answer) => return Some(answer),
+            Err(MetadataError::NoSuchCall) => self.silent_until = Instant::now() + OLD_LEADER_PAUSE,
+            // Requests meet the same fault, and log it.
+            Err(MetadataError::Unavailable(_)) => {}
+            Err(error) => {
+                tracing::warn!(%error, "the metadata leader has refused a report, so this gateway learns no weights and ceilings");
+            }
+        }
+        None
+    }
+}
+
+/// Makes a report. Users for whom it has no room keep their counts for the next one.
+fn collect(
+    all: &ActiveUsers,
+    occasion: Occasion,
+    now: Instant,
+) -> (Vec<Arc<ActiveUser>>, Vec<UserReport>) {
+    let mut candidates = all.remaining(now);
+    candidates.sort_by_cached_key(|user| lock(&user.reported).at);
+    let (mut users, mut reports, mut rows) = (Vec::new(), Vec::new(), 0);
+    let mut of_tenants = HashMap::new();
+    for user in candidates {
+        if reports.len() == MAX_REPORTED_USERS || rows + MAX_ROWS > MAX_REPORTED_ROWS {
+            break;
+        }
+        let Some(mut report) = report_of(&user, occasion, now) else {
+            continue;
+        };
+        let of_tenant = of_tenants.entry(user.tenant);
+        report.tenant_held_back =
+            *of_tenant.or_insert_with(|| user.tenant_ceilings.take_held_back());
+        rows += report.rows.len();
+        reports.push(report);
+        users.push(user);
+    }
+    (users, reports)
+}
+
+/// `None`: there is nothing to say about the user now.
+fn report_of(user: &ActiveUser, occasion: Occasion, now: Instant) -> Option<UserReport> {
+    let mut reported = lock(&user.reported);
+    let since = reported.at.filter(|_| !reported.has_slept);
+    let has_woken = since.is_none() && user.is_awake.load(Relaxed);
+    if occasion == Occasion::Wake && !has_woken {
+        return None;
+    }
+    let (rows, waited) = (user.tally.take(), user.share.take_waited());
+    // While a debt is paid, the leader must not give this gateway's part to others.
+    let is_in_debt = || since.is_some() && user.all_ceilings().iter().any(|it| it.is_in_debt());
+    if rows.is_empty() && !waited && !has_woken && !is_in_debt() {
+        if since.is_some_and(|since| now - since >= REPORT_INTERVAL / 2) {
+            reported.has_slept = true;
+            user.is_awake.store(false, Relaxed);
+        }
+        return None;
+    }
+    (reported.at, reported.has_slept) = (Some(now), false);
+    let elapsed = since.map_or(REPORT_INTERVAL, |since| now - since);
+    Some(UserReport {
+        user: user.holder.clone(),
+        tenant: user.tenant,
+        elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
+        waited,
+        held_back: user.ceilings.take_held_back(),
+        tenant_held_back: Default::default(),
+        rows,
+    })
+}
+
+fn apply(user: &ActiveUser, allotment: UserAllotment) {
+    let (own, of_tenant) = (allotment.user, allotment.tenant);
+    let share = &user.share;
+    share.set_weights(weight_here(of_tenant), weight_here(own));
+    lock(&user.reported).weights = Some((of_tenant.weight.max(1), own.weight.max(1)));
+    user.ceilings.set(own.parts);
+    user.tenant_ceilings.set(of_tenant.parts);
+}
+
+fn go_alone(user: &ActiveUser) {
+    if let Some((tenant, own)) = lock(&user.reported).weights {
+        user.share.set_weights(tenant.into(), own.into());
+    }
+}
+
+/// A holder's weight is spread over the gateways at which it waits.
+fn weight_here(allotment: Allotment) -> f64 {
+    f64::from(allotment.weight.max(1)) / f64::from(allotment.waits_at.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::wire::shares::{Measure, Measures};
+    use types::{BucketId, TenantId};
+
+    fn request(users: &ActiveUsers, tenant: u64, bucket: u64) -> Arc<ActiveUser> {
+        let user = users.anonymous(TenantId::new(tenant));
+        let row = user.tally.row(Some(BucketId::new(bucket)), "job");
+        row.requests.fetch_add(1, Relaxed);
+        user
+    }
+
+    #[test]
+    fn weights_are_spread_over_gateways() {
+        for (weight, waits_at, expected) in [(3, 0, 3.0), (3, 1, 3.0), (3, 4, 0.75), (0, 0, 1.0)] {
+            let allotment = Allotment {
+                weight,
+                waits_at,
+                parts: Measures::default(),
+            };
+            assert_eq!(weight_here(allotment), expected);
+        }
+    }
+
+    #[test]
+    fn idle_users_are_not_reported_and_are_forgotten() {
+        let (users, start) = (ActiveUsers::default(), Instant::now());
+        let after = |seconds| start + Duration::from_secs(seconds);
+        let reported = |occasion, seconds| collect(&users, occasion, after(seconds)).1.len();
+        request(&users, 1, 1);
+        assert_eq!(reported(Occasion::Wake, 0), 1);
+        request(&users, 1, 1);
+        assert_eq!(reported(Occasion::Wake, 0), 0);
+        assert_eq!(reported(Occasion::Interval, 1), 1);
+        assert_eq!(reported(Occasion::Interval, 2), 0);
+        assert_eq!(reported(Occasion::Interval, 3), 0);
+        request(&users, 1, 1);
+        let open = request(&users, 2, 1);
+        assert_eq!(reported(Occasion::Wake, 3), 2);
+        assert_eq!(reported(Occasion::Interval, 4), 0);
+        assert_eq!(users.remaining(after(302)).len(), 2);
+        assert_eq!(users.remaining(after(303)).len(), 1);
+        drop(open);
+        assert_eq!(users.remaining(after(303)).len(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_user_in_debt_is_reported_until_it_has_paid() {
+        let users = ActiveUsers::default();
+        let user = request(&users, 1, 1);
+        user.ceilings.set(Measures::from_fn(|_| Some(10_000)));
+        user.ceilings.charge(Measure::Requests, 35);
+        for is_in_debt in [true, true, true, false] {
+            let (_, reports) = collect(&users, Occasion::Interval, Instant::now());
+            let held_back = reports.first().map(|report| report.held_back.requests);
+            assert_eq!(held_back, is_in_debt.then_some(true));
+            tokio::time::advance(REPORT_INTERVAL).await;
+        }
+    }
+
+    /// Method: more users, and more rows, than one report takes. All of them stay busy.
+    #[test]
+    fn reports_are_bounded_and_leave_nobody_out() {
+        for (tenants, buckets) in [(600, 1), (40, 60)] {
+            let (users, start) = (ActiveUsers::default(), Instant::now());
+            let mut seen = std::collections::BTreeSet::new();
+            for round in 0..3 {
+                for at in 0..tenants * buckets {
+                    request(&users, at / buckets, at % buckets);
+                }
+                let now = start + REPORT_INTERVAL * round;
+                let (_, reports) = collect(&users, Occasion::Interval, now);
+                let rows: usize = reports.iter().map(|report| report.rows.len()).sum();
+                assert!(reports.len() <= MAX_REPORTED_USERS && rows <= MAX_REPORTED_ROWS);
+                seen.extend(reports.iter().map(|report| report.tenant));
+            }
+            assert_eq!(seen.len() as u64, tenants);
+        }
+    }
+}
