@@ -113,6 +113,10 @@ enum Command {
     Console(console::Options),
     /// Show the metrics of a server, as Prometheus reads them
     Metrics(command::metrics::Options),
+    /// Show which users, buckets and jobs use the cluster now
+    Top(command::top::Options),
+    /// Set and list weights and ceilings of tenants, users and roles
+    Share(command::share::Options),
     /// List, replace, drain and remove disks
     Disk(command::disk::Options),
     /// Move data from full disks to emptier ones, such as new ones
@@ -187,6 +191,8 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Status(options) => return command::status::run(options),
         Command::Console(options) => console::run(&options),
         Command::Metrics(options) => command::metrics::run(&options),
+        Command::Top(options) => command::top::run(&options),
+        Command::Share(options) => command::share::run(options),
         Command::Disk(options) => command::disk::run(options),
         Command::Rebalance(options) => command::rebalance::run(options),
         Command::Check(options) => command::check::run(options),

@@ -9,7 +9,7 @@ import pytest
 from conftest import running_console, strongroom
 from playwright.sync_api import expect
 
-PAGES = ["Overview", "Disks", "Work", "Servers", "Performance", "Buckets", "Access"]
+PAGES = ["Overview", "Disks", "Work", "Servers", "Performance", "Traffic", "Buckets", "Access"]
 MARKUP = "<img src=x onerror=\"document.title='run'\"><b>bold</b>"
 
 
@@ -27,6 +27,7 @@ def test_every_page_shows_the_cluster(open_page):
         "Work": "Nothing is missing.",
         "Servers": "leads",
         "Performance": "Throughput",
+        "Traffic": "Weights and ceilings",
         "Buckets": "corpus",
         "Access": "steward",
     }

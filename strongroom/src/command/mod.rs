@@ -40,11 +40,13 @@ pub(crate) mod root_key;
 pub(crate) mod scrub;
 pub(crate) mod server;
 pub(crate) mod settings;
+pub(crate) mod share;
 mod signed_text;
 pub(crate) mod status;
 pub(crate) mod support;
 pub(crate) mod tenant;
 pub(crate) mod token;
+pub(crate) mod top;
 pub(crate) mod upgrade;
 pub(crate) mod user;
 

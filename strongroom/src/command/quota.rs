@@ -113,9 +113,9 @@ pub(super) fn row(name: &str, value: &str) -> Vec<String> {
 }
 
 /// How people write that there is no limit.
-const NO_LIMIT: &str = "none";
+pub(super) const NO_LIMIT: &str = "none";
 
-fn bytes(text: &str) -> Result<LimitChange, String> {
+pub(super) fn bytes(text: &str) -> Result<LimitChange, String> {
     let units = [
         ("KiB", KIB),
         ("MiB", MIB),
@@ -139,7 +139,7 @@ fn objects(text: &str) -> Result<LimitChange, String> {
     limit(text, Some).ok_or_else(|| "give a number of objects, or none".to_owned())
 }
 
-fn limit(text: &str, most: impl Fn(u64) -> Option<u64>) -> Option<LimitChange> {
+pub(super) fn limit(text: &str, most: impl Fn(u64) -> Option<u64>) -> Option<LimitChange> {
     if text == NO_LIMIT {
         return Some(LimitChange::Unlimited);
     }

@@ -30,6 +30,7 @@ const READS: &[&str] = &[
     "operator ls",
     "metadata status",
     "metadata level",
+    "top",
 ];
 /// Commands that change something. Pages ask first.
 const CHANGES: &[&str] = &["disk drain", "disk drain --cancel", "scrub start"];

@@ -28,6 +28,7 @@ const FILES: &[(&str, &str)] = files![
     "pages/overview.js",
     "pages/performance.js",
     "pages/servers.js",
+    "pages/traffic.js",
     "pages/work.js",
     "state.js",
     "style.css",

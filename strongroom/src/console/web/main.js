@@ -8,6 +8,7 @@ import { disks } from './pages/disks.js'
 import { overview } from './pages/overview.js'
 import { performance } from './pages/performance.js'
 import { servers } from './pages/servers.js'
+import { traffic } from './pages/traffic.js'
 import { work } from './pages/work.js'
 import { needed } from './state.js'
 
@@ -17,6 +18,7 @@ const PAGES = [
   ['work', 'Work', work],
   ['servers', 'Servers', servers],
   ['performance', 'Performance', performance],
+  ['traffic', 'Traffic', traffic],
   ['buckets', 'Buckets', buckets],
   ['access', 'Access', access],
 ]
