@@ -183,6 +183,11 @@ tests:
         values: 0+90x120
       - series: strongroom_gateway_requests_total{job="strongroom", instance="g", operation="GetObject", status="503"}
         values: 0+10x120
+      # This gateway refuses only at a ceiling.
+      - series: strongroom_gateway_requests_total{job="strongroom", instance="h", operation="GetObject", status="503"}
+        values: 0+10x120
+      - series: strongroom_gateway_throttled_requests_total{job="strongroom", instance="h"}
+        values: 0+10x120
       - series: strongroom_gateway_first_byte_seconds_bucket{job="strongroom", instance="g", operation="GetObject", le="1"}
         values: 0+90x120
       - series: strongroom_gateway_first_byte_seconds_bucket{job="strongroom", instance="g", operation="GetObject", le="5"}

@@ -44,6 +44,26 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "strongroom_bucket_quota_objects",
         "Quota of a bucket in objects",
     ),
+    (
+        "strongroom_traffic_bytes_total",
+        "Bytes that a job of a user has read or written in a bucket, at all gateways",
+    ),
+    (
+        "strongroom_traffic_requests_total",
+        "Requests and items of batches of a job of a user in a bucket, at all gateways",
+    ),
+    (
+        "strongroom_traffic_refused_total",
+        "Requests of a job of a user that a ceiling has refused, at all gateways",
+    ),
+    (
+        "strongroom_traffic_waiting",
+        "1 while the user of a job has to wait for memory, a disk or a link",
+    ),
+    (
+        "strongroom_gateway_throttled_requests_total",
+        "Requests that this gateway has refused because of a ceiling",
+    ),
     ("strongroom_disk_state", "1 for the current state of a disk"),
     (
         "strongroom_disk_info",

@@ -1,17 +1,21 @@
 //! Metrics about the whole cluster. They are looked up for each request, not counted as things happen, and written here
 //! in the text format of Prometheus. So deleted buckets and replaced disks disappear from them.
 //!
-//! Buckets have only their numbers: names may be secret, and monitoring has many readers.
+//! Buckets, users and jobs have only their ids: names may be secret, and monitoring has many readers.
 
 use std::fmt::{Display, Write};
 use std::time::Duration;
 use types::NodeId;
 use types::wire::shard_store::DiskReport;
+use types::wire::shares::{ShareHolder, TrafficRow};
 use types::wire::upkeep::ClusterHealth;
 use types::wire::usage::{BucketUsage, UsageCount};
 
 /// How long a status or metrics wait for the metadata servers: an operator has to see quickly that they do not answer.
 pub(crate) const METADATA_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The busiest rows of who uses what, which have metrics.
+pub(crate) const TRAFFIC_ROWS: u32 = 100;
 
 /// Metrics as text.
 #[derive(Default)]
@@ -26,7 +30,7 @@ impl ClusterMetrics {
             ("role", role.to_string()),
             ("version", env!("CARGO_PKG_VERSION").to_owned()),
         ];
-        self.gauge("strongroom_server_info", [(&labels[..], 1)]);
+        self.metric("strongroom_server_info", [(&labels[..], 1)]);
     }
 
     /// The ids, names and places of disks.
@@ -43,21 +47,21 @@ impl ClusterMetrics {
         });
         let labels: Vec<_> = labels.collect();
         let samples = labels.iter().map(|labels| (&labels[..], 1));
-        self.gauge("strongroom_disk_info", samples);
+        self.metric("strongroom_disk_info", samples);
     }
 
     /// How safe the data is.
     pub(crate) fn health(&mut self, health: &ClusterHealth) {
         let spare = health.tolerates.map(|spare| (&[][..], spare));
-        self.gauge("strongroom_data_spare_disks", spare);
+        self.metric("strongroom_data_spare_disks", spare);
         let shards: u64 = health.repairs.iter().map(|backlog| backlog.shards).sum();
-        self.gauge("strongroom_data_missing_shards", [(&[][..], shards)]);
+        self.metric("strongroom_data_missing_shards", [(&[][..], shards)]);
     }
 
     /// Whether uploads are refused.
     pub(crate) fn uploads(&mut self, refused: bool) {
         let value = u8::from(refused);
-        self.gauge("strongroom_uploads_refused", [(&[][..], value)]);
+        self.metric("strongroom_uploads_refused", [(&[][..], value)]);
     }
 
     /// Usage and quotas of buckets. A bucket that is still being counted is left out.
@@ -75,31 +79,81 @@ impl ClusterMetrics {
         let bytes = all
             .iter()
             .map(|(labels, used, _)| (&labels[..], used.quota_bytes()));
-        self.gauge("strongroom_bucket_bytes", bytes);
+        self.metric("strongroom_bucket_bytes", bytes);
         let objects = all
             .iter()
             .map(|(labels, used, _)| (&labels[..], used.objects));
-        self.gauge("strongroom_bucket_objects", objects);
+        self.metric("strongroom_bucket_objects", objects);
         let most = all
             .iter()
             .filter_map(|(labels, _, quota)| Some((&labels[..], quota.bytes?)));
-        self.gauge("strongroom_bucket_quota_bytes", most);
+        self.metric("strongroom_bucket_quota_bytes", most);
         let most = all
             .iter()
             .filter_map(|(labels, _, quota)| Some((&labels[..], quota.objects?)));
-        self.gauge("strongroom_bucket_quota_objects", most);
+        self.metric("strongroom_bucket_quota_objects", most);
     }
 
-    /// One metric. Nothing is written without a sample.
-    fn gauge<'a>(
+    /// Who uses what. Rows of removed users are left out, since they could have the same labels.
+    pub(crate) fn traffic(&mut self, rows: &[TrafficRow]) {
+        let labelled = rows.iter().filter_map(|row| {
+            let user = match row.user {
+                ShareHolder::Anonymous(_) => "anonymous".to_owned(),
+                _ => row.user_id.clone()?,
+            };
+            let bucket = row.bucket.map(|bucket| bucket.get().to_string());
+            let labels = vec![
+                ("tenant", row.tenant.get().to_string()),
+                ("user", user),
+                ("bucket", bucket.unwrap_or_default()),
+                // Prometheus has a label `job` of its own.
+                ("job_number", row.job_number.to_string()),
+            ];
+            Some((labels, row))
+        });
+        let all: Vec<_> = labelled.collect();
+        let directed = all.iter().flat_map(|(labels, row)| {
+            let total = row.total;
+            [("read", total.read_bytes), ("written", total.written_bytes)].map(|(way, bytes)| {
+                (
+                    [&labels[..], &[("direction", way.to_owned())]].concat(),
+                    bytes,
+                )
+            })
+        });
+        let directed: Vec<_> = directed.collect();
+        let bytes = directed.iter().map(|(labels, bytes)| (&labels[..], bytes));
+        self.metric("strongroom_traffic_bytes_total", bytes);
+        let each = |value: fn(&TrafficRow) -> u64| {
+            all.iter()
+                .map(move |(labels, row)| (&labels[..], value(row)))
+        };
+        self.metric(
+            "strongroom_traffic_requests_total",
+            each(|row| row.total.requests),
+        );
+        self.metric(
+            "strongroom_traffic_refused_total",
+            each(|row| row.total.refused),
+        );
+        self.metric("strongroom_traffic_waiting", each(|row| row.waits.into()));
+    }
+
+    /// A counter if the name ends with `_total`, or else a gauge. Nothing is written without a sample.
+    fn metric<'a>(
         &mut self,
         name: &str,
         samples: impl IntoIterator<Item = (&'a [(&'a str, String)], impl Display)>,
     ) {
         let mut head = Some(gateway::metric_help(name));
+        let kind = if name.ends_with("_total") {
+            "counter"
+        } else {
+            "gauge"
+        };
         for (labels, value) in samples {
             if let Some(help) = head.take() {
-                self.line(format_args!("# HELP {name} {help}\n# TYPE {name} gauge"));
+                self.line(format_args!("# HELP {name} {help}\n# TYPE {name} {kind}"));
             }
             let labels = labels
                 .iter()
@@ -132,8 +186,9 @@ fn escape_label(value: &str) -> String {
 mod tests {
     use super::*;
     use types::wire::shard_store::DiskState;
+    use types::wire::shares::TrafficCounts;
     use types::wire::upkeep::RepairBacklog;
-    use types::{DiskId, id};
+    use types::{BucketId, DiskId, TenantId, id};
 
     /// The text is valid for Prometheus, whatever characters a folder has, and each metric is explained once.
     #[test]
@@ -177,6 +232,49 @@ mod tests {
             1,
             "{text}"
         );
+    }
+
+    #[test]
+    fn traffic_has_no_names() {
+        let total = TrafficCounts {
+            read_bytes: 1,
+            written_bytes: 2,
+            requests: 3,
+            refused: 4,
+        };
+        let row = TrafficRow {
+            user: ShareHolder::User("secret-user".to_owned()),
+            tenant: TenantId::new(0),
+            user_id: Some("ab12".to_owned()),
+            bucket: Some(BucketId::new(9)),
+            bucket_name: "secret-bucket".to_owned().try_into().ok(),
+            job: "secret-job".to_owned(),
+            job_number: 7,
+            total,
+            recent: TrafficCounts::default(),
+            waits: true,
+            is_held_back: false,
+        };
+        let removed = TrafficRow {
+            user_id: None,
+            ..row.clone()
+        };
+        let mut gathered = ClusterMetrics::default();
+        gathered.traffic(&[row, removed]);
+        let text = gathered.into_text();
+        let labels = r#"tenant="0",user="ab12",bucket="9",job_number="7""#;
+        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        assert_eq!(
+            lines.collect::<Vec<_>>(),
+            [
+                format!("strongroom_traffic_bytes_total{{{labels},direction=\"read\"}} 1"),
+                format!("strongroom_traffic_bytes_total{{{labels},direction=\"written\"}} 2"),
+                format!("strongroom_traffic_requests_total{{{labels}}} 3"),
+                format!("strongroom_traffic_refused_total{{{labels}}} 4"),
+                format!("strongroom_traffic_waiting{{{labels}}} 1"),
+            ]
+        );
+        assert!(text.contains("# TYPE strongroom_traffic_refused_total counter"));
     }
 
     /// No metric is written without a value.

@@ -4,13 +4,13 @@
 //! process knows itself.
 
 use crate::admin::availability::{ensure_readable, upload_refusal};
-use crate::admin::cluster_metrics::{ClusterMetrics, METADATA_TIMEOUT};
+use crate::admin::cluster_metrics::{ClusterMetrics, METADATA_TIMEOUT, TRAFFIC_ROWS};
 use crate::admin::status::{ClusterStatus, MetadataStatus, UpkeepStatus};
 use crate::admin::withheld_events::WithheldAt;
 use crate::listen_address::optional_listen_address;
 use anyhow::{Context, Result, ensure};
 use futures::FutureExt;
-use futures::future::{BoxFuture, join, join3};
+use futures::future::{BoxFuture, join, join4};
 use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusReporter};
 use metadata::raft::RaftNode;
 use std::collections::BTreeMap;
@@ -163,7 +163,9 @@ impl Report {
         if let Some(usages) = &sources.usages {
             let buckets = timeout(METADATA_TIMEOUT, usages.bucket_usages(None));
             let table = timeout(METADATA_TIMEOUT, sources.table());
-            let (health, buckets, table) = join3(sources.health(&disks), buckets, table).await;
+            let shares = timeout(METADATA_TIMEOUT, usages.shares(TRAFFIC_ROWS));
+            let (health, buckets, table, shares) =
+                join4(sources.health(&disks), buckets, table, shares).await;
             health.iter().for_each(|health| metrics.health(health));
             let table = table.ok().and_then(Result::ok);
             let profile = health.and_then(|health| health.profile);
@@ -173,6 +175,9 @@ impl Report {
             );
             if let Ok(Ok(buckets)) = buckets {
                 metrics.buckets(&buckets);
+            }
+            if let Ok(Ok(shares)) = shares {
+                metrics.traffic(&shares.rows);
             }
         }
         metrics.into_text()
