@@ -230,3 +230,21 @@ def test_listings_have_all_pages(store: Store, s3: Client) -> None:
     assert times == {datetime(2026, 1, 2, 3, 4, 5, 678_000, timezone.utc)}
     read = s3.call("get_object", Bucket="corpus", Key=keys[0])
     assert read["LastModified"] == datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc)
+
+
+@pytest.mark.parametrize(
+    ("job", "own_id", "expected"),
+    [(None, "", "app/tune-7b"), (None, "own", "app/own"), ("given", "own", "app/given")],
+)
+def test_requests_name_their_job(
+    store: Store, monkeypatch: pytest.MonkeyPatch, job: str | None, own_id: str, expected: str
+) -> None:
+    monkeypatch.setenv("SLURM_JOB_NAME", "tune 7b")
+    monkeypatch.setenv("AWS_SDK_UA_APP_ID", own_id)
+    store.put("corpus", "a", b"1")
+    reader, agents = Client(job=job), []
+    reader.s3.meta.events.register(
+        "before-send", lambda request, **_: agents.append(request.headers["User-Agent"].decode())
+    )
+    assert reader.get("corpus", ["a"]) == [b"1"]
+    assert expected in agents[0].split()

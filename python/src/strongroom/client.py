@@ -48,6 +48,9 @@ ADVICE = {
 }
 """What an error adds to the code of a missing item."""
 
+JOB_VARIABLES = ("AWS_SDK_UA_APP_ID", "SLURM_JOB_NAME", "PBS_JOBNAME", "LSB_JOBNAME")
+"""Where the name of the job is looked for, in this order."""
+
 _without_batches: dict[str, float] = {}
 """By endpoint, the time until which it is not asked for batches."""
 
@@ -79,8 +82,12 @@ class Client:
         verify: bool | str | None = None,
         threads: int = THREADS,
         patience: float = PATIENCE,
+        job: str | None = None,
     ) -> None:
-        """`threads` read single objects, `patience` is how many seconds the store may be away."""
+        """`threads` read single objects, `patience` is how many seconds the store may be away.
+        `job` is the name under which operators see the requests.
+        """
+        self._job = job or next(filter(None, map(os.environ.get, JOB_VARIABLES)), None)
         self._profile = profile_name
         self._options = {
             "endpoint_url": endpoint_url,
@@ -202,6 +209,8 @@ class Client:
             parsers = session.get_component("response_parser_factory")
             parsers.set_parser_defaults(timestamp_parser=_parse_time)
             config = Config(max_pool_connections=self._threads)
+            if self._job:
+                config = config.merge(Config(user_agent_appid=self._job))
             s3 = session.create_client("s3", config=config, **self._options)
             self._check_endpoint(s3.meta.endpoint_url)
             opened = _Opened(os.getpid(), s3, ThreadPoolExecutor(self._threads, "strongroom"))
