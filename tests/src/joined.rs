@@ -10,6 +10,10 @@
 //! Every server is a process of its own, which a test can kill, stop or freeze. The ports are below those that the
 //! kernel assigns, so a restarted server keeps its address.
 
+mod layout;
+
+pub use layout::Layout;
+
 use crate::clock::Clock;
 use crate::cluster::{Credentials, signal};
 use crate::mount::Mount;
@@ -37,7 +41,7 @@ pub struct Joined {
     pub gateway: Server,
     /// The environment of the metadata servers.
     machines: Machines,
-    /// Their network, if each has a machine of its own.
+    /// The network of the servers that have a machine of their own.
     wires: Option<Wires>,
     /// Their clocks, if these can be set.
     clocks: Vec<Clock>,
@@ -45,6 +49,8 @@ pub struct Joined {
     logs: Vec<Mount>,
     /// Number of disks of each storage server.
     disks: usize,
+    /// Further lines of each gateway's configuration.
+    gateway_keys: Vec<String>,
 }
 
 /// The environment of a cluster's metadata servers.
@@ -170,6 +176,7 @@ impl Joined {
             clocks: Vec::new(),
             logs: Vec::new(),
             disks: 1,
+            gateway_keys: Vec::new(),
         })
     }
 
@@ -203,7 +210,7 @@ impl Joined {
             profile,
         ];
         // The first server listens there when it creates the cluster.
-        match &self.wires {
+        match self.wires.as_ref().filter(|_| self.machines.apart) {
             None => drop(place::run(&self.program, &arguments)?),
             Some(wires) => {
                 let there = wires.on(0, &text(&self.program), &arguments);
@@ -319,22 +326,24 @@ impl Joined {
         let more = more.map(|disk| format!("disk-{disk}"));
         let disks = std::iter::once("disk".to_owned()).chain(more);
         let disks: Vec<String> = disks.map(|disk| text(&home.join(disk))).collect();
-        let (listen, disks) = (free_ports(1)?.to_string(), disks.join(","));
-        let further = ["--listen", &listen, "--disks", &disks];
-        self.join(&home, &self.token("storage")?, &further)?;
+        let machine = self.data_machine(self.storage.len());
+        let listen = format!("{}:{}", self.host(machine), free_ports(1)?.port());
+        let further = ["--listen", &listen, "--disks", &disks.join(",")];
+        self.join_on(machine, &home, &self.token("storage")?, &further)?;
         let config = text(&home.join("storage.toml"));
         place::run(
             &self.program,
             &["storage", "--config", &config, "--admit-disks"],
         )?;
-        let mut server = self.server(&home, "storage");
+        let mut server = self.server(machine, &home, "storage");
         server.start()?;
         self.storage.push(server);
         Ok(())
     }
 
     fn join_gateway(&mut self) -> Result<()> {
-        self.gateway = self.gateway_at("gateway", &self.token("gateway")?)?;
+        let machine = self.data_machine(self.storage.len());
+        self.gateway = self.gateway_at(machine, "gateway", &self.token("gateway")?)?;
         self.find_gateway()?;
         self.command(&["user", "add", "steward"])?;
         Ok(())
@@ -347,19 +356,22 @@ impl Joined {
 
     /// The same with a folder of that name.
     pub fn gateway_named(&self, name: &str) -> Result<Server> {
-        self.gateway_at(name, &self.token("gateway")?)
+        self.gateway_at(None, name, &self.token("gateway")?)
     }
 
     /// Starts a gateway that gets keys up to a label, in the folder `gateway-bound`.
     pub fn bound_gateway(&self, label: &str) -> Result<Server> {
         let token = self.token_for(&["--role", "gateway", "--label", label])?;
-        self.gateway_at("gateway-bound", &token)
+        self.gateway_at(None, "gateway-bound", &token)
     }
 
-    fn gateway_at(&self, name: &str, token: &str) -> Result<Server> {
-        let home = self.folder.join(name);
-        self.join(&home, token, &["--s3", ANY])?;
-        let mut gateway = self.server(&home, "gateway");
+    fn gateway_at(&self, machine: Option<usize>, name: &str, token: &str) -> Result<Server> {
+        let (home, s3) = (self.folder.join(name), format!("{}:0", self.host(machine)));
+        self.join_on(machine, &home, token, &["--s3", &s3])?;
+        for key in &self.gateway_keys {
+            self.configure(name, "gateway", key)?;
+        }
+        let mut gateway = self.server(machine, &home, "gateway");
         gateway.start()?;
         Ok(gateway)
     }
@@ -389,8 +401,18 @@ impl Joined {
 
     /// Joins with a token. Returns the id.
     pub fn join(&self, home: &Path, token: &str, further: &[&str]) -> Result<u64> {
-        let data = text(home);
-        let arguments = ["join", "--token", token, "--data", &data, "--admin", ANY];
+        self.join_on(None, home, token, further)
+    }
+
+    fn join_on(
+        &self,
+        machine: Option<usize>,
+        home: &Path,
+        token: &str,
+        further: &[&str],
+    ) -> Result<u64> {
+        let (data, admin) = (text(home), format!("{}:0", self.host(machine)));
+        let arguments = ["join", "--token", token, "--data", &data, "--admin", &admin];
         let output = place::run(&self.program, &[&arguments, further].concat())?;
         let message = String::from_utf8(output.stdout)?;
         let first = message.lines().next().context("it says nothing")?;
@@ -402,24 +424,25 @@ impl Joined {
     fn listen(&mut self) -> Result<String> {
         match &mut self.wires {
             None => Ok(free_ports(1)?.to_string()),
-            Some(wires) => Ok(format!("{}:9011", wires.add()?.1)),
+            Some(wires) if self.machines.apart => Ok(format!("{}:9011", wires.add()?.1)),
+            Some(wires) => Ok(format!("{}:{}", wires.own_address(), free_ports(1)?.port())),
         }
     }
 
     fn metadata_server(&self, home: &Path) -> Server {
-        let Some(wires) = &self.wires else {
-            return self.server(home, "metadata");
-        };
-        let config = text(&home.join("metadata.toml"));
-        let arguments = ["metadata", "--config", &config];
-        let there = wires.on(self.metadata.len(), &text(&self.program), &arguments);
-        Server::new(Path::new("ip"), home, &self.log, there)
+        let machine = self.machines.apart.then_some(self.metadata.len());
+        self.server(machine, home, "metadata")
     }
 
-    fn server(&self, home: &Path, role: &str) -> Server {
+    fn server(&self, machine: Option<usize>, home: &Path, role: &str) -> Server {
         let config = text(&home.join(format!("{role}.toml")));
-        let arguments = [role, "--config", &config].map(str::to_owned).to_vec();
-        Server::new(&self.program, home, &self.log, arguments)
+        let arguments = [role, "--config", &config];
+        let Some(machine) = machine else {
+            let arguments = arguments.map(str::to_owned).to_vec();
+            return Server::new(&self.program, home, &self.log, arguments);
+        };
+        let there = self.wires().on(machine, &text(&self.program), &arguments);
+        Server::new(Path::new("ip"), home, &self.log, there)
     }
 
     /// The first access key.
@@ -492,15 +515,13 @@ impl Joined {
 
     /// The processor time of all servers so far.
     pub fn processor_seconds(&self) -> Result<f64> {
-        let metadata = self.metadata.iter().map(|(_, server)| server);
-        let all = metadata.chain(&self.storage).chain([&self.gateway]);
         let seconds = |server| {
             sum_in(
                 self.command_at(server, &["metrics"])?.stdout,
                 "process_cpu_seconds_total",
             )
         };
-        all.map(seconds).sum()
+        self.servers().map(seconds).sum()
     }
 
     /// Runs a command with the profile of a storage server; it must succeed.
@@ -534,7 +555,7 @@ impl Joined {
         signal(process, if frozen { "STOP" } else { "CONT" })
     }
 
-    /// The network of the metadata servers. Each must have a machine of its own.
+    /// The network. Some servers must have a machine of their own.
     pub fn wires(&self) -> &Wires {
         self.wires.as_ref().expect("machines of their own")
     }

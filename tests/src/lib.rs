@@ -16,7 +16,7 @@
 //! joined.rs   the same, created with tokens as an operator does it
 //! clock.rs    clocks that a test can set
 //! mount.rs    file systems that a test can fill
-//! wires.rs    machines whose network a test can cut
+//! wires.rs    machines whose network a test can cut, limit and count
 //! cable.rs    the network cable of one server, which a test can cut
 //! balancer.rs a load balancer that follows the readiness of gateways
 //! raw.rs      HTTP requests as text, which no S3 client would send
@@ -46,7 +46,7 @@ pub use clock::Clock;
 pub use cluster::{Cluster, Credentials, Endpoints, Shape, signal_terminate};
 pub use content::Content;
 pub use dice::Dice;
-pub use joined::{Joined, Machines};
+pub use joined::{Joined, Layout, Machines};
 pub use keeper::Keeper;
 pub use mount::Mount;
 pub use place::program;

@@ -1,0 +1,77 @@
+//! A cluster as it is deployed: three metadata servers, storage servers at 4+2, and gateways. Benchmarks use it.
+
+use super::{Joined, Machines};
+use crate::roles::Server;
+use crate::wires::Wires;
+use anyhow::Result;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+/// The shards of a chunk at 4+2.
+const SHARDS: usize = 6;
+
+/// The servers of a cluster, and where they run.
+#[derive(Clone, Debug, Default)]
+pub struct Layout {
+    /// Number of storage servers. Each has as many disks as 4+2 needs.
+    pub storage: usize,
+    /// Number of gateways that get a machine of their own. If there are any, each storage server gets one, too: the
+    /// storage servers have the first machines, the gateways the next. The metadata servers stay on this machine.
+    pub gateways_apart: usize,
+    /// Further lines of the metadata servers' configurations.
+    pub metadata_keys: &'static [&'static str],
+    /// Further lines of the gateways' configurations.
+    pub gateway_keys: Vec<String>,
+}
+
+impl Joined {
+    /// Starts such a cluster with its first gateway.
+    pub fn start_laid_out(program: PathBuf, name: &str, layout: Layout) -> Result<Self> {
+        let machines = Machines {
+            keys: layout.metadata_keys,
+            ..Machines::default()
+        };
+        let mut cluster = Self::begin(program, name, machines)?;
+        cluster.disks = SHARDS.div_ceil(layout.storage);
+        cluster.gateway_keys = layout.gateway_keys;
+        if layout.gateways_apart > 0 {
+            let wires = cluster.wires.insert(Wires::new(name)?);
+            for _ in 0..layout.storage + layout.gateways_apart {
+                wires.add()?;
+            }
+        }
+        cluster.complete(3, layout.storage, "4+2")
+    }
+
+    /// Starts a further gateway of the layout. The first gateway has the index 0.
+    pub fn gateway_apart(&self, index: usize) -> Result<Server> {
+        let machine = self.data_machine(self.storage.len() + index);
+        self.gateway_at(
+            machine,
+            &format!("gateway-{index}"),
+            &self.token("gateway")?,
+        )
+    }
+
+    /// The metadata servers, the storage servers and the first gateway.
+    pub fn servers(&self) -> impl Iterator<Item = &Server> {
+        let metadata = self.metadata.iter().map(|(_, server)| server);
+        metadata.chain(&self.storage).chain([&self.gateway])
+    }
+
+    /// The file in which all servers log.
+    pub fn log(&self) -> &Path {
+        &self.log
+    }
+
+    /// This machine, if storage servers and gateways have machines of their own.
+    pub(super) fn data_machine(&self, machine: usize) -> Option<usize> {
+        (self.wires.is_some() && !self.machines.apart).then_some(machine)
+    }
+
+    pub(super) fn host(&self, machine: Option<usize>) -> Ipv4Addr {
+        machine.map_or(Ipv4Addr::LOCALHOST, |machine| {
+            self.wires().address_of(machine)
+        })
+    }
+}
