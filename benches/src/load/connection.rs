@@ -6,17 +6,21 @@ use anyhow::{Context, Result, bail, ensure};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use std::fmt;
 use std::io::{self, IoSlice, Read, Write};
 use std::net::TcpStream;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Several TLS records at a time need few system calls, and are still in the processor's cache when they are compared.
 const BUFFER: usize = 256 << 10;
 /// A server that sends nothing for this long is broken.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// A connection that counts its progress sends so much at a time.
+const COUNTED: usize = 64 << 10;
 
 /// The TLS settings for servers with certificates of this authority.
 pub(crate) fn trust(ca: &Path) -> Result<Arc<ClientConfig>> {
@@ -33,7 +37,29 @@ pub(crate) struct Connection {
     buffer: Box<[u8]>,
     /// Data that was read but not used yet.
     filled: Range<usize>,
+    /// Counts the bytes of objects as they pass.
+    pub(crate) progress: Option<Arc<AtomicU64>>,
 }
+
+/// A server has sent other bytes than were stored.
+#[derive(Debug)]
+pub(crate) struct WrongBytes {
+    object: Object,
+    behind: u64,
+}
+
+impl fmt::Display for WrongBytes {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "wrong bytes in {} behind {}",
+            self.object.key(),
+            self.behind
+        )
+    }
+}
+
+impl std::error::Error for WrongBytes {}
 
 /// The head of an answer.
 pub(crate) struct Head {
@@ -69,11 +95,30 @@ impl Connection {
             stream,
             buffer: vec![0; BUFFER].into(),
             filled: 0..0,
+            progress: None,
         })
     }
 
     pub(crate) fn send(&mut self, bytes: &[u8]) -> Result<()> {
         self.stream.write_all(bytes).context("sending")
+    }
+
+    /// Sends bytes of an object.
+    pub(crate) fn send_content(&mut self, bytes: &[u8]) -> Result<()> {
+        if self.progress.is_none() {
+            return self.send(bytes);
+        }
+        for piece in bytes.chunks(COUNTED) {
+            self.send(piece)?;
+            self.count(piece.len() as u64);
+        }
+        Ok(())
+    }
+
+    fn count(&self, bytes: u64) {
+        if let Some(progress) = &self.progress {
+            progress.fetch_add(bytes, Ordering::Relaxed);
+        }
     }
 
     /// Reads the head of the next answer.
@@ -112,9 +157,9 @@ impl Connection {
                 let bytes = self.take(ready);
                 ensure!(
                     object.holds(pattern, at, bytes),
-                    "wrong bytes in {} behind {at}",
-                    object.key()
+                    WrongBytes { object, behind: at }
                 );
+                self.count(ready);
                 at += ready;
             }
             if at == range.end {

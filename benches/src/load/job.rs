@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// One measurement.
 #[derive(Deserialize)]
-pub(crate) struct Job {
+pub(crate) struct Job<W = Work> {
     /// Such as `https://127.0.0.1:9443`.
     pub(crate) endpoint: String,
     /// The certificate authority for https.
@@ -14,12 +14,12 @@ pub(crate) struct Job {
     pub(crate) access_key: String,
     /// The access key's secret.
     pub(crate) secret_key: String,
-    /// The server's process, if it runs on this machine.
-    pub(crate) process: Option<u32>,
+    /// The server's processes, if they run on this machine.
+    pub(crate) processes: Vec<u32>,
     pub(crate) bucket: String,
     /// Number of connections, each with its own thread.
     pub(crate) clients: usize,
-    pub(crate) work: Work,
+    pub(crate) work: W,
 }
 
 /// The work. An object is given by its length and its number.
@@ -97,8 +97,8 @@ pub(crate) struct Seen {
     pub(crate) first: f64,
     /// The client's processor time in seconds.
     pub(crate) client_cpu: f64,
-    /// The server's processor time. `None` if it does not run on this machine.
+    /// The processor time of the server's processes. `None` if they do not run on this machine.
     pub(crate) server_cpu: Option<f64>,
-    /// The server's memory before the job, and its highest value during it.
+    /// Their memory before the job, and the sum of their highest values during it.
     pub(crate) memory: Option<[u64; 2]>,
 }

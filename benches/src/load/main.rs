@@ -1,9 +1,10 @@
-//! The load program of `cargo xtask bench s3`, which starts it once for each measurement.
+//! The load program of `cargo xtask bench s3` and `bench links`, which start it once for each measurement.
 //!
 //! ```text
 //! load certificate DIR     creates a certificate for 127.0.0.1: cert.pem, key.pem
-//! load reference DIR       a server that only speaks HTTP, with that certificate
+//! load reference DIR [IP]  a server that only speaks HTTP, with that certificate
 //! load run JOB             one measurement; job and result are JSON
+//! load steady JOB          requests without end; says what it has done for each line of input
 //! ```
 //!
 //! The same client measures all servers, so its cost is the same for each. The cost is low, because the client shares
@@ -16,6 +17,7 @@
 //! request.rs      signed request heads
 //! job.rs          jobs and results
 //! work.rs         runs and measures a job with many clients
+//! steady.rs       streams that run until they are stopped
 //! upload.rs       bodies as real clients frame them
 //! process.rs      processor time and memory
 //! reference.rs    the reference server
@@ -27,6 +29,7 @@ mod job;
 mod process;
 mod reference;
 mod request;
+mod steady;
 mod upload;
 mod work;
 
@@ -55,11 +58,13 @@ fn run() -> Result<()> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     match words[..] {
         ["certificate", folder] => reference::certificate(Path::new(folder)),
-        ["reference", folder] => reference::serve(Path::new(folder)),
+        ["reference", folder] => reference::serve(Path::new(folder), "127.0.0.1"),
+        ["reference", folder, host] => reference::serve(Path::new(folder), host),
+        ["steady", job] => steady::run(&serde_json::from_str(job).context("reading the job")?),
         ["run", job] => {
             let seen = work::run(&serde_json::from_str(job).context("reading the job")?)?;
             writeln!(stdout(), "{}", serde_json::to_string(&seen)?).context("saying what was seen")
         }
-        _ => bail!("usage: load certificate DIR | reference DIR | run JOB"),
+        _ => bail!("usage: load certificate DIR | reference DIR [IP] | run JOB | steady JOB"),
     }
 }

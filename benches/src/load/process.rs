@@ -2,9 +2,16 @@
 
 use anyhow::{Context, Result};
 use std::fs;
+use std::iter::Sum;
 
 /// Ticks per second in `/proc`: `sysconf(_SC_CLK_TCK)` on today's Linux.
 const TICKS: f64 = 100.0;
+
+/// The sum of a quantity over processes. `None` without processes.
+pub(crate) fn sum<T: Sum>(processes: &[u32], of: impl Fn(&str) -> Result<T>) -> Result<Option<T>> {
+    let each = processes.iter().map(|process| of(&process.to_string()));
+    (!processes.is_empty()).then(|| each.sum()).transpose()
+}
 
 /// Seconds of processor time so far, of all threads, in user space and in the kernel.
 pub(crate) fn cpu_seconds(process: &str) -> Result<f64> {

@@ -40,7 +40,7 @@ pub(crate) fn certificate(folder: &Path) -> Result<()> {
 }
 
 /// Serves until it is killed.
-pub(crate) fn serve(folder: &Path) -> Result<()> {
+pub(crate) fn serve(folder: &Path, host: &str) -> Result<()> {
     let chain =
         CertificateDer::pem_file_iter(folder.join("cert.pem"))?.collect::<Result<_, _>>()?;
     let key = PrivateKeyDer::from_pem_file(folder.join("key.pem"))?;
@@ -52,12 +52,12 @@ pub(crate) fn serve(folder: &Path) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
-    runtime.block_on(listen(tls, bytes))
+    runtime.block_on(listen(host, tls, bytes))
 }
 
-async fn listen(tls: TlsAcceptor, bytes: Bytes) -> Result<()> {
-    let plain = TcpListener::bind("127.0.0.1:0").await?;
-    let over_tls = TcpListener::bind("127.0.0.1:0").await?;
+async fn listen(host: &str, tls: TlsAcceptor, bytes: Bytes) -> Result<()> {
+    let plain = TcpListener::bind((host, 0)).await?;
+    let over_tls = TcpListener::bind((host, 0)).await?;
     let (http, https) = (plain.local_addr()?, over_tls.local_addr()?);
     writeln!(stdout(), "s3 http://{http}\ns3-tls https://{https}\nready")?;
     let also = bytes.clone();

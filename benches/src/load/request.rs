@@ -19,7 +19,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    pub(crate) fn of(job: &Job) -> Result<Self> {
+    pub(crate) fn of<W>(job: &Job<W>) -> Result<Self> {
         let (tls, host) = match job.endpoint.split_once("://") {
             Some(("http", host)) => (false, host),
             Some(("https", host)) => (true, host),

@@ -113,7 +113,7 @@ impl Upload {
         range: Range<u64>,
     ) -> Result<()> {
         for piece in self.object.pieces(range) {
-            connection.send(&pattern[piece])?;
+            connection.send_content(&pattern[piece])?;
         }
         Ok(())
     }

@@ -19,15 +19,15 @@ const STRIDE: u64 = 7919;
 const LULL: Duration = Duration::from_millis(25);
 
 /// Milliseconds of one request.
-struct Took {
+pub(crate) struct Took {
     bytes: u64,
     first: Option<f64>,
     all: f64,
 }
 
 /// The server and the settings of a job.
-struct Bench<'a> {
-    job: &'a Job,
+pub(crate) struct Bench<'a, W = Work> {
+    job: &'a Job<W>,
     endpoint: Endpoint,
     tls: Option<Arc<ClientConfig>>,
     pattern: Vec<u8>,
@@ -35,12 +35,7 @@ struct Bench<'a> {
 
 /// Runs a job.
 pub(crate) fn run(job: &Job) -> Result<Seen> {
-    let bench = Bench {
-        job,
-        endpoint: Endpoint::of(job)?,
-        tls: job.ca.as_deref().map(connection::trust).transpose()?,
-        pattern: pattern(),
-    };
+    let bench = Bench::new(job)?;
     match job.work {
         Work::Bucket => bench.measure(1, |connection, _| {
             bench.plain(connection, "PUT", &format!("/{}", job.bucket), 200)
@@ -85,11 +80,7 @@ pub(crate) fn run(job: &Job) -> Result<Seen> {
             framing,
         } => {
             let uploads: Vec<Upload> = (from..from + objects)
-                .map(|seed| {
-                    let object = Object { seed, length };
-                    let target = (bench.path(object), String::new());
-                    Upload::new(&bench.pattern, target, object, 0..length, framing)
-                })
+                .map(|seed| bench.upload(Object { seed, length }, framing))
                 .collect();
             bench.measure(objects, |connection, index| {
                 let index = usize::try_from(index)?;
@@ -123,12 +114,26 @@ fn pick(length: u64, from: u64, objects: u64, index: u64) -> Object {
     Object { seed, length }
 }
 
-impl Bench<'_> {
+impl<'a, W: Sync> Bench<'a, W> {
+    pub(crate) fn new(job: &'a Job<W>) -> Result<Self> {
+        Ok(Self {
+            job,
+            endpoint: Endpoint::of(job)?,
+            tls: job.ca.as_deref().map(connection::trust).transpose()?,
+            pattern: pattern(),
+        })
+    }
+
+    pub(crate) fn upload(&self, object: Object, framing: Framing) -> Upload {
+        let target = (self.path(object), String::new());
+        Upload::new(&self.pattern, target, object, 0..object.length, framing)
+    }
+
     fn path(&self, object: Object) -> String {
         format!("/{}/{}", self.job.bucket, object.key())
     }
 
-    fn connect(&self) -> Result<Connection> {
+    pub(crate) fn connect(&self) -> Result<Connection> {
         Connection::open(&self.endpoint, self.tls.as_ref())
     }
 
@@ -138,7 +143,7 @@ impl Bench<'_> {
         requests: u64,
         each: impl Fn(&mut Connection, u64) -> Result<Took> + Sync,
     ) -> Result<Seen> {
-        let watch = Watch::new(self.job.process)?;
+        let watch = Watch::new(&self.job.processes)?;
         let begin = Barrier::new(self.job.clients + 1);
         let next = AtomicU64::new(0);
         let client = || -> Result<Vec<Took>> {
@@ -173,7 +178,7 @@ impl Bench<'_> {
         started.context("the clock was not started")??.stop(&took)
     }
 
-    fn get(
+    pub(crate) fn get(
         &self,
         connection: &mut Connection,
         object: Object,
@@ -237,7 +242,11 @@ impl Bench<'_> {
         Ok(took)
     }
 
-    fn put(&self, connection: &mut Connection, upload: &Upload) -> Result<(Took, Option<String>)> {
+    pub(crate) fn put(
+        &self,
+        connection: &mut Connection,
+        upload: &Upload,
+    ) -> Result<(Took, Option<String>)> {
         let begun = Instant::now();
         let head = upload.send(connection, &self.endpoint, &self.pattern)?;
         let took = Took::since(begun, upload.length(), None);
@@ -285,7 +294,7 @@ impl Bench<'_> {
                 Upload::new(&self.pattern, target, object, range, framing)
             })
             .collect();
-        let watch = Watch::new(self.job.process)?.start()?;
+        let watch = Watch::new(&self.job.processes)?.start()?;
         let begun = ask("uploads=", "")?;
         let id = element(&begun, "UploadId").context("no upload id")?;
         let id = strongroom_wire::encode(id, "");
@@ -318,7 +327,9 @@ impl Bench<'_> {
 
     fn renew(&self, connection: &mut Connection, closed: bool) -> Result<()> {
         if closed {
+            let progress = connection.progress.take();
             *connection = self.connect()?;
+            connection.progress = progress;
         }
         Ok(())
     }
@@ -341,7 +352,7 @@ impl Took {
 
 /// Measures time, processor time and memory.
 struct Watch {
-    server: Option<String>,
+    servers: Vec<u32>,
     memory: Option<u64>,
 }
 
@@ -353,20 +364,20 @@ struct Started {
 }
 
 impl Watch {
-    fn new(server: Option<u32>) -> Result<Self> {
-        let server = server.map(|process| process.to_string());
-        let memory = |process: &String| {
+    fn new(servers: &[u32]) -> Result<Self> {
+        let memory = |process: &str| {
             process::forget_peak(process)?;
             process::resident(process, "VmRSS")
         };
-        let memory = server.as_ref().map(memory).transpose()?;
-        Ok(Self { server, memory })
+        Ok(Self {
+            servers: servers.to_vec(),
+            memory: process::sum(servers, memory)?,
+        })
     }
 
     fn start(self) -> Result<Started> {
-        let server = self.server.as_deref().map(process::cpu_seconds);
         Ok(Started {
-            server: server.transpose()?,
+            server: process::sum(&self.servers, process::cpu_seconds)?,
             client: process::cpu_seconds("self")?,
             watch: self,
             clock: Instant::now(),
@@ -378,10 +389,10 @@ impl Started {
     fn stop(self, took: &[Took]) -> Result<Seen> {
         let seconds = self.clock.elapsed().as_secs_f64();
         let client = process::cpu_seconds("self")?;
-        let server = self.watch.server.as_deref();
-        let cpu = server.map(process::cpu_seconds).transpose()?;
-        let peak = server.map(|process| process::resident(process, "VmHWM"));
-        let memory = self.watch.memory.zip(peak.transpose()?);
+        let servers = &self.watch.servers;
+        let cpu = process::sum(servers, process::cpu_seconds)?;
+        let peak = process::sum(servers, |process| process::resident(process, "VmHWM"))?;
+        let memory = self.watch.memory.zip(peak);
         let mut all: Vec<f64> = took.iter().map(|took| took.all).collect();
         let mut first: Vec<f64> = took.iter().filter_map(|took| took.first).collect();
         Ok(Seen {
@@ -399,7 +410,7 @@ impl Started {
 }
 
 /// The smallest value that this percentage of values does not exceed. 0 without values.
-fn percentile(values: &mut [f64], percent: usize) -> f64 {
+pub(crate) fn percentile(values: &mut [f64], percent: usize) -> f64 {
     values.sort_by(f64::total_cmp);
     let rank = (values.len() * percent).div_ceil(100);
     values.get(rank.saturating_sub(1)).copied().unwrap_or(0.0)

@@ -15,9 +15,17 @@ const GAP: f64 = 12.0;
 const TOP: f64 = 52.0;
 /// Room for the number after the longest bar.
 const BEHIND: f64 = 60.0;
-const COLOURS: [&str; 5] = ["#1f5fa8", "#b9bec5", "#5a9e56", "#c98a2b", "#8b5ea8"];
+const COLOURS: [&str; 7] = [
+    "#1f5fa8", "#b9bec5", "#5a9e56", "#c98a2b", "#8b5ea8", "#6fb1d8", "#a8605e",
+];
 
-/// Draws a chart that is readable on light and dark pages.
+/// The bars of one case, each with the index of its series.
+pub(super) struct Group {
+    pub(super) title: String,
+    pub(super) bars: Vec<(usize, Figure)>,
+}
+
+/// The chart of a run of `bench s3`.
 pub(crate) fn of(run: &Run) -> Result<String> {
     let servers = table::servers(run);
     let drawn = |case: &Case| {
@@ -31,26 +39,35 @@ pub(crate) fn of(run: &Run) -> Result<String> {
         ];
         kinds.contains(&case.row.kind) && case.cache != "warm" && run.cases.contains_key(&case.id())
     };
-    let cases: Vec<Case> = Case::all().filter(drawn).collect();
-    let bars = |case: &Case| -> Vec<(usize, Figure)> {
+    let group = |case: Case| {
+        let title = format!("{}, {} {}", case.row.title, case.scheme, case.cache);
         let found = servers.iter().enumerate();
-        found
-            .filter_map(|(index, server)| Some((index, run.speed(&case.id(), server)?)))
-            .collect()
+        let bars =
+            found.filter_map(|(index, server)| Some((index, run.speed(&case.id(), server)?)));
+        Group {
+            title: title.trim().into(),
+            bars: bars.collect(),
+        }
     };
-    let most = cases.iter().flat_map(bars).map(|(_, figure)| figure.most);
+    let groups: Vec<Group> = Case::all().filter(drawn).map(group).collect();
+    draw("GB/s, more is better", &servers, &groups)
+}
+
+/// Draws a chart that is readable on light and dark pages.
+pub(super) fn draw(caption: &str, series: &[&str], groups: &[Group]) -> Result<String> {
+    let most = groups
+        .iter()
+        .flat_map(|group| &group.bars)
+        .map(|(_, figure)| figure.most);
     let scale = (WIDTH - LABEL - BEHIND) / most.fold(0.1, f64::max);
     let mut body = String::new();
     let mut y = TOP;
-    for case in &cases {
-        let bars = bars(case);
+    for Group { title, bars } in groups {
         let middle = y + BAR * bars.len() as f64 / 2.0 + 4.0;
-        let title = format!("{}, {} {}", case.row.title, case.scheme, case.cache);
         let at = LABEL - 10.0;
         writeln!(
             body,
-            r#"<text x="{at}" y="{middle:.1}" text-anchor="end">{}</text>"#,
-            title.trim()
+            r#"<text x="{at}" y="{middle:.1}" text-anchor="end">{title}</text>"#
         )?;
         for (index, figure) in bars {
             let end = LABEL + figure.median * scale;
@@ -70,12 +87,12 @@ pub(crate) fn of(run: &Run) -> Result<String> {
         y += GAP;
     }
     let mut head = String::new();
-    for (index, server) in servers.iter().enumerate() {
-        let x = LABEL + 120.0 * index as f64;
+    for (index, name) in series.iter().enumerate() {
+        let x = LABEL + (WIDTH - LABEL) * index as f64 / series.len() as f64;
         let colour = COLOURS[index % COLOURS.len()];
         writeln!(
             head,
-            r#"<rect x="{x}" y="18" width="11" height="11" fill="{colour}"/><text x="{}" y="28">{server}</text>"#,
+            r#"<rect x="{x}" y="18" width="11" height="11" fill="{colour}"/><text x="{}" y="28">{name}</text>"#,
             x + 16.0
         )?;
     }
@@ -83,7 +100,7 @@ pub(crate) fn of(run: &Run) -> Result<String> {
         r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {y:.0}" font-family="sans-serif" font-size="12">
 <style>text {{ fill: #444 }} .figure {{ font-size: 10px }} line {{ stroke: #d0342c }}
 @media (prefers-color-scheme: dark) {{ text {{ fill: #ccc }} }}</style>
-<text x="10" y="28">GB/s, more is better</text>
+<text x="10" y="28">{caption}</text>
 {head}{body}</svg>
 "##
     ))

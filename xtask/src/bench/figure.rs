@@ -18,7 +18,7 @@ pub(crate) enum Change {
 }
 
 /// Smaller differences do not matter, however steady the machine is.
-const NOTICED: f64 = 0.02;
+pub(super) const NOTICED: f64 = 0.02;
 
 impl Figure {
     /// `None` without measurements.

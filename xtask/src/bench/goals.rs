@@ -163,9 +163,9 @@ pub(crate) fn all(run: &Run) -> Vec<Goal> {
 }
 
 /// A Markdown table, which is also readable in a terminal.
-pub(crate) fn table(run: &Run) -> String {
+pub(crate) fn table(goals: &[Goal]) -> String {
     let mut out = String::from("| goal | wanted | measured | |\n|---|---|---|---|\n");
-    for goal in all(run) {
+    for goal in goals {
         let (sign, bound) = match goal.bound {
             Bound::AtLeast(bound) => ("≥", bound),
             Bound::AtMost(bound) => ("≤", bound),

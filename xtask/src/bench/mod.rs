@@ -7,6 +7,8 @@
 //! minio.rs      installs and starts MinIO      garage.rs    the same with Garage
 //! disk.rs       the disk alone, with fio
 //! s3.rs         measures all cases on all servers in turns
+//! links/        a cluster on slow links, beside plain TCP; fair shares
+//! programs.rs   the programs that are measured, built or given
 //! sample.rs     one measurement by `benches/src/load`
 //! run.rs        all samples and the machine, kept as JSON
 //! figure.rs     medians, spreads, and what is beyond noise
@@ -31,7 +33,9 @@ mod epochs;
 mod figure;
 mod garage;
 mod goals;
+mod links;
 mod minio;
+mod programs;
 mod ratios;
 mod rows;
 mod run;
@@ -80,6 +84,8 @@ pub(crate) enum Bench {
     Repair,
     /// Measure GET and PUT on Strongroom, the reference, the disk, SeaweedFS, MinIO and Garage in turns
     S3(s3::Options),
+    /// Measure how much of slow links a cluster uses, beside plain TCP, and how users share it; needs root
+    Links(links::Options),
     /// Read data sets of several sizes again and again, and show what the read cache serves
     Epochs,
     /// Measure what labels, TLS and the audit cost a request, and how long a million audit records take to read
@@ -121,6 +127,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
             short(&Workspace::read()?, options.keep)
         }
         Bench::S3(options) => s3::run(&Workspace::read()?, &options),
+        Bench::Links(options) => links::run(&options),
         Bench::Epochs => epochs::run(&Workspace::read()?),
         Bench::Audit(options) => audit::run(&Workspace::read()?, &options),
         Bench::Beside { program } => beside::run(&Workspace::read()?, &program),

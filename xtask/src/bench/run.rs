@@ -20,6 +20,9 @@ pub(crate) struct Run {
     pub(crate) machine: Machine,
     /// Bytes of a large object.
     pub(crate) large: u64,
+    /// Mbit/s of a storage server's link, in a run of `bench links`.
+    #[serde(default)]
+    pub(crate) link_mbit: Option<u64>,
     /// Samples by case and server.
     pub(crate) cases: BTreeMap<String, BTreeMap<String, Vec<Sample>>>,
 }
@@ -40,6 +43,7 @@ impl Run {
             commit: output_of("git", &["describe", "--always", "--dirty"]),
             machine: Machine::this(folder),
             large,
+            link_mbit: None,
             cases: BTreeMap::new(),
         }
     }
@@ -52,9 +56,13 @@ impl Run {
     /// Adds the cases of an earlier run that are missing in this one.
     pub(crate) fn add(&mut self, earlier: Self) -> Result<()> {
         ensure!(
-            (&earlier.profile, earlier.large, &earlier.machine)
-                == (&self.profile, self.large, &self.machine),
-            "the earlier run is of another machine, profile or size"
+            (
+                &earlier.profile,
+                earlier.large,
+                earlier.link_mbit,
+                &earlier.machine
+            ) == (&self.profile, self.large, self.link_mbit, &self.machine),
+            "the earlier run is of another machine, profile, size or rate"
         );
         for (case, servers) in earlier.cases {
             self.cases.entry(case).or_insert(servers);
@@ -71,6 +79,11 @@ impl Run {
     pub(crate) fn write(&self, path: &Path) -> Result<()> {
         let text = serde_json::to_string_pretty(self)?;
         fs::write(path, text).with_context(|| format!("writing {}", path.display()))
+    }
+
+    pub(crate) fn note(&mut self, case: &str, server: &str, sample: Sample) {
+        let servers = self.cases.entry(case.into()).or_default();
+        servers.entry(server.into()).or_default().push(sample);
     }
 
     pub(crate) fn samples(&self, case: &str, server: &str) -> &[Sample] {

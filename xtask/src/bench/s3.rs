@@ -94,7 +94,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     }
     eprintln!();
     eprintln!("{}", table::of(&bench.run)?);
-    eprintln!("{}", goals::table(&bench.run));
+    eprintln!("{}", goals::table(&goals::all(&bench.run)));
     eprintln!("all samples are in {}", out.display());
     Ok(())
 }
@@ -304,8 +304,7 @@ impl Bench {
 
     fn note(&mut self, case: &str, server: &str, sample: Sample) {
         print_sample(server, &sample);
-        let servers = self.run.cases.entry(case.into()).or_default();
-        servers.entry(server.into()).or_default().push(sample);
+        self.run.note(case, server, sample);
     }
 }
 
@@ -316,7 +315,7 @@ fn lookups(cluster: &Cluster) -> Result<[f64; 2]> {
 }
 
 /// Whether a case's name begins with these whole words: `get-large.http` does not match `get-large.https`.
-fn begins(id: &str, prefix: &str) -> bool {
+pub(super) fn begins(id: &str, prefix: &str) -> bool {
     let rest = id.strip_prefix(prefix);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '-']))
 }
@@ -325,7 +324,7 @@ fn begins(id: &str, prefix: &str) -> bool {
 fn concerns(case: Case, server: &Server) -> bool {
     let kind = match case.row.kind {
         Kind::Degraded => server.name == STRONGROOM,
-        Kind::Streams => server.process().is_some(),
+        Kind::Streams => !server.processes().is_empty(),
         _ => true,
     };
     kind && server.endpoint(case.scheme).is_some()

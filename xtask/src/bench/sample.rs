@@ -16,6 +16,7 @@ pub(crate) struct Sample {
     pub(crate) requests: u64,
     pub(crate) p50: f64,
     pub(crate) p99: f64,
+    #[serde(default)]
     pub(crate) first: f64,
     pub(crate) client_cpu: f64,
     pub(crate) server_cpu: Option<f64>,
@@ -23,6 +24,15 @@ pub(crate) struct Sample {
     /// Mean milliseconds of a lookup, for servers that report it.
     #[serde(default)]
     pub(crate) lookup: Option<f64>,
+    /// Bytes on the narrowest links, for `bench links`.
+    #[serde(default)]
+    pub(crate) wire: Option<u64>,
+    /// Requests that failed, for `bench links`. In other benchmarks, a failure ends the run.
+    #[serde(default)]
+    pub(crate) failed: u64,
+    /// The share of the time in which the machine's cores were busy, for `bench links`.
+    #[serde(default)]
+    pub(crate) busy: Option<f64>,
 }
 
 impl Sample {
@@ -66,19 +76,7 @@ pub(crate) fn take(
     clients: u64,
     work: &Value,
 ) -> Result<Sample> {
-    let endpoint = server
-        .endpoint(scheme)
-        .with_context(|| format!("{} does not speak {scheme}", server.name))?;
-    let job = json!({
-        "endpoint": endpoint,
-        "ca": server.ca,
-        "access_key": server.access_key,
-        "secret_key": server.secret_key,
-        "process": server.process(),
-        "bucket": "bench",
-        "clients": clients,
-        "work": work,
-    });
+    let job = server.job(scheme, clients, work)?;
     let done = Command::new(load)
         .args(["run", &job.to_string()])
         .stdin(Stdio::null())
@@ -96,6 +94,23 @@ pub(crate) fn take(
 }
 
 impl Server {
+    /// A job of the load program for this server.
+    pub(super) fn job(&self, scheme: &str, clients: u64, work: &Value) -> Result<Value> {
+        let endpoint = self.endpoint(scheme);
+        let endpoint =
+            endpoint.with_context(|| format!("{} does not speak {scheme}", self.name))?;
+        Ok(json!({
+            "endpoint": endpoint,
+            "ca": self.ca,
+            "access_key": self.access_key,
+            "secret_key": self.secret_key,
+            "processes": self.processes(),
+            "bucket": self.bucket,
+            "clients": clients,
+            "work": work,
+        }))
+    }
+
     /// Creates the bucket as soon as the server answers.
     pub(crate) fn prepare(&self, load: &Path) -> Result<()> {
         let scheme = if self.http.is_some() { "http" } else { "https" };

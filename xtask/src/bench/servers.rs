@@ -12,6 +12,7 @@ use strongroom_tests::{Cluster, Credentials, Joined, Keeper, Shape};
 
 pub(crate) const STRONGROOM: &str = "strongroom";
 pub(crate) const REFERENCE: &str = "reference";
+const BUCKET: &str = "bench";
 /// From the start of a server to its first answer.
 pub(super) const READY_WITHIN: Duration = Duration::from_secs(90);
 
@@ -23,6 +24,7 @@ pub(crate) struct Server {
     pub(crate) ca: Option<PathBuf>,
     pub(crate) access_key: String,
     pub(crate) secret_key: String,
+    pub(super) bucket: String,
     behind: Behind,
 }
 
@@ -50,6 +52,7 @@ impl Server {
             ca: Some(cluster.data().join("ca.pem")),
             access_key: credentials.access_key,
             secret_key: credentials.secret_key,
+            bucket: BUCKET.into(),
             behind: Behind::Cluster(cluster),
         };
         server.look_up();
@@ -66,30 +69,34 @@ impl Server {
             ca: Some(home.join("ca.pem")),
             access_key: key.access_key,
             secret_key: key.secret_key,
+            bucket: BUCKET.into(),
             behind: Behind::Somebody,
         })
     }
 
     /// The load program's own server.
     pub(crate) fn reference(load: &Path, certificate: &Path) -> Result<Self> {
-        let mut command = Command::new(load);
-        command.arg("reference").arg(certificate);
-        command.stdout(Stdio::piped());
-        let mut child = Guarded::start(&mut command, None)?;
-        let out = child.child.stdout.take().context("no standard output")?;
-        let mut lines = BufReader::new(out).lines().map_while(Result::ok);
-        let printed: Vec<String> = lines.by_ref().take_while(|line| line != "ready").collect();
+        Self::reference_by(
+            Command::new(load).arg("reference").arg(certificate),
+            certificate,
+        )
+    }
+
+    /// The same, started by this command.
+    pub(super) fn reference_by(command: &mut Command, certificate: &Path) -> Result<Self> {
+        let (child, printed) = Guarded::until_ready(command)?;
         let find = |name: &str| {
             let line = printed.iter().find_map(|line| line.strip_prefix(name));
             line.map(|url| url.trim().to_owned())
         };
         Ok(Self {
             name: REFERENCE.into(),
-            http: Some(find("s3 ").context("the reference did not start")?),
+            http: Some(find("s3 ").context("the reference names no address")?),
             https: find("s3-tls "),
             ca: Some(certificate.join("cert.pem")),
             access_key: "reference".into(),
             secret_key: "reference".into(),
+            bucket: BUCKET.into(),
             behind: Behind::Child(child),
         })
     }
@@ -111,6 +118,7 @@ impl Server {
             ca: https.map(|(_, ca)| ca),
             access_key: access_key.into(),
             secret_key: secret_key.into(),
+            bucket: BUCKET.into(),
             behind: Behind::Child(child),
         }
     }
@@ -134,6 +142,7 @@ impl Server {
             ca: ca.map(PathBuf::from),
             access_key: access_key.into(),
             secret_key: secret_key.into(),
+            bucket: BUCKET.into(),
             behind: Behind::Somebody,
         })
     }
@@ -145,12 +154,12 @@ impl Server {
         }
     }
 
-    /// The server's process, if this process has started it.
-    pub(crate) fn process(&self) -> Option<u32> {
+    /// The server's processes, if this process has started them.
+    pub(crate) fn processes(&self) -> Vec<u32> {
         match &self.behind {
-            Behind::Cluster(cluster) => Some(cluster.pid()),
-            Behind::Child(guarded) => Some(guarded.child.id()),
-            Behind::Somebody => None,
+            Behind::Cluster(cluster) => vec![cluster.pid()],
+            Behind::Child(guarded) => vec![guarded.child.id()],
+            Behind::Somebody => Vec::new(),
         }
     }
 
@@ -272,6 +281,20 @@ impl Guarded {
             keeper: Some(keeper),
             folder,
         })
+    }
+
+    /// Starts a program, and waits until it prints `ready`. Returns the lines before that.
+    pub(super) fn until_ready(command: &mut Command) -> Result<(Self, Vec<String>)> {
+        let mut guarded = Self::start(command.stdout(Stdio::piped()), None)?;
+        let out = guarded.child.stdout.take().context("no standard output")?;
+        let mut printed = Vec::new();
+        for line in BufReader::new(out).lines() {
+            match line? {
+                line if line == "ready" => return Ok((guarded, printed)),
+                line => printed.push(line),
+            }
+        }
+        bail!("{command:?} ended before it was ready")
     }
 }
 
