@@ -204,6 +204,8 @@ impl Wires {
 impl Drop for Wires {
     fn drop(&mut self) {
         for (index, machine) in self.machines.iter().enumerate() {
+            // The kernel removes a namespace's devices later, so their names would stay in use.
+            let _ = ip(&["link", "del", &self.wire(index)]);
             let _ = ip(&["netns", "del", machine]);
             let _ = ip(&["link", "del", &format!("{}a{index}", self.bridge)]);
         }

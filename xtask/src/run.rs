@@ -52,17 +52,26 @@ pub(crate) fn run_beside(command: &mut Command) -> Result<()> {
 
 /// The same command at the lowest priority.
 pub(crate) fn nice(command: &Command) -> Command {
-    let mut nice = Command::new("nice");
-    nice.args(["-n", "19"])
+    through("nice", &["-n", "19"], command)
+}
+
+/// The same command, started by a program such as `nice`.
+pub(crate) fn through(program: &str, options: &[&str], command: &Command) -> Command {
+    let mut outer = Command::new(program);
+    outer
+        .args(options)
         .arg(command.get_program())
         .args(command.get_args());
+    if let Some(folder) = command.get_current_dir() {
+        outer.current_dir(folder);
+    }
     for (name, value) in command.get_envs() {
         match value {
-            Some(value) => nice.env(name, value),
-            None => nice.env_remove(name),
+            Some(value) => outer.env(name, value),
+            None => outer.env_remove(name),
         };
     }
-    nice
+    outer
 }
 
 /// Does both at once.

@@ -28,6 +28,8 @@ pub(crate) struct Job<W = Work> {
 pub(crate) enum Work {
     /// Create the bucket.
     Bucket,
+    /// Make SSE-S3 the default of the bucket.
+    Encryption,
     /// GETs of whole objects, spread over `objects` of them from number `from` on.
     Get {
         length: u64,

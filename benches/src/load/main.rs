@@ -1,10 +1,10 @@
 //! The load program of `cargo xtask bench s3` and `bench links`, which start it once for each measurement.
 //!
 //! ```text
-//! load certificate DIR     creates a certificate for 127.0.0.1: cert.pem, key.pem
-//! load reference DIR [IP]  a server that only speaks HTTP, with that certificate
-//! load run JOB             one measurement; job and result are JSON
-//! load steady JOB          requests without end; says what it has done for each line of input
+//! load certificate DIR [IP]  creates a certificate for 127.0.0.1 or that address: cert.pem, key.pem
+//! load reference DIR [IP]    a server that only speaks HTTP, with that certificate
+//! load run JOB               one measurement; job and result are JSON
+//! load steady JOB            requests without end; says what it has done for each line of input
 //! ```
 //!
 //! The same client measures all servers, so its cost is the same for each. The cost is low, because the client shares
@@ -19,6 +19,7 @@
 //! work.rs         runs and measures a job with many clients
 //! steady.rs       streams that run until they are stopped
 //! upload.rs       bodies as real clients frame them
+//! watch.rs        what a job costs
 //! process.rs      processor time and memory
 //! reference.rs    the reference server
 //! ```
@@ -31,6 +32,7 @@ mod reference;
 mod request;
 mod steady;
 mod upload;
+mod watch;
 mod work;
 
 use anyhow::{Context, Result, bail};
@@ -57,7 +59,8 @@ fn run() -> Result<()> {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     match words[..] {
-        ["certificate", folder] => reference::certificate(Path::new(folder)),
+        ["certificate", folder] => reference::certificate(Path::new(folder), "127.0.0.1"),
+        ["certificate", folder, host] => reference::certificate(Path::new(folder), host),
         ["reference", folder] => reference::serve(Path::new(folder), "127.0.0.1"),
         ["reference", folder, host] => reference::serve(Path::new(folder), host),
         ["steady", job] => steady::run(&serde_json::from_str(job).context("reading the job")?),
@@ -65,6 +68,6 @@ fn run() -> Result<()> {
             let seen = work::run(&serde_json::from_str(job).context("reading the job")?)?;
             writeln!(stdout(), "{}", serde_json::to_string(&seen)?).context("saying what was seen")
         }
-        _ => bail!("usage: load certificate DIR | reference DIR [IP] | run JOB | steady JOB"),
+        _ => bail!("usage: load certificate DIR [IP] | reference DIR [IP] | run JOB | steady JOB"),
     }
 }

@@ -32,9 +32,9 @@ use tokio_rustls::TlsAcceptor;
 const HEAD: usize = 64 << 10;
 const HEAD_WITHIN: Duration = Duration::from_secs(30);
 
-/// Creates a self-signed certificate for this machine.
-pub(crate) fn certificate(folder: &Path) -> Result<()> {
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
+/// Creates a self-signed certificate for an address.
+pub(crate) fn certificate(folder: &Path, host: &str) -> Result<()> {
+    let made = rcgen::generate_simple_self_signed([host.to_owned()])?;
     fs::write(folder.join("cert.pem"), made.cert.pem()).context("writing the certificate")?;
     fs::write(folder.join("key.pem"), made.signing_key.serialize_pem()).context("writing its key")
 }

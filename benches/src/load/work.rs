@@ -3,9 +3,9 @@
 use crate::connection::{self, Connection};
 use crate::content::{Object, pattern};
 use crate::job::{Framing, Job, Seen, Work};
-use crate::process;
 use crate::request::{Endpoint, UNSIGNED};
 use crate::upload::Upload;
+use crate::watch::{Took, Watch};
 use anyhow::{Context, Result, anyhow, ensure};
 use rustls::ClientConfig;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,12 +18,9 @@ const STRIDE: u64 = 7919;
 /// Pause between two requests of which only the first byte is read.
 const LULL: Duration = Duration::from_millis(25);
 
-/// Milliseconds of one request.
-pub(crate) struct Took {
-    bytes: u64,
-    first: Option<f64>,
-    all: f64,
-}
+const SSE_S3: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+    <SSEAlgorithm>AES256</SSEAlgorithm>\
+    </ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
 
 /// The server and the settings of a job.
 pub(crate) struct Bench<'a, W = Work> {
@@ -39,6 +36,11 @@ pub(crate) fn run(job: &Job) -> Result<Seen> {
     match job.work {
         Work::Bucket => bench.measure(1, |connection, _| {
             bench.plain(connection, "PUT", &format!("/{}", job.bucket), 200)
+        }),
+        Work::Encryption => bench.measure(1, |connection, _| {
+            let (begun, path) = (Instant::now(), format!("/{}", job.bucket));
+            bench.send_document(connection, "PUT", &path, "encryption=", SSE_S3)?;
+            Ok(Took::since(begun, 0, None))
         }),
         Work::Get {
             length,
@@ -271,20 +273,31 @@ impl<'a, W: Sync> Bench<'a, W> {
         Ok(took)
     }
 
+    /// Returns the document of the answer.
+    fn send_document(
+        &self,
+        connection: &mut Connection,
+        method: &str,
+        path: &str,
+        query: &str,
+        body: &str,
+    ) -> Result<String> {
+        let length = body.len().to_string();
+        let headers = [("content-length", length.as_str())];
+        let head = self.endpoint.head(method, path, query, &headers, UNSIGNED);
+        connection.send(head.as_bytes())?;
+        connection.send(body.as_bytes())?;
+        let head = connection.head()?;
+        let document = connection.document(&head)?;
+        ensure!(head.status == 200, "{}: {document}", head.status);
+        Ok(document)
+    }
+
     /// A multipart upload, including its creation and completion.
     fn parts(&self, object: Object, part: u64, framing: Framing) -> Result<Seen> {
         let path = self.path(object);
-        let ask = |query: &str, body: &str| -> Result<String> {
-            let mut connection = self.connect()?;
-            let length = body.len().to_string();
-            let headers = [("content-length", length.as_str())];
-            let head = self.endpoint.head("POST", &path, query, &headers, UNSIGNED);
-            connection.send(head.as_bytes())?;
-            connection.send(body.as_bytes())?;
-            let head = connection.head()?;
-            let document = connection.document(&head)?;
-            ensure!(head.status == 200, "{}: {document}", head.status);
-            Ok(document)
+        let ask = |query: &str, body: &str| {
+            self.send_document(&mut self.connect()?, "POST", &path, query, body)
         };
         let count = object.length.div_ceil(part);
         let mut uploads: Vec<Upload> = (0..count)
@@ -338,94 +351,4 @@ impl<'a, W: Sync> Bench<'a, W> {
 fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(&format!("<{name}>"))?;
     rest.split_once(&format!("</{name}>")).map(|(text, _)| text)
-}
-
-impl Took {
-    fn since(begun: Instant, bytes: u64, first: Option<Instant>) -> Self {
-        Self {
-            bytes,
-            first: first.map(|first| (first - begun).as_secs_f64() * 1e3),
-            all: begun.elapsed().as_secs_f64() * 1e3,
-        }
-    }
-}
-
-/// Measures time, processor time and memory.
-struct Watch {
-    servers: Vec<u32>,
-    memory: Option<u64>,
-}
-
-struct Started {
-    watch: Watch,
-    clock: Instant,
-    client: f64,
-    server: Option<f64>,
-}
-
-impl Watch {
-    fn new(servers: &[u32]) -> Result<Self> {
-        let memory = |process: &str| {
-            process::forget_peak(process)?;
-            process::resident(process, "VmRSS")
-        };
-        Ok(Self {
-            servers: servers.to_vec(),
-            memory: process::sum(servers, memory)?,
-        })
-    }
-
-    fn start(self) -> Result<Started> {
-        Ok(Started {
-            server: process::sum(&self.servers, process::cpu_seconds)?,
-            client: process::cpu_seconds("self")?,
-            watch: self,
-            clock: Instant::now(),
-        })
-    }
-}
-
-impl Started {
-    fn stop(self, took: &[Took]) -> Result<Seen> {
-        let seconds = self.clock.elapsed().as_secs_f64();
-        let client = process::cpu_seconds("self")?;
-        let servers = &self.watch.servers;
-        let cpu = process::sum(servers, process::cpu_seconds)?;
-        let peak = process::sum(servers, |process| process::resident(process, "VmHWM"))?;
-        let memory = self.watch.memory.zip(peak);
-        let mut all: Vec<f64> = took.iter().map(|took| took.all).collect();
-        let mut first: Vec<f64> = took.iter().filter_map(|took| took.first).collect();
-        Ok(Seen {
-            seconds,
-            bytes: took.iter().map(|took| took.bytes).sum(),
-            requests: took.len() as u64,
-            p50: percentile(&mut all, 50),
-            p99: percentile(&mut all, 99),
-            first: percentile(&mut first, 50),
-            client_cpu: client - self.client,
-            server_cpu: cpu.zip(self.server).map(|(after, before)| after - before),
-            memory: memory.map(|(before, peak)| [before, peak]),
-        })
-    }
-}
-
-/// The smallest value that this percentage of values does not exceed. 0 without values.
-pub(crate) fn percentile(values: &mut [f64], percent: usize) -> f64 {
-    values.sort_by(f64::total_cmp);
-    let rank = (values.len() * percent).div_ceil(100);
-    values.get(rank.saturating_sub(1)).copied().unwrap_or(0.0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn percentiles_are_of_the_nearest_rank() {
-        let mut values: Vec<f64> = (1..=200).rev().map(f64::from).collect();
-        assert_eq!(percentile(&mut values, 50), 100.0);
-        assert_eq!(percentile(&mut values, 99), 198.0);
-        assert_eq!(percentile(&mut [7.0], 99), 7.0);
-        assert_eq!(percentile(&mut [], 50), 0.0);
-    }
 }

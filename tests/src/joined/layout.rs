@@ -2,6 +2,7 @@
 
 use super::{Joined, Machines};
 use crate::roles::Server;
+use crate::status::sum_in;
 use crate::wires::Wires;
 use anyhow::Result;
 use std::net::Ipv4Addr;
@@ -57,6 +58,24 @@ impl Joined {
     pub fn servers(&self) -> impl Iterator<Item = &Server> {
         let metadata = self.metadata.iter().map(|(_, server)| server);
         metadata.chain(&self.storage).chain([&self.gateway])
+    }
+
+    /// Restarts these servers on their data. The gateway gets new addresses.
+    pub fn restart_all(&mut self) -> Result<()> {
+        self.gateway.stop()?;
+        self.storage.iter_mut().try_for_each(Server::stop)?;
+        for (_, server) in &mut self.metadata {
+            server.stop()?;
+            server.start()?;
+        }
+        self.storage.iter_mut().try_for_each(Server::start)?;
+        self.gateway.start()?;
+        self.find_gateway()
+    }
+
+    /// A metric of the first gateway: the sum over its labels.
+    pub fn gateway_metric(&self, name: &str) -> Result<f64> {
+        sum_in(self.command(&["metrics"])?.stdout, name)
     }
 
     /// The file in which all servers log.

@@ -4,7 +4,7 @@
 use super::sample::{self, Sample};
 use super::servers::Server;
 use crate::workspace::Workspace;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -80,10 +80,9 @@ impl Bench {
 
     /// How many reads the cache has served, and how many it has not.
     fn hits(&self) -> Result<[f64; 2]> {
-        let cluster = self.server.cluster().context("a cluster")?;
         let count = |outcome: &str| {
             let name = format!("strongroom_gateway_read_cache_total{{outcome=\"{outcome}\"}}");
-            cluster.metric(&name)
+            self.server.metric(&name)
         };
         Ok([count("hit")?, count("miss")?])
     }

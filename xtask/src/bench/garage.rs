@@ -1,6 +1,7 @@
 //! Garage from conda-forge, as its quick start sets up a single server: one copy, in one folder.
 
-use super::servers::{Guarded, Server, ports};
+use super::guarded::{Guarded, ports};
+use super::servers::Server;
 use crate::workspace::Workspace;
 use crate::{conda, run};
 use anyhow::{Context, Result, ensure};

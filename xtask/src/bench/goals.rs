@@ -41,7 +41,7 @@ pub(crate) fn all(run: &Run) -> Vec<Goal> {
     let reference = |case: &str| speed(case, REFERENCE);
     let fastest_peer = |case: &str| run.fastest_peer(case).map(|(_, speed)| speed);
     let ratio = |of: Option<f64>, to: Option<f64>| Some(of? / to?);
-    let mut goals = Vec::new();
+    let mut goals = super::headlines::goals(run);
     let mut goal = |what: &str, bound: Bound, value: Option<f64>| {
         goals.push(Goal {
             what: what.into(),

@@ -3,16 +3,18 @@
 //! ```text
 //! rows.rs       the cases that are measured
 //! servers.rs    the servers: Strongroom, the reference, any other endpoint
+//! guarded.rs    child processes            lost.rs      missing disks
 //! seaweedfs.rs  installs and starts SeaweedFS
 //! minio.rs      installs and starts MinIO      garage.rs    the same with Garage
 //! disk.rs       the disk alone, with fio
-//! s3.rs         measures all cases on all servers in turns
+//! s3.rs         which cases run on which servers
+//! turns.rs      measures a case on all servers in turns
 //! links/        a cluster on slow links, beside plain TCP; fair shares
 //! programs.rs   the programs that are measured, built or given
 //! sample.rs     one measurement by `benches/src/load`
 //! run.rs        all samples and the machine, kept as JSON
 //! figure.rs     medians, spreads, and what is beyond noise
-//! goals.rs      the performance goals
+//! goals.rs      the performance goals     headlines.rs seven rows beside MinIO
 //! table.rs      a run as a table          chart.rs     a run as a chart
 //! compare.rs    two runs                  ratios.rs    a short run and the kept ratios
 //! document.rs   docs/reference/performance.md
@@ -33,7 +35,10 @@ mod epochs;
 mod figure;
 mod garage;
 mod goals;
+mod guarded;
+mod headlines;
 mod links;
+mod lost;
 mod minio;
 mod programs;
 mod ratios;
@@ -45,6 +50,7 @@ mod seaweedfs;
 mod servers;
 mod table;
 mod training;
+mod turns;
 pub(crate) mod workload;
 
 use crate::run as command;
@@ -82,7 +88,7 @@ pub(crate) enum Bench {
     },
     /// Replace a lost disk with 4 GiB of objects in the cluster, and measure the repair and the reads beside it
     Repair,
-    /// Measure GET and PUT on Strongroom, the reference, the disk, SeaweedFS, MinIO and Garage in turns
+    /// Measure GET and PUT on Strongroom as processes and in one, the reference, the disk, SeaweedFS, MinIO and Garage in turns
     S3(s3::Options),
     /// Measure how much of slow links a cluster uses, beside plain TCP, and how users share it; needs root
     Links(links::Options),
@@ -104,10 +110,11 @@ pub(crate) enum Bench {
         /// The later run
         new: PathBuf,
     },
-    /// Write the results of a run into docs/reference/performance.md, with a chart
+    /// Write the results of runs into docs/reference/performance.md, with charts
     Report {
-        /// The run, such as target/bench/s3.json
-        run: PathBuf,
+        /// The runs, such as target/bench/s3.json and target/bench/links.json
+        #[arg(value_name = "RUN", required = true)]
+        runs: Vec<PathBuf>,
     },
 }
 
@@ -133,7 +140,11 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Beside { program } => beside::run(&Workspace::read()?, &program),
         Bench::Training(options) => training::run(&Workspace::read()?, options),
         Bench::Compare { old, new } => compare::print(&old, &new),
-        Bench::Report { run } => document::write(Workspace::read()?.root(), &run),
+        Bench::Report { runs } => {
+            let workspace = Workspace::read()?;
+            runs.iter()
+                .try_for_each(|run| document::write(workspace.root(), run))
+        }
     }
 }
 

@@ -69,6 +69,9 @@ pub(crate) struct Row {
     caches: &'static [&'static str],
 }
 
+/// In place of a scheme: https, with Strongroom's audit and MinIO's encryption on.
+pub(crate) const SECURE: &str = "secure";
+
 const BOTH: &[&str] = &["http", "https"];
 const HTTP: &[&str] = &["http"];
 const CACHES: &[&str] = &["cold", "warm"];
@@ -97,6 +100,17 @@ pub(crate) const ROWS: [Row; 19] = [
     row("first-large", "first byte of 1 GiB", Kind::FirstLarge, 1, false, HTTP, COLD),
     row("first-small", "first byte of 100 KB", Kind::FirstSmall, 1, false, HTTP, COLD),
     row("streams", "GET of 1 GiB × 4, after a start without a read cache", Kind::Streams, STREAMS, false, HTTP, WARM),
+];
+
+/// The rows that stand for a deployed cluster, each with the least speed that is wanted, as a multiple of MinIO's.
+pub(crate) const HEADLINES: [(&str, f64); 7] = [
+    ("get-large", 2.5),
+    ("get-large-ranges", 1.8),
+    ("get-small", 5.0),
+    ("put-large-boto", 1.2),
+    ("put-large", 1.0),
+    ("put-small", 4.0),
+    ("put-tiny", 6.0),
 ];
 
 /// The cases of a short run: one of each kind that a change is likely to slow down.
@@ -145,8 +159,29 @@ impl Case {
                 let with = move |cache: &&'static str| (*scheme, *cache);
                 row.caches.iter().map(with)
             });
+            let is_headline = HEADLINES.iter().any(|(name, _)| *name == row.name);
+            let cases = cases.chain(is_headline.then_some((SECURE, row.caches[0])));
             cases.map(move |(scheme, cache)| Self { row, scheme, cache })
         })
+    }
+
+    /// The cases of [`HEADLINES`] with a scheme, and what is wanted of them. Those that read are cold.
+    pub(crate) fn headlines(scheme: &'static str) -> impl Iterator<Item = (Self, f64)> {
+        HEADLINES.into_iter().filter_map(move |(name, wanted)| {
+            let fits = |case: &Self| {
+                case.row.name == name && case.scheme == scheme && case.cache != "warm"
+            };
+            Some((Self::all().find(fits)?, wanted))
+        })
+    }
+
+    pub(crate) fn is_headline(&self) -> bool {
+        self.scheme != "https"
+            && Self::headlines(self.scheme).any(|(case, _)| case.id() == self.id())
+    }
+
+    pub(crate) fn is_secure(&self) -> bool {
+        self.scheme == SECURE
     }
 
     /// Such as `get-large.http.cold`.
@@ -273,7 +308,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    /// Every case has a unique name, and all cases of a short run exist.
+    /// Every case has a unique name, and all headlines and all cases of a short run exist.
     #[test]
     fn case_names_are_unique() {
         let ids: Vec<String> = Case::all().map(|case| case.id()).collect();
@@ -282,5 +317,7 @@ mod tests {
         for id in IN_SHORT {
             assert!(ids.iter().any(|known| known == id), "{id}");
         }
+        let headlines = Case::all().filter(Case::is_headline);
+        assert_eq!(headlines.count(), 2 * HEADLINES.len());
     }
 }

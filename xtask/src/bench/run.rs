@@ -3,7 +3,7 @@
 use super::disk::DISK;
 use super::figure::Figure;
 use super::sample::Sample;
-use super::servers::{REFERENCE, STRONGROOM, memory_mib};
+use super::servers::{EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, memory_mib};
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -117,7 +117,8 @@ impl Run {
     /// The fastest other store in a case, and its speed.
     pub(crate) fn fastest_peer(&self, case: &str) -> Option<(&str, f64)> {
         let peers = self.cases.get(case)?.keys().map(String::as_str);
-        let peers = peers.filter(|name| ![STRONGROOM, REFERENCE, DISK].contains(name));
+        let peers = peers
+            .filter(|name| ![STRONGROOM, ONE_PROCESS, EARLIER, REFERENCE, DISK].contains(name));
         let speeds = peers.filter_map(|name| Some((name, self.speed(case, name)?.median)));
         speeds.max_by(|(_, one), (_, other)| one.total_cmp(other))
     }

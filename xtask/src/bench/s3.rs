@@ -1,27 +1,24 @@
-//! Measures all cases on all servers in turns.
-//!
-//! In each repetition every server gets one turn, and each time another one begins, so a disturbance of the machine
-//! affects all alike. Dirty pages are written out before each measurement, so no server pays for the writes of another.
-//! The first upload of each case is read back, and every GET compares every byte.
+//! `cargo xtask bench s3`: which cases run, and on which servers.
 
-use super::disk::{self, DISK, DiskCase};
-use super::rows::{self, Case, FULL, IN_SHORT, Kind, SHORT, Sizes};
+use super::disk::{self, DISK};
+use super::programs::{Given, Programs};
+use super::rows::{Case, FULL, IN_SHORT, Kind, SECURE, SHORT};
 use super::run::Run;
-use super::sample::{self, Sample};
-use super::servers::{Lost, REFERENCE, STRONGROOM, Server, default_cache_mib};
-use super::{garage, goals, minio, seaweedfs, table};
+use super::servers::{
+    Audit, EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, Server, default_cache_mib,
+};
+use super::turns::Bench;
+use super::{garage, goals, headlines, minio, seaweedfs, table};
 use crate::release;
-use crate::run as command;
 use crate::workspace::Workspace;
-use anyhow::{Context, Result, ensure};
-use std::fs;
+use anyhow::{Result, ensure};
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use strongroom_tests::Cluster;
+use std::time::Duration;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Only cases whose names begin like this, such as `get-large,put-small.http,disk`
+    /// Only cases whose names begin like this, such as `get-large,put-small.http,disk`. `headlines` stands for
+    /// the seven rows beside MinIO over http, `secure` for the same with https and the audit
     #[arg(long, value_delimiter = ',', value_name = "CASE")]
     rows: Vec<String>,
     /// Number of repetitions
@@ -30,11 +27,22 @@ pub(crate) struct Options {
     /// Also measure another S3 server
     #[arg(long, value_name = "NAME=ENDPOINT,KEY,SECRET[,CA]")]
     peer: Vec<String>,
-    /// Leave out a server: `seaweedfs`, `minio` or `garage`
-    #[arg(long, value_name = "NAME")]
+    /// Leave out a server: `strongroom`, `one-process`, `reference`, `disk`, `seaweedfs`, `minio` or `garage`
+    #[arg(long, value_delimiter = ',', value_name = "NAME")]
     without: Vec<String>,
+    /// Only these servers
+    #[arg(long, value_delimiter = ',', value_name = "NAME")]
+    only: Vec<String>,
+    #[command(flatten)]
+    programs: Given,
+    /// Also measure this `strongroom` in one process, to compare processor time
+    #[arg(long, value_name = "FILE")]
+    earlier: Option<PathBuf>,
+    /// After each case, keep the first server under its load for so long, for a profiler
+    #[arg(long, value_name = "SECONDS")]
+    hold: Option<u64>,
     /// Measure the program of `cargo xtask release`, not a plain release build
-    #[arg(long, conflicts_with = "short")]
+    #[arg(long, conflicts_with_all = ["short", "program"])]
     guided: bool,
     /// Keep the cases of the last run that are not measured now
     #[arg(long)]
@@ -43,7 +51,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Measure for two minutes with the dev profile and small objects, and compare with the kept ratios
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["program", "load", "only", "earlier", "hold"])]
     pub(crate) short: bool,
     /// Replace the kept ratios by those of this short run
     #[arg(long, requires = "short")]
@@ -52,15 +60,17 @@ pub(crate) struct Options {
 
 /// Runs the whole comparison.
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
-    super::build_servers()?;
-    let is_chosen =
-        |id: &str| options.rows.is_empty() || options.rows.iter().any(|prefix| begins(id, prefix));
-    let cases: Vec<Case> = Case::all().filter(|case| is_chosen(&case.id())).collect();
-    let mut bench = Bench::begin(workspace, "release", FULL, options.repetitions)?;
+    options.check()?;
+    let mut programs = options.programs.build()?;
     if options.guided {
-        bench.strongroom = release::build(workspace)?;
-        bench.run.profile = "guided release".into();
+        programs.strongroom = release::build(workspace)?;
+        programs.profile = "guided release";
     }
+    let is_chosen =
+        |id: &str| options.rows.is_empty() || options.rows.iter().any(|row| names(row, id));
+    let cases: Vec<Case> = Case::all().filter(|case| is_chosen(&case.id())).collect();
+    let mut bench = Bench::begin(workspace, &programs, FULL, options.repetitions)?;
+    bench.with_disk = options.wants(DISK) && disk::is_there();
     let out = options.out.clone();
     let out = out.unwrap_or_else(|| bench.folder.join("s3.json"));
     if options.add && out.exists() {
@@ -68,43 +78,48 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         let again = |id: &String| is_chosen(id);
         bench.run.add(earlier.without(again))?;
     }
-    if disk::CASES.iter().any(|(id, ..)| is_chosen(id)) && disk::is_there() {
+    if disk::CASES.iter().any(|(id, ..)| is_chosen(id)) && bench.with_disk {
         bench.disk(is_chosen)?;
         bench.run.write(&out)?;
     }
-    // Stores keep deleted data for a while. So each case that uploads gets empty ones, or they would fill the disk.
-    // The memory of streams is measured without a read cache, which would grow by all that they read.
-    let is_streams = |case: &Case| case.row.kind == Kind::Streams;
-    let (alone, reads): (Vec<Case>, Vec<Case>) = cases
-        .iter()
-        .partition(|case| case.uploads() || is_streams(case));
-    let together = std::iter::once(&reads[..]).chain(alone.chunks(1));
-    for cases in together.filter(|cases| !cases.is_empty()) {
-        bench.start_own_servers(if is_streams(&cases[0]) {
-            0
-        } else {
-            default_cache_mib()
-        })?;
-        bench.start_peers(workspace, options)?;
-        bench.prepare(cases)?;
+    for cases in groups(&cases) {
+        // This stops the last servers, and removes their data.
+        bench.servers.clear();
+        bench.servers = start(workspace, options, &programs, &bench.folder, cases[0])?;
+        bench.prepare(&cases)?;
         for case in cases {
-            bench.case(*case)?;
+            bench.case(case)?;
             bench.run.write(&out)?;
+            if let Some(seconds) = options.hold {
+                bench.hold(case, Duration::from_secs(seconds))?;
+            }
         }
     }
+    let mut goals = goals::all(&bench.run);
+    goals.retain(|goal| options.rows.is_empty() || goal.value.is_some());
     eprintln!();
     eprintln!("{}", table::of(&bench.run)?);
-    eprintln!("{}", goals::table(&goals::all(&bench.run)));
+    eprintln!("{}", headlines::tables(&bench.run));
+    eprintln!("{}", goals::table(&goals));
     eprintln!("all samples are in {}", out.display());
     Ok(())
 }
 
-/// Runs a few cases for about two minutes, with the dev profile.
+/// Runs a few cases for about two minutes, with the dev profile and in one process.
 pub(crate) fn short(workspace: &Workspace) -> Result<Run> {
-    let mut bench = Bench::begin(workspace, "dev", SHORT, 5)?;
+    let built = workspace.target().join("debug");
+    let programs = Programs {
+        strongroom: built.join("strongroom"),
+        load: built.join("load"),
+        profile: "dev",
+    };
+    let mut bench = Bench::begin(workspace, &programs, SHORT, 5)?;
     let wanted = |case: &Case| IN_SHORT.contains(&case.id().as_str());
     let cases: Vec<Case> = Case::all().filter(wanted).collect();
-    bench.start_own_servers(default_cache_mib())?;
+    bench.servers = vec![
+        Server::strongroom(&programs.strongroom, default_cache_mib())?,
+        Server::reference(&programs.load, &bench.folder)?,
+    ];
     bench.prepare(&cases)?;
     for case in cases {
         bench.case(case)?;
@@ -113,246 +128,131 @@ pub(crate) fn short(workspace: &Workspace) -> Result<Run> {
     Ok(bench.run)
 }
 
-struct Bench {
-    folder: PathBuf,
-    strongroom: PathBuf,
-    load: PathBuf,
-    sizes: Sizes,
-    repetitions: u64,
-    servers: Vec<Server>,
-    run: Run,
-}
-
-impl Bench {
-    fn begin(workspace: &Workspace, profile: &str, sizes: Sizes, repetitions: u64) -> Result<Self> {
-        let folder = workspace.target().join("bench");
-        fs::create_dir_all(&folder).context("making target/bench")?;
-        let built = if profile == "dev" { "debug" } else { profile };
-        let programs = workspace.target().join(built);
-        let load = programs.join("load");
-        command::run(Command::new(&load).arg("certificate").arg(&folder))?;
-        let run = Run::new(profile, sizes.large, &folder);
-        Ok(Self {
-            folder,
-            strongroom: programs.join("strongroom"),
-            load,
-            sizes,
-            repetitions,
-            servers: Vec::new(),
-            run,
-        })
-    }
-
-    /// Stops all servers, which removes their data, and starts Strongroom and the reference.
-    fn start_own_servers(&mut self, cache_mib: u64) -> Result<()> {
-        self.servers.clear();
-        self.servers = vec![
-            Server::strongroom(&self.strongroom, cache_mib)?,
-            Server::reference(&self.load, &self.folder)?,
+impl Options {
+    fn check(&self) -> Result<()> {
+        for row in &self.rows {
+            let mut ids = Case::all()
+                .map(|case| case.id())
+                .chain(disk::CASES.map(|case| case.0.into()));
+            ensure!(ids.any(|id| names(row, &id)), "no case begins with {row}");
+        }
+        let known = [
+            STRONGROOM,
+            ONE_PROCESS,
+            REFERENCE,
+            DISK,
+            seaweedfs::NAME,
+            minio::NAME,
+            garage::NAME,
         ];
-        Ok(())
-    }
-
-    /// Adds the other stores.
-    fn start_peers(&mut self, workspace: &Workspace, options: &Options) -> Result<()> {
-        let wanted = |name: &str| !options.without.iter().any(|without| without == name);
-        let (servers, folder) = (&mut self.servers, |name: &str| self.folder.join(name));
-        if wanted(seaweedfs::NAME) {
-            servers.push(seaweedfs::start(
-                workspace,
-                &folder(seaweedfs::NAME),
-                &self.folder,
-            )?);
-        }
-        if wanted(minio::NAME) {
-            servers.push(minio::start(workspace, &folder(minio::NAME))?);
-        }
-        if wanted(garage::NAME) {
-            servers.push(garage::start(workspace, &folder(garage::NAME))?);
-        }
-        for peer in &options.peer {
-            servers.push(Server::peer(peer)?);
-        }
-        servers.retain(|server| wanted(&server.name));
-        Ok(())
-    }
-
-    /// Creates the buckets and the objects that GETs read.
-    fn prepare(&self, cases: &[Case]) -> Result<()> {
-        let reads = |small: bool| {
-            let fits = |case: &&Case| !case.uploads() && case.is_small() == small;
-            cases.iter().any(|case| fits(&case))
-        };
-        for server in &self.servers {
-            server.prepare(&self.load)?;
-            for ((clients, work), small) in rows::filling(self.sizes).iter().zip([false, true]) {
-                if reads(small) && server.name != REFERENCE {
-                    let scheme = ["http", "https"]
-                        .into_iter()
-                        .find(|s| server.endpoint(s).is_some());
-                    let scheme = scheme.context("a server without an endpoint")?;
-                    sample::take(&self.load, server, scheme, *clients, work)?;
-                }
-            }
+        for name in &self.only {
+            ensure!(
+                known.contains(&name.as_str()),
+                "there is no server {name}; there are {}",
+                known.join(", ")
+            );
         }
         Ok(())
     }
 
-    /// Measures a case on every server that it applies to.
-    fn case(&mut self, case: Case) -> Result<()> {
-        let concerned: Vec<usize> = (0..self.servers.len())
-            .filter(|server| concerns(case, &self.servers[*server]))
-            .collect();
-        eprintln!("\n{}", case.id());
-        if case.cache == "warm" && case.row.kind != Kind::Streams {
-            for server in &concerned {
-                self.take(case, *server, 0)?;
-            }
-        }
-        let disk = case.is_large_and_cold() && disk::is_there();
-        if disk {
-            self.disk_once(disk::READ)?;
-        }
-        for repetition in 0..self.repetitions {
-            if disk {
-                // The speed of a disk changes from one minute to the next, so it is measured each time.
-                let sample = self.disk_once(disk::READ)?;
-                self.note(&case.id(), DISK, sample);
-            }
-            let mut turn = concerned.clone();
-            let first = usize::try_from(repetition)? % turn.len().max(1);
-            turn.rotate_left(first);
-            for server in turn {
-                let sample = self.once(case, server, repetition)?;
-                let name = self.servers[server].name.clone();
-                self.note(&case.id(), &name, sample);
-            }
-        }
-        if disk {
-            disk::clean(&self.folder)?;
-        }
-        if case.uploads() {
-            for server in concerned.iter().map(|server| &self.servers[*server]) {
-                for repetition in 0..self.repetitions {
-                    let removal = case.removal(self.sizes, repetition);
-                    sample::take(&self.load, server, case.scheme, case.clients(), &removal)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn once(&mut self, case: Case, server: usize, repetition: u64) -> Result<Sample> {
-        let is_cold = case.cache == "cold";
-        if is_cold || case.row.kind == Kind::Streams {
-            self.servers[server].refresh()?;
-        }
-        settle(is_cold)?;
-        let sample = match self.servers[server].cluster() {
-            Some(cluster) if case.row.kind == Kind::Degraded => {
-                let lost = Lost::two(cluster)?;
-                let sample = self.take(case, server, repetition);
-                lost.back()?;
-                sample?
-            }
-            Some(cluster) if case.row.kind == Kind::GetSmall => {
-                let before = lookups(cluster)?;
-                let sample = self.take(case, server, repetition)?;
-                let after = lookups(cluster)?;
-                let mean = (after[0] - before[0]) / (after[1] - before[1]);
-                Sample {
-                    lookup: Some(mean * 1e3),
-                    ..sample
-                }
-            }
-            _ => self.take(case, server, repetition)?,
-        };
-        if case.uploads() && repetition == 0 && self.servers[server].name != REFERENCE {
-            let proof = case.proof(self.sizes, repetition);
-            let server = &self.servers[server];
-            sample::take(&self.load, server, case.scheme, case.clients(), &proof)?;
-        }
-        Ok(sample)
-    }
-
-    fn take(&self, case: Case, server: usize, repetition: u64) -> Result<Sample> {
-        let work = case.work(self.sizes, repetition);
-        let server = &self.servers[server];
-        sample::take(&self.load, server, case.scheme, case.clients(), &work)
-    }
-
-    /// Measures the disk alone.
-    fn disk(&mut self, is_chosen: impl Fn(&str) -> bool) -> Result<()> {
-        for case in disk::CASES {
-            let id = case.0;
-            if !is_chosen(id) {
-                continue;
-            }
-            eprintln!("\n{id}");
-            for _ in 0..self.repetitions {
-                let sample = self.disk_once(case)?;
-                self.note(id, DISK, sample);
-            }
-        }
-        disk::clean(&self.folder)
-    }
-
-    fn disk_once(&self, case: DiskCase) -> Result<Sample> {
-        settle(true)?;
-        disk::take(&self.folder, case)
-    }
-
-    fn note(&mut self, case: &str, server: &str, sample: Sample) {
-        print_sample(server, &sample);
-        self.run.note(case, server, sample);
+    fn wants(&self, server: &str) -> bool {
+        let has = |names: &[String]| names.iter().any(|name| name == server);
+        (self.only.is_empty() || has(&self.only)) && !has(&self.without)
     }
 }
 
-/// Total seconds and number of lookups so far, from the gateway's metrics.
-fn lookups(cluster: &Cluster) -> Result<[f64; 2]> {
-    let of = |part: &str| cluster.metric(&format!("strongroom_gateway_lookup_seconds_{part}"));
-    Ok([of("sum")?, of("count")?])
+/// The cases that can share their servers. Stores keep deleted data for a while, so each case that uploads gets empty
+/// ones, or they would fill the disk.
+fn groups(cases: &[Case]) -> Vec<Vec<Case>> {
+    let setup = |case: &Case| (case.is_secure(), cache_mib(*case));
+    let is_alone = |case: &Case| case.uploads() || case.row.kind == Kind::Streams;
+    let (alone, mut reads): (Vec<Case>, Vec<Case>) = cases.iter().partition(|case| is_alone(case));
+    reads.sort_by_key(setup);
+    let together = reads.chunk_by(|one, next| setup(one) == setup(next));
+    together
+        .chain(alone.chunks(1))
+        .map(<[Case]>::to_vec)
+        .collect()
+}
+
+/// A cold case has no read cache, because it reads nothing twice. The memory of streams is measured without one, which
+/// would grow by all that they read.
+fn cache_mib(case: Case) -> u64 {
+    if case.cache == "cold" || case.row.kind == Kind::Streams {
+        0
+    } else {
+        default_cache_mib()
+    }
+}
+
+/// Starts the servers for a case. Only Strongroom and MinIO are set up for a secure case.
+fn start(
+    workspace: &Workspace,
+    options: &Options,
+    programs: &Programs,
+    folder: &Path,
+    case: Case,
+) -> Result<Vec<Server>> {
+    let (cache_mib, secure) = (cache_mib(case), case.is_secure());
+    let mut servers = Vec::new();
+    if options.wants(STRONGROOM) {
+        let audit = if secure { Audit::On } else { Audit::Off };
+        servers.push(Server::deployed(&programs.strongroom, cache_mib, audit)?);
+    }
+    let own = options.wants(ONE_PROCESS).then_some(&programs.strongroom);
+    let earlier = options.earlier.as_ref().filter(|_| !secure);
+    for (name, program) in [(ONE_PROCESS, own), (EARLIER, earlier)] {
+        let Some(program) = program else { continue };
+        let cache_mib = cache_mib.to_string();
+        let mut further = vec!["--read-cache-mib", &cache_mib];
+        further.extend(secure.then_some("--audit"));
+        let mut server = Server::dev(program, &format!("bench-{name}"), &further)?;
+        server.name = name.into();
+        servers.push(server);
+    }
+    if options.wants(minio::NAME) {
+        let secure = secure.then_some(programs.load.as_path());
+        servers.push(minio::start(workspace, &folder.join(minio::NAME), secure)?);
+    }
+    if secure {
+        return Ok(servers);
+    }
+    if options.wants(REFERENCE) {
+        servers.push(Server::reference(&programs.load, folder)?);
+    }
+    if options.wants(seaweedfs::NAME) {
+        servers.push(seaweedfs::start(
+            workspace,
+            &folder.join(seaweedfs::NAME),
+            folder,
+        )?);
+    }
+    if options.wants(garage::NAME) {
+        servers.push(garage::start(workspace, &folder.join(garage::NAME))?);
+    }
+    for peer in &options.peer {
+        let peer = Server::peer(peer)?;
+        if !options.without.contains(&peer.name) {
+            servers.push(peer);
+        }
+    }
+    Ok(servers)
+}
+
+/// Whether a value of `--rows` names a case.
+fn names(row: &str, id: &str) -> bool {
+    let is_among = |scheme| Case::headlines(scheme).any(|(case, _)| case.id() == id);
+    match row {
+        "headlines" => is_among("http"),
+        SECURE => is_among(SECURE),
+        prefix => begins(id, prefix),
+    }
 }
 
 /// Whether a case's name begins with these whole words: `get-large.http` does not match `get-large.https`.
 pub(super) fn begins(id: &str, prefix: &str) -> bool {
     let rest = id.strip_prefix(prefix);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '-']))
-}
-
-/// Only Strongroom can lose disks here, and only its process's memory is known.
-fn concerns(case: Case, server: &Server) -> bool {
-    let kind = match case.row.kind {
-        Kind::Degraded => server.name == STRONGROOM,
-        Kind::Streams => !server.processes().is_empty(),
-        _ => true,
-    };
-    kind && server.endpoint(case.scheme).is_some()
-}
-
-/// Writes out dirty pages. Before a cold read, also drops the page cache, and prints a warning if that is not
-/// permitted.
-fn settle(cold: bool) -> Result<()> {
-    let done = Command::new("sync").status().context("running sync")?;
-    ensure!(done.success(), "sync: {done}");
-    if cold && let Err(error) = fs::write(Path::new("/proc/sys/vm/drop_caches"), "3") {
-        eprintln!("  not cold: the page cache cannot be dropped: {error}");
-    }
-    Ok(())
-}
-
-fn print_sample(name: &str, sample: &Sample) {
-    let speed = if sample.bytes > 0 {
-        format!("{:.3} GB/s", sample.throughput())
-    } else {
-        format!("{:.0}/s", sample.rate())
-    };
-    let cpu = sample.cpu_a_gb();
-    let cpu = cpu.map_or(String::new(), |cpu| format!("  server {cpu:.2} s/GB"));
-    eprintln!(
-        "  {name:<11} {speed}  p50 {:.2} ms  p99 {:.2} ms  first {:.2} ms{cpu}  client {:.2} s",
-        sample.p50, sample.p99, sample.first, sample.client_cpu
-    );
 }
 
 #[cfg(test)]

@@ -51,6 +51,11 @@ impl Sample {
         Some(cpu / (self.bytes as f64 / 1e9))
     }
 
+    /// Milliseconds of the server's processor time per request.
+    pub(crate) fn cpu_a_request(&self) -> Option<f64> {
+        Some(self.server_cpu? * 1e3 / self.requests as f64)
+    }
+
     /// Bytes by which the server's memory grew.
     pub(crate) fn growth(&self) -> Option<f64> {
         self.memory
@@ -77,8 +82,10 @@ pub(crate) fn take(
     work: &Value,
 ) -> Result<Sample> {
     let job = server.job(scheme, clients, work)?;
-    let done = Command::new(load)
-        .args(["run", &job.to_string()])
+    let mut command = Command::new(load);
+    command.args(["run", &job.to_string()]);
+    let done = server
+        .beside(command)
         .stdin(Stdio::null())
         .stderr(Stdio::piped())
         .output()

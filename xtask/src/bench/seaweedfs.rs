@@ -1,6 +1,7 @@
 //! SeaweedFS as its documentation starts it: one process with all servers, one folder, and S3 with one identity.
 
-use super::servers::{Guarded, Server, ports};
+use super::guarded::{Guarded, ports};
+use super::servers::Server;
 use crate::python::Python;
 use crate::workspace::Workspace;
 use anyhow::{Context, Result};

@@ -1,16 +1,19 @@
 //! The servers that are measured: child processes, which end with this process, or an endpoint that the user names.
 
+use super::guarded::Guarded;
+use crate::run;
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::process::Command;
 use std::time::{Duration, Instant};
-use strongroom_tests::{Cluster, Credentials, Joined, Keeper, Shape};
+use strongroom_tests::{Cluster, Credentials, Joined, Layout, Shape};
 
 pub(crate) const STRONGROOM: &str = "strongroom";
+/// The same program as `strongroom dev`.
+pub(crate) const ONE_PROCESS: &str = "one-process";
+/// Another program as `strongroom dev`.
+pub(crate) const EARLIER: &str = "earlier";
 pub(crate) const REFERENCE: &str = "reference";
 const BUCKET: &str = "bench";
 /// From the start of a server to its first answer.
@@ -30,8 +33,17 @@ pub(crate) struct Server {
 
 enum Behind {
     Cluster(Cluster),
+    Processes(Box<Joined>),
     Child(Guarded),
+    /// Children in a network namespace, which the last of them keeps open.
+    Namespace(Vec<Guarded>),
     Somebody,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Audit {
+    On,
+    Off,
 }
 
 impl Server {
@@ -41,7 +53,27 @@ impl Server {
         Self::dev(program, "bench", &further)
     }
 
-    /// The same with other options, in a folder with this name.
+    /// Three metadata servers, three storage servers with two disks each, and a gateway.
+    pub(crate) fn deployed(program: &Path, cache_mib: u64, audit: Audit) -> Result<Self> {
+        let layout = Layout {
+            storage: 3,
+            gateways_apart: 0,
+            metadata_keys: match audit {
+                Audit::On => &["audit = true"],
+                Audit::Off => &[],
+            },
+            gateway_keys: vec![
+                format!("read_cache_mib = {cache_mib}"),
+                "s3_tls = \"127.0.0.1:0\"".into(),
+            ],
+        };
+        let cluster = Joined::start_laid_out(program.to_owned(), "bench-processes", layout)?;
+        let mut server = Self::gateway(&cluster, cluster.credentials()?)?;
+        server.behind = Behind::Processes(Box::new(cluster));
+        Ok(server)
+    }
+
+    /// `strongroom dev` with other options, in a folder with this name.
     pub(crate) fn dev(program: &Path, name: &str, further: &[&str]) -> Result<Self> {
         let cluster = Cluster::start_program(program, name, Shape::default(), further)?;
         let credentials = cluster.credentials()?;
@@ -55,7 +87,7 @@ impl Server {
             bucket: BUCKET.into(),
             behind: Behind::Cluster(cluster),
         };
-        server.look_up();
+        server.look_up()?;
         Ok(server)
     }
 
@@ -123,6 +155,22 @@ impl Server {
         }
     }
 
+    /// Makes this the server that these children form. They run in the network namespace of the last child.
+    pub(super) fn in_namespace(self, children: Vec<Guarded>) -> Self {
+        Self {
+            behind: Behind::Namespace(children),
+            ..self
+        }
+    }
+
+    /// A client's command, so that it reaches this server over loopback.
+    pub(super) fn beside(&self, command: Command) -> Command {
+        match &self.behind {
+            Behind::Namespace(children) => enter(&children[children.len() - 1], &command),
+            _ => command,
+        }
+    }
+
     /// `NAME=ENDPOINT,KEY,SECRET[,CA]`.
     pub(crate) fn peer(peer: &str) -> Result<Self> {
         let (name, rest) = peer.split_once('=').context("a peer is NAME=ENDPOINT,…")?;
@@ -158,36 +206,102 @@ impl Server {
     pub(crate) fn processes(&self) -> Vec<u32> {
         match &self.behind {
             Behind::Cluster(cluster) => vec![cluster.pid()],
-            Behind::Child(guarded) => vec![guarded.child.id()],
+            Behind::Processes(cluster) => cluster
+                .servers()
+                .filter_map(|server| server.process())
+                .collect(),
+            Behind::Child(guarded) => vec![guarded.id()],
+            Behind::Namespace(children) => children.iter().map(Guarded::id).collect(),
             Behind::Somebody => Vec::new(),
         }
     }
 
     /// Restarts Strongroom on its data, so that its memory holds nothing of earlier measurements.
     pub(crate) fn refresh(&mut self) -> Result<()> {
-        if let Behind::Cluster(cluster) = &mut self.behind {
-            cluster.stop()?;
-            cluster.start_again()?;
-            self.look_up();
+        match &mut self.behind {
+            Behind::Cluster(cluster) => {
+                cluster.stop()?;
+                cluster.start_again()?;
+            }
+            Behind::Processes(cluster) => {
+                cluster.restart_all()?;
+                self.serves_with(6)?;
+            }
+            _ => {}
         }
+        self.look_up()
+    }
+
+    pub(crate) fn is_strongroom(&self) -> bool {
+        matches!(self.behind, Behind::Cluster(_) | Behind::Processes(_))
+    }
+
+    /// A metric of Strongroom's gateway.
+    pub(crate) fn metric(&self, name: &str) -> Result<f64> {
+        match &self.behind {
+            Behind::Cluster(cluster) => cluster.metric(name),
+            Behind::Processes(cluster) => cluster.gateway_metric(name),
+            _ => bail!("{} has no metrics", self.name),
+        }
+    }
+
+    /// The folders of two of Strongroom's six disks.
+    pub(super) fn two_disks(&self) -> Result<[PathBuf; 2]> {
+        match &self.behind {
+            Behind::Cluster(cluster) => Ok([1, 4].map(|disk| cluster.disk(disk))),
+            Behind::Processes(cluster) => {
+                Ok(["storage-0/disk-1", "storage-2/disk"].map(|disk| cluster.folder(disk)))
+            }
+            _ => bail!("{} cannot lose disks", self.name),
+        }
+    }
+
+    /// Waits until so many of Strongroom's disks serve.
+    pub(super) fn serves_with(&self, wanted: usize) -> Result<()> {
+        let (begun, ask) = (Instant::now(), ["status", "--json"]);
+        loop {
+            let output = match &self.behind {
+                Behind::Cluster(cluster) => cluster.run(&ask)?,
+                Behind::Processes(cluster) => cluster.attempt(&ask)?,
+                _ => bail!("{} has no status", self.name),
+            };
+            // There is no status while the metadata servers elect a leader.
+            let status: serde_json::Value =
+                serde_json::from_slice(&output.stdout).unwrap_or_default();
+            let disks = status["disks"].as_array().into_iter().flatten();
+            if disks.filter(|disk| disk["state"] == "Serving").count() == wanted {
+                return Ok(());
+            }
+            ensure!(
+                begun.elapsed() < READY_WITHIN,
+                "{wanted} disks did not serve within {READY_WITHIN:?}: {output:?}"
+            );
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    fn look_up(&mut self) -> Result<()> {
+        let (http, https) = match &self.behind {
+            Behind::Cluster(cluster) => (cluster.endpoints().s3, cluster.endpoints().s3_tls),
+            Behind::Processes(cluster) => (
+                cluster.gateway.address("s3")?,
+                cluster.gateway.address("s3-tls")?,
+            ),
+            _ => return Ok(()),
+        };
+        self.http = Some(format!("http://{http}"));
+        self.https = Some(format!("https://{https}"));
         Ok(())
     }
+}
 
-    /// The cluster, if this is Strongroom.
-    pub(crate) fn cluster(&self) -> Option<&Cluster> {
-        match &self.behind {
-            Behind::Cluster(cluster) => Some(cluster),
-            _ => None,
-        }
-    }
-
-    fn look_up(&mut self) {
-        if let Behind::Cluster(cluster) = &self.behind {
-            let endpoints = cluster.endpoints();
-            self.http = Some(format!("http://{}", endpoints.s3));
-            self.https = Some(format!("https://{}", endpoints.s3_tls));
-        }
-    }
+/// The same command in the network namespace of a child.
+pub(super) fn enter(child: &Guarded, command: &Command) -> Command {
+    run::through(
+        "nsenter",
+        &["--net", "--target", &child.id().to_string()],
+        command,
+    )
 }
 
 /// The read cache that a gateway has unless it is configured.
@@ -201,131 +315,4 @@ pub(crate) fn memory_mib() -> u64 {
     let total = info.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let kib = total.and_then(|text| text.trim().trim_end_matches(" kB").parse().ok());
     kib.unwrap_or(0u64) >> 10
-}
-
-/// Two disks that are missing until this is dropped.
-pub(crate) struct Lost<'a> {
-    cluster: &'a Cluster,
-    moved: Vec<(PathBuf, PathBuf)>,
-}
-
-impl<'a> Lost<'a> {
-    /// Moves the folders of two disks away, and waits until the cluster has noticed.
-    pub(crate) fn two(cluster: &'a Cluster) -> Result<Self> {
-        let mut lost = Self {
-            cluster,
-            moved: Vec::new(),
-        };
-        for disk in [1, 4] {
-            let folder = cluster.disk(disk);
-            let aside = folder.with_extension("aside");
-            fs::rename(&folder, &aside).context("moving a disk away")?;
-            lost.moved.push((aside, folder));
-        }
-        serving(cluster, 4)?;
-        Ok(lost)
-    }
-
-    /// Moves the folders back, and waits until the disks serve.
-    pub(crate) fn back(mut self) -> Result<()> {
-        for (aside, folder) in std::mem::take(&mut self.moved) {
-            fs::rename(aside, folder).context("putting a disk back")?;
-        }
-        serving(self.cluster, 6)
-    }
-}
-
-impl Drop for Lost<'_> {
-    fn drop(&mut self) {
-        for (aside, folder) in &self.moved {
-            // An error does not matter: the cluster's folder is removed as a whole.
-            let _ = fs::rename(aside, folder);
-        }
-    }
-}
-
-fn serving(cluster: &Cluster, wanted: usize) -> Result<()> {
-    let begun = Instant::now();
-    loop {
-        let output = cluster.run(&["status", "--json"])?;
-        let status: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-        let disks = status["disks"].as_array().context("no disks in a status")?;
-        let serving = disks.iter().filter(|disk| disk["state"] == "Serving");
-        if serving.count() == wanted {
-            return Ok(());
-        }
-        ensure!(
-            begun.elapsed() < READY_WITHIN,
-            "{wanted} disks did not serve within {READY_WITHIN:?}"
-        );
-        std::thread::sleep(Duration::from_millis(100));
-    }
-}
-
-/// A child process that is killed when this is dropped or when this process ends.
-pub(crate) struct Guarded {
-    child: Child,
-    keeper: Option<Keeper>,
-    folder: Option<PathBuf>,
-}
-
-impl Guarded {
-    /// `folder` belongs to the child, and is removed with it.
-    pub(crate) fn start(command: &mut Command, folder: Option<PathBuf>) -> Result<Self> {
-        let child = command.stdin(Stdio::null()).spawn();
-        let child = child.with_context(|| format!("starting {command:?}"))?;
-        let nothing = PathBuf::from("/nonexistent");
-        let keeper = Keeper::watch(child.id(), folder.as_ref().unwrap_or(&nothing))?;
-        Ok(Self {
-            child,
-            keeper: Some(keeper),
-            folder,
-        })
-    }
-
-    /// Starts a program, and waits until it prints `ready`. Returns the lines before that.
-    pub(super) fn until_ready(command: &mut Command) -> Result<(Self, Vec<String>)> {
-        let mut guarded = Self::start(command.stdout(Stdio::piped()), None)?;
-        let out = guarded.child.stdout.take().context("no standard output")?;
-        let mut printed = Vec::new();
-        for line in BufReader::new(out).lines() {
-            match line? {
-                line if line == "ready" => return Ok((guarded, printed)),
-                line => printed.push(line),
-            }
-        }
-        bail!("{command:?} ended before it was ready")
-    }
-}
-
-impl Drop for Guarded {
-    fn drop(&mut self) {
-        // A destructor cannot report errors. The keeper cleans up what is left.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if let Some(keeper) = self.keeper.take() {
-            let _ = keeper.dismiss();
-        }
-        if let Some(folder) = &self.folder {
-            let _ = fs::remove_dir_all(folder);
-        }
-    }
-}
-
-/// Finds free ports, and returns none twice: servers take theirs some time later. The port 10 000 above each is free,
-/// too, because SeaweedFS uses it for gRPC.
-pub(crate) fn ports(count: usize) -> Result<Vec<u16>> {
-    static NEXT: Mutex<Option<u16>> = Mutex::new(None);
-    let mut next = NEXT.lock().unwrap_or_else(PoisonError::into_inner);
-    let begin = 20_000 + u16::try_from(std::process::id() % 2_000).expect("below 2 000");
-    let free = |port: &u16| {
-        let both = [*port, port + 10_000];
-        both.iter()
-            .all(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-    };
-    let candidates = next.unwrap_or(begin)..30_000;
-    let found: Vec<u16> = candidates.filter(free).take(count).collect();
-    ensure!(found.len() == count, "no {count} free ports");
-    *next = found.last().map(|port| port + 1);
-    Ok(found)
 }

@@ -4,8 +4,8 @@ use super::disk::{self, DISK};
 use super::rows::{Case, Kind};
 use super::run::Run;
 use super::sample::Sample;
-use super::seaweedfs;
-use super::servers::{REFERENCE, STRONGROOM};
+use super::servers::{EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM};
+use super::{garage, seaweedfs};
 use anyhow::Result;
 use std::fmt::Write;
 
@@ -14,7 +14,12 @@ pub(crate) fn of(run: &Run) -> Result<String> {
     let servers = servers(run);
     let mut out = String::from("| GB/s (least–most), CPU s/GB |");
     for server in &servers {
-        write!(out, " {server} |")?;
+        let is_single = [seaweedfs::NAME, garage::NAME].contains(server);
+        write!(
+            out,
+            " {server}{} |",
+            if is_single { ", one process" } else { "" }
+        )?;
     }
     writeln!(out, " ÷ reference | ÷ fastest peer |")?;
     writeln!(out, "|---|{}---|---|", "---|".repeat(servers.len()))?;
@@ -57,7 +62,7 @@ pub(crate) fn ratio(run: &Run, case: &str, other: &str) -> Option<f64> {
 
 /// Strongroom first, then the reference, SeaweedFS, and others.
 pub(crate) fn servers(run: &Run) -> Vec<&str> {
-    let known = [STRONGROOM, REFERENCE, seaweedfs::NAME];
+    let known = [STRONGROOM, ONE_PROCESS, EARLIER, REFERENCE, seaweedfs::NAME];
     let mut others: Vec<&str> = run
         .cases
         .values()
@@ -66,7 +71,16 @@ pub(crate) fn servers(run: &Run) -> Vec<&str> {
         .collect();
     others.sort_unstable();
     others.dedup();
-    known.into_iter().chain(others).collect()
+    let is_measured = |name: &&str| {
+        run.cases
+            .values()
+            .any(|servers| servers.contains_key(*name))
+    };
+    known
+        .into_iter()
+        .filter(is_measured)
+        .chain(others)
+        .collect()
 }
 
 fn cell(run: &Run, case: Case, server: &str) -> String {

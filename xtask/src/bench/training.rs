@@ -3,7 +3,9 @@
 //! `benches/training/` has the clients. Each runs in a process of its own, in turns, on the same data. A sample of the
 //! wrong length ends the run.
 
-use super::servers::{Lost, Server, default_cache_mib};
+use super::lost::Lost;
+use super::programs::Given;
+use super::servers::{Audit, Server, default_cache_mib};
 use super::{minio, seaweedfs};
 use crate::conda;
 use crate::python::Python;
@@ -31,7 +33,7 @@ const WORKLOADS: [(&str, &str, f64); 2] =
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Only these data: small, shards, large
+    /// Only these data: small, shards, large; for accelerators images, volumes
     #[arg(long, value_delimiter = ',', value_name = "DATA")]
     rows: Vec<String>,
     /// Number of repetitions
@@ -43,6 +45,14 @@ pub(crate) struct Options {
     /// Measure accelerators instead of clients, beside MinIO and SeaweedFS
     #[arg(long)]
     accelerators: bool,
+    /// Measure `strongroom dev`, not a cluster of processes
+    #[arg(long)]
+    one_process: bool,
+    /// Leave out MinIO and SeaweedFS
+    #[arg(long, requires = "accelerators")]
+    alone: bool,
+    #[command(flatten)]
+    programs: Given,
 }
 
 /// What a client prints.
@@ -67,7 +77,7 @@ struct Bench {
 }
 
 pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
-    super::build_servers()?;
+    let programs = options.programs.build()?;
     let scripts = workspace.root().join("benches/training");
     let environment = conda::environment(workspace.target(), "bench-training", &PYTHON)?;
     let python = Python::existing(environment, scripts.clone());
@@ -82,18 +92,24 @@ pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
     };
     let folder = workspace.target().join("bench");
     fs::create_dir_all(&folder).context("making target/bench")?;
-    let program = workspace.target().join("release/strongroom");
-    let strongroom = Server::strongroom(&program, default_cache_mib())?;
+    let strongroom = if bench.options.one_process {
+        Server::strongroom(&programs.strongroom, default_cache_mib())?
+    } else {
+        Server::deployed(&programs.strongroom, default_cache_mib(), Audit::Off)?
+    };
     if !bench.options.accelerators {
         return bench.clients(&strongroom);
     }
+    if bench.options.alone {
+        return bench.accelerators(&strongroom, &[]);
+    }
+    command::run(Command::new(&programs.load).arg("certificate").arg(&folder))?;
     let others = [
-        minio::start(workspace, &folder.join("minio"))?,
+        minio::start(workspace, &folder.join("minio"), None)?,
         seaweedfs::start(workspace, &folder.join("seaweedfs"), &folder)?,
     ];
-    let load = workspace.target().join("release/load");
     for server in &others {
-        server.prepare(&load)?;
+        server.prepare(&programs.load)?;
     }
     bench.accelerators(&strongroom, &others)
 }
@@ -101,13 +117,13 @@ pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
 impl Bench {
     /// Compares clients of Strongroom.
     fn clients(&self, server: &Server) -> Result<()> {
-        self.fill(server, &["small", "shards", "large"])?;
+        let data = ["small", "shards", "large"].into_iter();
+        self.fill(
+            server,
+            &data.filter(|data| self.wants(data)).collect::<Vec<_>>(),
+        )?;
         eprintln!("samples a second, and processor time of the client a sample, medians:");
-        let wanted = |data: &str| {
-            let rows = &self.options.rows;
-            rows.is_empty() || rows.iter().any(|row| row == data)
-        };
-        for (data, clients) in CASES.into_iter().filter(|(data, _)| wanted(data)) {
+        for (data, clients) in CASES.into_iter().filter(|(data, _)| self.wants(data)) {
             let mut taken: Vec<Vec<Samples>> = clients.iter().map(|_| Vec::new()).collect();
             for repetition in 0..self.options.repetitions {
                 for turn in 0..clients.len() {
@@ -132,12 +148,14 @@ impl Bench {
 
     /// Finds how many accelerators each server keeps busy.
     fn accelerators(&self, strongroom: &Server, others: &[Server]) -> Result<()> {
-        let cluster = strongroom.cluster().context("a cluster")?;
-        for (workload, data, wanted) in WORKLOADS {
+        for (workload, data, wanted) in WORKLOADS
+            .into_iter()
+            .filter(|(_, data, _)| self.wants(data))
+        {
             eprintln!("{workload}: accelerators with a utilisation of {wanted} and more");
             self.fill(strongroom, &[data])?;
             self.count(strongroom, &strongroom.name, workload, wanted)?;
-            let lost = Lost::two(cluster)?;
+            let lost = Lost::two(strongroom)?;
             self.count(strongroom, "without two disks", workload, wanted)?;
             lost.back()?;
             for server in others {
@@ -166,6 +184,11 @@ impl Bench {
         Ok(())
     }
 
+    fn wants(&self, data: &str) -> bool {
+        let rows = &self.options.rows;
+        rows.is_empty() || rows.iter().any(|row| row == data)
+    }
+
     fn fill(&self, server: &Server, parts: &[&str]) -> Result<()> {
         self.script(server, "data.py", parts).map(drop)
     }
@@ -185,7 +208,7 @@ impl Bench {
             .env("AWS_EC2_METADATA_DISABLED", "true")
             .env("PYTHONDONTWRITEBYTECODE", "1")
             .env("PYTHONPATH", &self.package);
-        let output = command.output().context("starting Python")?;
+        let output = server.beside(command).output().context("starting Python")?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),

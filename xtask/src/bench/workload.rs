@@ -3,9 +3,10 @@
 //! Each case of `rows.rs` runs once with little data, on both kinds of cluster: servers in processes of their own, with
 //! Raft, TLS and the audit, and `strongroom dev`, which also loses disks. Nothing is measured.
 
+use super::lost::Lost;
 use super::rows::{self, Case, Kind, MIB, Sizes};
 use super::sample;
-use super::servers::{Lost, Server};
+use super::servers::Server;
 use crate::workspace::Workspace;
 use anyhow::Result;
 use serde_json::json;
@@ -54,10 +55,11 @@ fn run_cases(load: &Path, server: &Server) -> Result<()> {
         sample::take(load, server, "http", clients, &work)?;
     }
     sample::take(load, server, "http", 4, &json!({"list": {"requests": 100}}))?;
-    for case in Case::all() {
+    for case in Case::all().filter(|case| !case.is_secure()) {
         eprintln!("{}", case.id());
         let take = |work| sample::take(load, server, case.scheme, case.clients(), &work);
-        let degraded = server.cluster().filter(|_| case.row.kind == Kind::Degraded);
+        let degraded =
+            (server.is_strongroom() && case.row.kind == Kind::Degraded).then_some(server);
         let lost = degraded.map(Lost::two).transpose()?;
         take(case.work(SIZES, 0))?;
         lost.map(Lost::back).transpose()?;

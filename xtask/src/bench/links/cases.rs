@@ -229,7 +229,16 @@ impl Network {
         }
     }
 
-    /// Those of them that have no fault of their own. Their links are what the cluster can use.
+    /// How many of a chunk's 4+2 shards have a usable link.
+    pub(super) fn usable_shards(self) -> u64 {
+        if self.usable() == self.narrowest() {
+            6
+        } else {
+            5
+        }
+    }
+
+    /// The machines of the narrowest side that have no fault of their own. Their links are what the cluster can use.
     pub(super) fn usable(self) -> Range<usize> {
         match self.fault {
             Some(Fault::Lost | Fault::Silent | Fault::Slow) => 0..self.storage - 1,

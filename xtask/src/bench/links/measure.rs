@@ -26,6 +26,8 @@ const OBJECTS: u64 = 24;
 const MANY: u64 = 200;
 /// Plain TCP and a user who is alone are steady sooner than a cluster under load.
 const BRIEF: Duration = Duration::from_millis(1500);
+/// Gateways need seconds to agree on the shares of users who are busy on several of them.
+const AGREEING: Duration = Duration::from_secs(4);
 const SAME_OBJECT_WITHIN: Duration = Duration::from_secs(300);
 
 pub(super) struct Bench<'a> {
@@ -105,10 +107,16 @@ impl Trial<'_> {
         let gateways: Vec<usize> = (0..self.site.network().gateways).collect();
         let window = self.window * if streams > MANY { 2 } else { 1 };
         let mut running = [self.start(USER, &gateways, work)?];
+        let network = self.site.network();
+        if direction == Direction::Put && network.gateway_rate.is_some() {
+            // Through a limited link, a gateway's memory would still be filling when the window ends.
+            self.site.limit_gateways(None)?;
+            sleep(BRIEF);
+            self.site.limit_gateways(Some(self.mbit))?;
+        }
         let [mut sample] = self.window(&mut running, direction, window)?;
         if direction == Direction::Put {
-            // Parity: 4+2.
-            sample.bytes += sample.bytes / 2;
+            sample.bytes = sample.bytes / 4 * network.usable_shards();
         }
         Ok(vec![(STRONGROOM, sample), (TCP, tcp)])
     }
@@ -190,7 +198,11 @@ impl Trial<'_> {
         }
         self.site.limit(self.mbit)?;
         let start = |at: usize| self.start(STORMS[at], storms[at].gateways, works[at]);
-        let samples = self.window(&mut [start(0)?, start(1)?], Direction::Get, self.window)?;
+        let mut both = [start(0)?, start(1)?];
+        if self.site.network().gateways > 1 {
+            sleep(AGREEING);
+        }
+        let samples = self.window(&mut both, Direction::Get, self.window)?;
         weighted().try_for_each(|(user, _)| self.site.set_weight(user, 1))?;
         Ok(STORMS.into_iter().zip(samples).collect())
     }

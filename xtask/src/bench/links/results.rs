@@ -11,6 +11,7 @@ use super::cases::{self, Case, Fault, Load, SHARD};
 use super::measure::{ALONE, BESIDE, STORMS, TCP};
 use anyhow::Result;
 
+const STEADY: f64 = 0.95;
 const LINKS: &str = "| | MB/s | plain TCP | share of the links | sent for each byte | failed | cores busy |\n\
                      |---|---|---|---|---|---|---|\n";
 const USERS: &str =
@@ -106,7 +107,9 @@ pub(crate) fn goals(run: &Run) -> Vec<Goal> {
                 let least = if is_whole && streams > 1 { 0.9 } else { 0.8 };
                 goal("share of the links", AtLeast(least), median(share));
                 if is_whole {
-                    goal("sent for each byte", AtMost(1.05), median(sent));
+                    // Far below 1, the gateways were filling or emptying their memory, which can hide waste.
+                    let steady = median(sent).filter(|sent| *sent >= STEADY);
+                    goal("sent for each byte", AtMost(1.05), steady);
                 }
                 if fault == Some(Fault::Slow) {
                     let lost = beside_tcp(run, &name.replace("slow", "lost"), share);

@@ -1,8 +1,9 @@
 //! A cluster whose storage servers and gateways each have a link of their own.
 
+use super::super::guarded::Guarded;
 use super::super::programs::Programs;
 use super::super::sample::{self, put};
-use super::super::servers::{Guarded, Server};
+use super::super::servers::Server;
 use super::cases::{DELAY_MS, Fault, Network};
 use crate::run;
 use anyhow::{Context, Result};
@@ -142,9 +143,7 @@ impl Site {
         for machine in 0..network.storage {
             self.wires().limit(machine, rate(network.storage_rate))?;
         }
-        for machine in network.gateway_machines() {
-            self.wires().limit(machine, rate(network.gateway_rate))?;
-        }
+        self.limit_gateways(Some(mbit))?;
         let last = network.storage - 1;
         match network.fault {
             Some(Fault::Lost) => self.cluster.storage[last].kill(),
@@ -164,6 +163,15 @@ impl Site {
             }
             Some(Fault::Delay) | None => Ok(()),
         }
+    }
+
+    /// Sets the rates of the gateways' links alone, or lifts them.
+    pub(super) fn limit_gateways(&self, mbit: Option<u64>) -> Result<()> {
+        let rate = mbit
+            .zip(self.network.gateway_rate)
+            .map(|(mbit, per_cent)| mbit * per_cent / 100);
+        let mut machines = self.network.gateway_machines();
+        machines.try_for_each(|machine| self.wires().limit(machine, rate))
     }
 
     /// Makes sure that a user exists, with a bucket that has so many objects of a length.
@@ -187,7 +195,7 @@ impl Site {
     pub(super) fn set_weight(&self, user: &str, weight: u64) -> Result<()> {
         let weight = weight.to_string();
         self.cluster
-            .command(&["user", "share", user, "--weight", &weight])?;
+            .command(&["share", "set", "--user", user, "--weight", &weight])?;
         Ok(())
     }
 
