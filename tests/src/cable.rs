@@ -10,11 +10,14 @@
 //! While the cable is cut, it holds all bytes. Connections are not reset, closed or refused. Once it is connected
 //! again, the bytes arrive, as if TCP had sent them again. New connections are accepted meanwhile, but nobody answers
 //! on them.
+//!
+//! A cable also counts the bytes of answers, and can limit their rate.
 
 use anyhow::Result;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 /// Bytes that are forwarded at once.
 const PIECE: usize = 64 << 10;
@@ -27,6 +30,15 @@ pub struct Cable(Arc<State>);
 struct State {
     cut: Mutex<bool>,
     healed: Condvar,
+    answers: Mutex<Answers>,
+}
+
+/// What travels back to the callers, on all connections together.
+#[derive(Debug, Default)]
+struct Answers {
+    bytes: u64,
+    /// Bytes a second, and the moment at which the cable is free for further bytes.
+    limit: Option<(u64, Instant)>,
 }
 
 impl Cable {
@@ -54,11 +66,39 @@ impl Cable {
         *self.0.lock() = false;
         self.0.healed.notify_all();
     }
+
+    /// Limits the answers on all connections together to so many bytes a second.
+    pub fn limit(&self, rate: u64) {
+        self.0.answers().limit = Some((rate, Instant::now()));
+    }
+
+    /// Bytes of all answers so far.
+    pub fn answered(&self) -> u64 {
+        self.0.answers().bytes
+    }
 }
 
 impl State {
     fn lock(&self) -> MutexGuard<'_, bool> {
         self.cut.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn answers(&self) -> MutexGuard<'_, Answers> {
+        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts bytes of an answer, and waits for as long as they and those before them take.
+    fn answer(&self, bytes: usize) {
+        let mut answers = self.answers();
+        answers.bytes += bytes as u64;
+        let Some((rate, free)) = &mut answers.limit else {
+            return;
+        };
+        let now = Instant::now();
+        *free = now.max(*free) + Duration::from_secs_f64(bytes as f64 / *rate as f64);
+        let wait = *free - now;
+        drop(answers);
+        std::thread::sleep(wait);
     }
 
     fn carry(self: Arc<Self>, caller: TcpStream, server: SocketAddr) -> io::Result<()> {
@@ -69,16 +109,17 @@ impl State {
         }
         let (back, far) = (caller.try_clone()?, server.try_clone()?);
         let state = Arc::clone(&self);
-        std::thread::spawn(move || state.pour(far, back));
-        self.pour(caller, server);
+        std::thread::spawn(move || state.pour(far, back, |bytes| state.answer(bytes)));
+        self.pour(caller, server, drop);
         Ok(())
     }
 
     /// Forwards bytes in one direction until they end, and then closes that direction.
-    fn pour(&self, mut from: TcpStream, mut to: TcpStream) {
+    fn pour(&self, mut from: TcpStream, mut to: TcpStream, before_each: impl Fn(usize)) {
         let mut bytes = vec![0; PIECE];
         loop {
             let count = from.read(&mut bytes).unwrap_or(0);
+            before_each(count);
             self.pass();
             if count == 0 || to.write_all(&bytes[..count]).is_err() {
                 break;
@@ -104,7 +145,6 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     /// Bytes that are sent into a cut cable arrive when it is connected again. Until then the receiver sees neither
     /// data nor an error.

@@ -17,7 +17,7 @@
 //! clock.rs    clocks that a test can set
 //! mount.rs    file systems that a test can fill
 //! wires.rs    machines whose network a test can cut, limit and count
-//! cable.rs    the network cable of one server, which a test can cut
+//! cable.rs    the network cable of one server, which a test can cut, limit and count
 //! balancer.rs a load balancer that follows the readiness of gateways
 //! raw.rs      HTTP requests as text, which no S3 client would send
 //! ```

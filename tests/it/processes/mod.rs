@@ -32,6 +32,7 @@ mod trouble;
 mod upgrade;
 mod verdict;
 mod week;
+mod wire;
 
 use crate::sizes::boundaries;
 use crate::support::{self, MIB, make_bucket};
