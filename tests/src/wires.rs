@@ -88,16 +88,7 @@ impl Wires {
         self.machines.push(machine.clone());
         let peer = ["type", "veth", "peer", "name", "eth0", "netns", &machine];
         ip(&[&["link", "add", &wire][..], &peer].concat())?;
-        ip(&[
-            "link",
-            "set",
-            &wire,
-            "mtu",
-            MTU,
-            "master",
-            &self.bridge,
-            "up",
-        ])?;
+        self.plug_in(&wire)?;
         let address = self.address(last);
         let there = |arguments: &[&str]| ip(&[&["-n", &machine][..], arguments].concat());
         there(&["addr", "add", &format!("{address}/24"), "dev", "eth0"])?;
@@ -162,16 +153,7 @@ impl Wires {
         let wire = self.wire(machine);
         let [near, far] = ["a", "b"].map(|end| format!("{}{end}{machine}", self.bridge));
         ip(&["link", "add", &near, "type", "veth", "peer", "name", &far])?;
-        ip(&[
-            "link",
-            "set",
-            &far,
-            "mtu",
-            MTU,
-            "master",
-            &self.bridge,
-            "up",
-        ])?;
+        self.plug_in(&far)?;
         // This machine would otherwise answer for its own address at the ends of the gap.
         ip(&["link", "set", &near, "mtu", MTU, "arp", "off", "up"])?;
         ip(&["link", "set", &wire, "nomaster", "arp", "off"])?;
@@ -194,6 +176,11 @@ impl Wires {
         };
         let all: Option<_> = (0..self.machines.len()).map(of).collect();
         all.context("a wire is missing in /proc/net/dev")
+    }
+
+    fn plug_in(&self, device: &str) -> Result<()> {
+        let set = ["link", "set", device, "mtu", MTU];
+        ip(&[&set[..], &["master", &self.bridge, "up"]].concat())
     }
 
     fn wire(&self, machine: usize) -> String {
