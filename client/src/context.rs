@@ -3,6 +3,7 @@
 use crate::ClientConfig;
 use crate::budget::BufferBudget;
 use crate::error::PutError;
+use crate::fair::turns::FairTurns;
 use crate::lock::lock;
 use crate::nodes::disk_queue::DiskQueues;
 use crate::nodes::placement::PlacementCache;
@@ -20,6 +21,8 @@ use erasure::ErasureCoder;
 use std::collections::HashMap;
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::timeout;
 use types::id::{BucketId, RequestId, VersionId};
 use types::name::ObjectKey;
 use types::profile::Profile;
@@ -28,6 +31,13 @@ use types::wire::metadata::{
     MetadataFuture, ObjectVersion, Versioning,
 };
 use types::wire::{MetadataService, ShardStore};
+
+/// This many commands keep the metadata service busy. Further ones wait here, in fair order.
+const COMMAND_TURNS: usize = 256;
+/// The same for lookups: enough for all shared calls in flight, and for those that follow them.
+const LOOKUP_TURNS: usize = 512;
+/// Without a turn after this time, a call is made all the same: the service is away, and the call has its own timeout.
+const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct ClientContext {
     pub(crate) config: ClientConfig,
@@ -46,6 +56,8 @@ pub(crate) struct ClientContext {
     pub(crate) read_cache: ReadCache,
     /// The highest feature level that the metadata service has reported.
     pub(crate) feature_level: AtomicU32,
+    lookup_turns: FairTurns,
+    command_turns: FairTurns,
     coders: Mutex<HashMap<Profile, Arc<ErasureCoder>>>,
 }
 
@@ -68,6 +80,8 @@ impl ClientContext {
             named_keys: NamedKeyCache::default(),
             read_cache: ReadCache::new(config.read_cache),
             feature_level: AtomicU32::new(0),
+            lookup_turns: FairTurns::new(LOOKUP_TURNS),
+            command_turns: FairTurns::new(COMMAND_TURNS),
             coders: Mutex::default(),
             lookups,
             bucket_lookups: BucketLookups::default(),
@@ -131,6 +145,7 @@ impl ClientContext {
 
     /// Looks an object up: in a call of its own, or together with other lookups.
     pub(crate) async fn look_up(&self, lookup: Lookup) -> Result<LocatedObject, MetadataError> {
+        let _turn = timeout(TURN_TIMEOUT, self.lookup_turns.take()).await;
         let ask = || self.lookups.look_up(lookup.clone());
         self.metadata.call(ask).await
     }
@@ -199,6 +214,7 @@ impl ClientContext {
         session: &Session,
         send: impl Fn(RequestId) -> MetadataFuture<'a, T>,
     ) -> CallOutcome<T> {
+        let _turn = timeout(TURN_TIMEOUT, self.command_turns.take()).await;
         let numbered = session.next_request().await;
         let outcome = self
             .metadata

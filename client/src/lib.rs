@@ -61,6 +61,7 @@ pub use error::{
     BucketError, DeleteError, GetError, KeyRefusal, ListError, PutError, SlowDownCause,
 };
 pub use fair::share::Share;
+pub use fair::turns::{FairTurns, Turn};
 pub use nodes::{BeginScrubError, RemoteStorageNode, ScrubReport, StorageNodes, UnresponsiveNode};
 pub use read::download::{Download, ObjectBody, ObjectHead};
 pub use read::many::{LocatedRange, ReadMemory, WantedRange};

@@ -4,6 +4,7 @@
 //! share.rs       who asks, and with which weights
 //! queue.rs       the order of those who wait
 //! semaphore.rs   bytes that are handed out in this order
+//! turns.rs       the same for things that are counted, such as calls to the metadata service
 //! ```
 //!
 //! Each lane of the memory budget is such a semaphore, and so is the window of each disk. Nothing is set aside for
@@ -12,3 +13,4 @@
 mod queue;
 pub(crate) mod semaphore;
 pub(crate) mod share;
+pub(crate) mod turns;

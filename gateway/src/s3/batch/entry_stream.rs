@@ -287,12 +287,7 @@ impl SmallGroup {
         let (entries, planner) = (Arc::clone(&self.entries), Arc::clone(planner));
         let sent = self.sent;
         self.state = ReadState::Reading(OwnedTask::spawn(async move {
-            let _turn = planner
-                .resources
-                .batch_reads
-                .acquire()
-                .await
-                .expect("it is never closed");
+            let _turn = planner.resources.batch_reads.take().await;
             let mut pieces = read_entries(&planner.ranges, &entries, &memory).await?;
             pieces.drain(..sent);
             Ok(ReadGroup {

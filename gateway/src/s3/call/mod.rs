@@ -16,12 +16,13 @@ use crate::s3::protocol::default_encryption::{self, DefaultEncryption};
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::HOST_ID;
 use crate::s3::protocol::version::requested_version;
+use client::{FairTurns, Turn};
 use document_reader::DocumentReader;
 use http::HeaderMap;
 use s3s::{S3ErrorCode, S3Result};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 use types::ObjectKey;
 use types::VersionId;
 use types::lifecycle::LifecycleRules;
@@ -37,7 +38,7 @@ const MAX_DOCUMENT_BYTES: usize = 2 << 20;
 const MAX_COMPLETIONS: usize = 16;
 /// Copies at once whose bytes pass through this gateway. Each holds what it has read while it waits for memory to write it.
 const MAX_COPIES: usize = 16;
-/// Groups of entries that all batches read at a time. A disk refuses more than 512 reads at a time.
+/// Groups of entries that all batches read at a time.
 const MAX_BATCH_READS: usize = 8;
 /// Bytes of the lines of batches that are being answered.
 const BATCH_MEMORY: usize = 128 << 20;
@@ -56,9 +57,9 @@ pub(crate) struct Call {
 /// What all operations of a gateway share.
 pub(crate) struct Resources {
     documents: DocumentReader,
-    pub(crate) completions: Semaphore,
-    pub(crate) copies: Semaphore,
-    pub(crate) batch_reads: Semaphore,
+    pub(crate) completions: FairTurns,
+    pub(crate) copies: FairTurns,
+    pub(crate) batch_reads: FairTurns,
     pub(crate) batch_memory: Arc<Semaphore>,
     pub(crate) notifications: Arc<Notifications>,
     notification_rules: SettingCache<NotificationRules>,
@@ -72,9 +73,9 @@ impl Resources {
     pub(crate) fn new(document_memory: ByteCount, notifications: Notifications) -> Self {
         Self {
             documents: DocumentReader::new(document_memory),
-            completions: Semaphore::new(MAX_COMPLETIONS),
-            copies: Semaphore::new(MAX_COPIES),
-            batch_reads: Semaphore::new(MAX_BATCH_READS),
+            completions: FairTurns::new(MAX_COMPLETIONS),
+            copies: FairTurns::new(MAX_COPIES),
+            batch_reads: FairTurns::new(MAX_BATCH_READS),
             batch_memory: Arc::new(Semaphore::new(BATCH_MEMORY)),
             notifications: Arc::new(notifications),
             notification_rules: SettingCache::new(BucketSetting::Notification, |text, _| {
@@ -189,9 +190,7 @@ impl Call {
 }
 
 /// Waits for one of a limited number of turns.
-pub(crate) async fn take_turn(turns: &Semaphore) -> S3Result<SemaphorePermit<'_>> {
-    match tokio::time::timeout(TURN_TIMEOUT, turns.acquire()).await {
-        Ok(Ok(turn)) => Ok(turn),
-        _ => Err(S3ErrorCode::SlowDown.into()),
-    }
+pub(crate) async fn take_turn(turns: &FairTurns) -> S3Result<Turn> {
+    let turn = tokio::time::timeout(TURN_TIMEOUT, turns.take()).await;
+    turn.map_err(|_| S3ErrorCode::SlowDown.into())
 }

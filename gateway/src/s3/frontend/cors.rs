@@ -18,6 +18,7 @@ use crate::s3::protocol::cors_rules::{CorsRules, CrossOrigin};
 use crate::s3::protocol::error::{ToS3, custom_error};
 use crate::s3::protocol::request::Request;
 use client::Client;
+use client::FairTurns;
 use http::header::{
     ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, HeaderMap, HeaderValue, ORIGIN,
     VARY,
@@ -25,7 +26,6 @@ use http::header::{
 use http::{Method, StatusCode};
 use s3s::{Body, HttpResponse, S3Error, S3Result};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use types::Label;
 use types::wire::metadata::{Bucket, BucketSetting};
 
@@ -40,7 +40,7 @@ const VARIES: HeaderValue = HeaderValue::from_static(
 pub(crate) struct Cors {
     client: Arc<Client>,
     rules: SettingCache<CorsRules>,
-    lookups: Semaphore,
+    lookups: FairTurns,
 }
 
 /// A request from a web page, and the buckets that it may mean.
@@ -54,7 +54,7 @@ impl Cors {
         Self {
             client,
             rules: SettingCache::new(BucketSetting::Cors, |text, _| CorsRules::parse(text)),
-            lookups: Semaphore::new(MAX_LOOKUPS),
+            lookups: FairTurns::new(MAX_LOOKUPS),
         }
     }
 

@@ -14,6 +14,7 @@ mod tree;
 
 use crate::s3::gate::{Object, Permit};
 use crate::s3::protocol::error::ToS3;
+use client::FairTurns;
 use client::GetError;
 use futures::StreamExt;
 use s3s::{S3Error, S3ErrorCode};
@@ -21,7 +22,6 @@ use scanner::Scanner;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::Semaphore;
 pub(crate) use tree::MemberError;
 use tree::{MAX_INDEX_BYTES, TooManyMembers, Tree};
 use types::size::{ByteCount, ByteOffset};
@@ -75,7 +75,7 @@ pub(crate) struct ShardIndex {
 /// The indexes that this gateway knows.
 pub(crate) struct ShardIndexes {
     known: Mutex<KnownIndexes>,
-    scans: Semaphore,
+    scans: FairTurns,
 }
 
 #[derive(Default)]
@@ -115,7 +115,7 @@ impl Default for ShardIndexes {
     fn default() -> Self {
         Self {
             known: Mutex::default(),
-            scans: Semaphore::new(CONCURRENT_SCANS),
+            scans: FairTurns::new(CONCURRENT_SCANS),
         }
     }
 }
@@ -161,7 +161,7 @@ impl ShardIndexes {
     }
 
     async fn scan(&self, permit: &Permit<Object>) -> Result<Arc<ShardIndex>, ScanError> {
-        let _permit = self.scans.acquire().await.expect("it is never closed");
+        let _turn = self.scans.take().await;
         for _ in 0..MAX_ATTEMPTS {
             if let Some(index) = scan_once(permit).await? {
                 let index = Arc::new(index);
