@@ -6,7 +6,7 @@
 //!
 //! Connecting is a task of its own, which continues when its caller gives up.
 
-use crate::calls::{CONNECTION_WINDOW, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, STREAM_WINDOW};
+use crate::calls::http2::{ExchangeError, Http2Client};
 use crate::connection::CHANNEL_BINDING_LABEL;
 use crate::connection::addresses::AddressResolver;
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
@@ -17,10 +17,8 @@ use ca::{ALPN_HTTP2, Credentials, Identity, PeerCertificate};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http2::{Builder, SendRequest};
+use http_body_util::{BodyExt, Full};
 use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -28,8 +26,6 @@ use tracing::{Instrument, Span};
 
 /// How long connecting may take, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The longest body of an answer.
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 /// The body of a call.
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
@@ -48,7 +44,7 @@ pub fn empty_body() -> Body {
 
 #[derive(Clone)]
 struct Connection {
-    requests: SendRequest<Body>,
+    requests: Http2Client,
     /// The bytes that only its two ends know.
     binding: [u8; 32],
     server: Arc<PeerCertificate>,
@@ -133,19 +129,13 @@ impl Channel {
         if let Some((name, value)) = trace::header(span) {
             request = request.header(name, value);
         }
-        let request = request.body(body);
+        let request = request.body(());
         let request = request.map_err(|error| self.dialer.not_sent(error.to_string()))?;
-        let response = connection.requests.send_request(request).await;
-        let response = response.map_err(|error| match error.is_canceled() {
-            true => self.dialer.not_sent(error.to_string()),
-            false => self.dialer.broken(error_with_causes(&error)),
-        })?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
-            .collect()
-            .await;
-        let body = body.map_err(|error| self.dialer.broken(error.to_string()))?;
-        Ok((status, body.to_bytes()))
+        let answer = connection.requests.exchange(request, body).await;
+        answer.map_err(|error| match error {
+            ExchangeError::NotSent(why) => self.dialer.not_sent(why),
+            ExchangeError::Broken(why) => self.dialer.broken(why),
+        })
     }
 
     /// The certificate of the server.
@@ -209,25 +199,7 @@ impl Channel {
                 )
             };
             let server = Arc::new(server.map_err(io::Error::other)?);
-            let (requests, connection) = Builder::new(TokioExecutor::new())
-                .timer(TokioTimer::new())
-                .keep_alive_interval(KEEP_ALIVE_INTERVAL)
-                .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
-                .keep_alive_while_idle(true)
-                .initial_stream_window_size(STREAM_WINDOW)
-                .initial_connection_window_size(CONNECTION_WINDOW)
-                .handshake(TokioIo::new(stream))
-                .await
-                .map_err(io::Error::other)?;
-            // This task ends when the last sender is dropped, or the server gives no sign of life.
-            tokio::spawn(async move {
-                if let Err(error) = connection.await {
-                    tracing::debug!(
-                        error = error_with_causes(&error),
-                        "a connection to a server ended"
-                    );
-                }
-            });
+            let requests = Http2Client::start(stream).await.map_err(io::Error::other)?;
             Ok::<_, io::Error>(Connection {
                 requests,
                 binding,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 pub(crate) mod channel;
+mod http2;
 pub(crate) mod listener;
 pub(crate) mod parts;
 

@@ -214,3 +214,48 @@ async fn streamed_bodies_are_whole_or_refused() {
     );
     assert_eq!(answered.unwrap().0, StatusCode::PAYLOAD_TOO_LARGE);
 }
+
+/// The head and the body of a call are written together.
+/// Method: a relay counts the TLS records from the caller. Each write makes one.
+#[tokio::test]
+async fn a_call_is_one_write() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpStream};
+
+    let world = World::new();
+    let listener = world.listen().await;
+    let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    world.book.set(SERVER, relay.local_addr().unwrap());
+    let records = AtomicUsize::new(0);
+    let relayed = async {
+        let (mut from_caller, mut to_caller) = relay.accept().await.unwrap().0.into_split();
+        let server = TcpStream::connect(listener.address()).await.unwrap();
+        let (mut from_server, mut to_server) = server.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_caller).await });
+        let mut head = [0; 5];
+        while from_caller.read_exact(&mut head).await.is_ok() {
+            let mut record = head.to_vec();
+            record.resize(5 + usize::from(u16::from_be_bytes([head[3], head[4]])), 0);
+            from_caller.read_exact(&mut record[5..]).await.unwrap();
+            records.fetch_add(1, Ordering::Relaxed);
+            to_server.write_all(&record).await.unwrap();
+        }
+    };
+    let calls = async {
+        let channel = world.channel();
+        let mut counts = Vec::new();
+        for _ in 0..10 {
+            channel
+                .call("/echo", full_body(vec![7; 900]))
+                .await
+                .unwrap();
+            counts.push(records.swap(0, Ordering::Relaxed));
+        }
+        counts
+    };
+    tokio::select! {
+        () = relayed => panic!("the connection has ended"),
+        // The first calls share the connection with its handshake and its settings.
+        counts = calls => assert_eq!(counts[2..], [1; 8]),
+    }
+}
