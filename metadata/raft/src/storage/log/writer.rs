@@ -225,11 +225,8 @@ impl LogWriter {
 
     async fn write_and_settle(&mut self, items: Vec<(Vec<u8>, RecordEffect)>) -> io::Result<()> {
         assert_no_gap(self.state.last, items.iter().map(|(_, effect)| effect));
-        let plain: Vec<u8> = items
-            .iter()
-            .flat_map(|(record, _)| record)
-            .copied()
-            .collect();
+        let records: Vec<&[u8]> = items.iter().map(|(record, _)| record.as_slice()).collect();
+        let plain = records.concat();
         match self.write(&plain).await {
             Ok(block) => self.complete(items, block).await,
             Err(error) => {
