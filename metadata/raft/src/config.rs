@@ -6,6 +6,9 @@ use std::time::Duration;
 use types::size::MIB;
 use types::{ByteCount, NodeId};
 
+/// The most entries in one message. So many of the longest proposals fit into one call.
+pub(crate) const MAX_PAYLOAD_ENTRIES: u64 = 64;
+
 /// Settings of one server.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
@@ -61,8 +64,7 @@ impl NodeConfig {
             // time between the two. So it stands for election after less than twice the maximum.
             election_timeout_min: millis(self.election / 3),
             election_timeout_max: millis(self.election),
-            // So many of the longest proposals fit into one call.
-            max_payload_entries: 64,
+            max_payload_entries: MAX_PAYLOAD_ENTRIES,
             // Installing a snapshot takes as long as the state is large.
             install_snapshot_timeout: 600_000,
             snapshot_policy: SnapshotPolicy::Never,

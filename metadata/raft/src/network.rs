@@ -4,6 +4,7 @@
 //! network/in_process.rs    by server id, within one process
 //! network/wire_client.rs   HTTP/2 over mutual TLS, the calling end
 //! network/wire_server.rs   the answering end
+//! network/pacing.rs        which messages over the network wait, so that there are fewer
 //! network/message.rs       the messages and their encoding
 //! ```
 //!
@@ -12,6 +13,7 @@
 
 mod in_process;
 mod message;
+mod pacing;
 mod wire_client;
 mod wire_server;
 
@@ -21,6 +23,8 @@ use crate::storage::disk_space::DiskSpace;
 use crate::storage::snapshot::{SnapshotFile, SnapshotStore};
 use crate::time::{WallClock, millis};
 use crate::type_config::{LogPosition, StoredVote, TypeConfig, Vote};
+use futures::future::BoxFuture;
+use futures::stream::{BoxStream, Stream};
 use in_process::{InProcessLink, InProcessNetwork};
 use message::{AuditVerdict, DigestQuery};
 use openraft::errors::{
@@ -28,8 +32,8 @@ use openraft::errors::{
 };
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, Raft, ReadPolicy};
 use std::future::Future;
@@ -46,6 +50,15 @@ pub(crate) type RaftHandle = Raft<TypeConfig, StateMachine>;
 
 /// Why a server cannot say which entry rows must have reached: it does not lead, or has no quorum.
 type ReadIndexError = RaftError<TypeConfig, LinearizableReadError<TypeConfig>>;
+
+/// A follower's answers to a stream of messages.
+type AppendAnswers<'s> = BoxFuture<
+    's,
+    Result<
+        BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>,
+        RPCError<TypeConfig>,
+    >,
+>;
 
 /// Why a server accepts no entries for now.
 const FULL: &str = "the metadata disk is full";
@@ -224,6 +237,13 @@ impl RaftNetworkFactory<TypeConfig> for PeerLinks {
     async fn new_client(&mut self, target: u64, node: &openraft::BasicNode) -> PeerLink {
         self.to(target, &node.addr)
     }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &openraft::BasicNode) -> PeerLink {
+        match self.to(target, &node.addr) {
+            PeerLink::Wire(link) => PeerLink::Wire(link.for_heartbeats()),
+            link @ PeerLink::Process(_) => link,
+        }
+    }
 }
 
 /// Calls another metadata server for the service, which defines the messages.
@@ -332,6 +352,16 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         either!(self, append_entries(rpc, option))
+    }
+
+    fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> AppendAnswers<'s>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        match self {
+            Self::Process(link) => link.stream_append(input, option),
+            Self::Wire(link) => link.stream_append(input, option),
+        }
     }
 
     async fn vote(

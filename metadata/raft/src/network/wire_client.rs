@@ -6,16 +6,18 @@ use super::message::{
     RESTORE_PATH, SNAPSHOT_PATH, ServerCondition, SnapshotFileId, TRANSFER_PATH, TransferCall,
     TransferResult, VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
 };
-use super::{LocalRaft, PeerQueries, RaftCallHandler};
+use super::pacing::{Pacing, Traffic, is_full};
+use super::{AppendAnswers, LocalRaft, PeerQueries, RaftCallHandler};
 use crate::peers::audit_records::AuditDigest;
 use crate::state_machine::OpenraftSnapshot;
 use crate::storage::snapshot::{ResumePoint, SnapshotFile};
 use crate::type_config::{LogPosition, StoredVote, TypeConfig, Vote};
 use bytes::Bytes;
 use ca::{Credentials, Identity, PeerCertificate, Role};
+use futures::Stream;
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkV2};
+use openraft::network::{RPCOption, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -27,6 +29,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use tokio::time::Instant;
 use types::{ClusterId, HostAddress, NodeId};
 
 /// How long a peer may take to notice that an earlier transfer broke off, with some reserve.
@@ -100,6 +103,10 @@ impl WireNetwork {
         });
         WireLink {
             channel: Arc::clone(channel),
+            peer: to,
+            pacing: Arc::clone(&self.calls.pacing),
+            traffic: Traffic::Entries,
+            last_sent: None,
         }
     }
 }
@@ -107,9 +114,18 @@ impl WireNetwork {
 /// A link to one peer.
 pub(crate) struct WireLink {
     channel: Arc<Channel>,
+    peer: u64,
+    pacing: Arc<Pacing>,
+    traffic: Traffic,
+    last_sent: Option<Instant>,
 }
 
 impl WireLink {
+    pub(super) fn for_heartbeats(self) -> Self {
+        let traffic = Traffic::Heartbeats;
+        Self { traffic, ..self }
+    }
+
     async fn ask<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -239,10 +255,38 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let appended: AppendResult = self
-            .ask(APPEND_PATH, &AppendCall::from(&rpc), option.soft_ttl())
-            .await?;
-        Ok(appended.into())
+        let is_heartbeat = self.traffic == Traffic::Heartbeats;
+        // Openraft keeps only the latest of the heartbeats that become due meanwhile.
+        if let Some(last) = self.last_sent.filter(|_| is_heartbeat) {
+            self.pacing.turn(self.traffic, self.peer, last).await;
+        }
+        let sent = *self.last_sent.insert(Instant::now());
+        let call = AppendCall::from(&rpc);
+        let appended = self.ask::<AppendResult>(APPEND_PATH, &call, option.soft_ttl());
+        let appended = appended.await.map(AppendEntriesResponse::from);
+        let keeps_up = appended
+            .as_ref()
+            .is_ok_and(AppendEntriesResponse::is_success)
+            && !is_full(&rpc);
+        // A commit index alone is answered without a sync, so its time says nothing about entries.
+        if !keeps_up || is_heartbeat || !rpc.entries.is_empty() {
+            self.pacing
+                .note(self.traffic, self.peer, keeps_up.then(|| sent.elapsed()));
+        }
+        appended
+    }
+
+    fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> AppendAnswers<'s>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        match self.traffic {
+            Traffic::Heartbeats => stream_append_sequential(self, input, option),
+            Traffic::Entries => {
+                let paced = Arc::clone(&self.pacing).paced(self.peer, input);
+                stream_append_sequential(self, paced, option)
+            }
+        }
     }
 
     async fn vote(

@@ -6,6 +6,7 @@ use super::message::{
     RESTORE_ALL_PATH, RESTORE_PATH, SNAPSHOT_PATH, ServerCondition, SnapshotFileId, TRANSFER_PATH,
     TransferCall, TransferResult, VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
 };
+use super::pacing::Pacing;
 use super::{FULL, LocalRaft, read_index};
 use crate::state_machine::OpenraftSnapshot;
 use crate::storage::snapshot::{
@@ -38,6 +39,7 @@ pub struct RaftCallHandler {
     own: Arc<Mutex<Option<LocalRaft>>>,
     /// Present while the server waits for a snapshot before it can take part.
     waiting: Arc<Mutex<Option<PendingRestore>>>,
+    pub(super) pacing: Arc<Pacing>,
 }
 
 /// The wait of a server that has lost its state, and perhaps its log.
@@ -108,6 +110,8 @@ fn raft(error: impl std::fmt::Display) -> RaftCallError {
 impl RaftCallHandler {
     /// Sets the server that answers from now on. `None`: it does not run.
     pub(super) fn answer_for(&self, peer: Option<LocalRaft>) {
+        self.pacing
+            .follow(peer.as_ref().map(|own| own.raft.server_metrics()));
         *self.own.lock().unwrap_or_else(PoisonError::into_inner) = peer;
     }
 
@@ -201,7 +205,10 @@ impl RaftCallHandler {
                 encode_answer(&())
             }
             LEVEL_PATH => encode_answer(&feature_level::KNOWN),
-            READ_INDEX_PATH => encode_answer(&read_index(server).await.map_err(raft)?),
+            READ_INDEX_PATH => {
+                self.pacing.suspend();
+                encode_answer(&read_index(server).await.map_err(raft)?)
+            }
             RECEIVED_PATH => received(snapshots, body).await,
             SNAPSHOT_PATH => {
                 let mut parts = PartReader::new(body, LONGEST_PART);
