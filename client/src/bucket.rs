@@ -84,13 +84,20 @@ impl Client {
     /// # Errors
     /// When the metadata service does not answer.
     pub async fn buckets_named(&self, name: &BucketName) -> Result<Vec<Bucket>, BucketError> {
+        Ok(self.look_up_buckets(name).await?)
+    }
+
+    pub(crate) async fn look_up_buckets(
+        &self,
+        name: &BucketName,
+    ) -> Result<Vec<Bucket>, MetadataError> {
         let metadata = &self.context.metadata;
         let (lookups, call) = (&self.context.bucket_lookups, || {
             metadata.buckets_named(name.clone())
         });
         let named = metadata.call(|| lookups.look_up(name, call)).await;
         if named != Err(MetadataError::NoSuchCall) {
-            return Ok(named?);
+            return named.inspect(|named| self.context.bucket_memory.remember(name, named));
         }
         match metadata.call(|| metadata.bucket(name.clone())).await {
             Err(MetadataError::NoSuchBucket) => Ok(Vec::new()),

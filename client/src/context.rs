@@ -17,6 +17,7 @@ use crate::session::gateway_session::{Session, SessionManager};
 use crate::session::lease::ChunkIds;
 use crate::session::lookup_batcher::LookupBatcher;
 use crate::session::named_keys::NamedKeyCache;
+use crate::session::recalled_buckets::BucketMemory;
 use erasure::ErasureCoder;
 use std::collections::HashMap;
 use std::sync::atomic::AtomicU32;
@@ -24,12 +25,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::timeout;
 use types::id::{BucketId, RequestId, VersionId};
-use types::name::ObjectKey;
 use types::profile::Profile;
-use types::wire::metadata::{
-    Bucket, IssuedBlob, LocatedObject, LocatedVersion, Lookup, LookupRange, MetadataError,
-    MetadataFuture, ObjectVersion, Versioning,
-};
+use types::wire::metadata::{IssuedBlob, LocatedObject, Lookup, MetadataError, MetadataFuture};
 use types::wire::{MetadataService, ShardStore};
 
 /// This many commands keep the metadata service busy. Further ones wait here, in fair order.
@@ -44,6 +41,7 @@ pub(crate) struct ClientContext {
     pub(crate) metadata: MetadataCaller,
     lookups: LookupBatcher,
     pub(crate) bucket_lookups: BucketLookups,
+    pub(crate) bucket_memory: BucketMemory,
     pub(crate) shards: Arc<dyn ShardStore>,
     pub(crate) sessions: SessionManager,
     pub(crate) groups: PlacementCache,
@@ -85,6 +83,7 @@ impl ClientContext {
             coders: Mutex::default(),
             lookups,
             bucket_lookups: BucketLookups::default(),
+            bucket_memory: BucketMemory::default(),
             config,
             metadata,
             shards,
@@ -147,32 +146,6 @@ impl ClientContext {
     pub(crate) async fn look_up(&self, lookup: Lookup) -> Result<LocatedObject, MetadataError> {
         let _turn = timeout(TURN_TIMEOUT, self.lookup_turns.take()).await;
         let ask = || self.lookups.look_up(lookup.clone());
-        self.metadata.call(ask).await
-    }
-
-    /// Looks a version up, or the current one. Only a lookup without a name in an unversioned bucket can share a call
-    /// with others.
-    pub(crate) async fn look_up_version(
-        &self,
-        bucket: &Bucket,
-        key: &ObjectKey,
-        version: Option<ObjectVersion>,
-        wanted: LookupRange,
-    ) -> Result<LocatedVersion, MetadataError> {
-        let lookup = Lookup {
-            bucket: bucket.id,
-            key: key.clone(),
-            wanted,
-            version: None,
-        };
-        if version.is_none() && bucket.versioning == Versioning::Unversioned {
-            let object = self.look_up(lookup).await?;
-            return Ok(LocatedVersion {
-                object,
-                version: None,
-            });
-        }
-        let ask = || self.metadata.lookup_version(lookup.clone(), version);
         self.metadata.call(ask).await
     }
 

@@ -1,9 +1,9 @@
 //! Objects whose bytes need another key besides their data keys: see `seal::binding`.
 
-use crate::Client;
 use crate::context::ClientContext;
 use crate::error::{GetError, KeyRefusal};
 use crate::read::download::{Download, start_download};
+use crate::{Client, KnownBucket};
 use futures::future::BoxFuture;
 use seal::binding::{BindingKey, is_customer_key};
 use std::sync::Arc;
@@ -64,12 +64,13 @@ impl Client {
     /// `Key` if the key is missing, wrong or not needed, and those of [`Self::get_version`].
     pub fn get_with_key<'a>(
         &'a self,
-        bucket: &'a Bucket,
+        bucket: impl Into<KnownBucket<'a>>,
         key: &'a ObjectKey,
         version: Option<ObjectVersion>,
         wanted: LookupRange,
         customer: Option<&'a OutsideKey>,
     ) -> BoxFuture<'a, Result<Download, GetError>> {
+        let bucket = bucket.into();
         Box::pin(async move {
             let context = Arc::clone(&self.context);
             start_download(context, bucket, key, version, wanted, customer).await

@@ -66,6 +66,7 @@ pub use nodes::{BeginScrubError, RemoteStorageNode, ScrubReport, StorageNodes, U
 pub use read::download::{Download, ObjectBody, ObjectHead};
 pub use read::many::{LocatedRange, ReadMemory, WantedRange};
 pub use session::metadata_router::{LocalMetadata, MetadataRouter, ROLE_REFUSED, RemoteMetadata};
+pub use session::recalled_buckets::{KnownBucket, RecalledBuckets};
 pub use task::OwnedTask;
 pub use write::commit::StoredObject;
 pub use write::multipart::NewMultipartUpload;

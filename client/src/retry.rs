@@ -13,7 +13,8 @@
 //! What always holds: nobody hears that a command was refused if an earlier attempt may have executed it. The service
 //! remembers the answers to a session's requests, so that a repeated one gets the first answer again; but it forgets
 //! them with the session. So `SessionExpired` after an attempt of unknown outcome proves nothing, and
-//! [`CallOutcome::certain`] makes it `Unavailable`.
+//! [`CallOutcome::certain`] makes it `Unavailable`. The same goes for `BucketChanged`, which the service may answer
+//! without looking for an earlier answer.
 
 use std::future::Future;
 use std::ops::Deref;
@@ -64,6 +65,10 @@ impl<T> CallOutcome<T> {
         match self.answer {
             Err(MetadataError::SessionExpired) if self.maybe_executed_before => {
                 let text = "the session expired before the outcome was known".to_owned();
+                Err(MetadataError::Unavailable(text))
+            }
+            Err(MetadataError::BucketChanged) if self.maybe_executed_before => {
+                let text = "the bucket changed before the outcome was known".to_owned();
                 Err(MetadataError::Unavailable(text))
             }
             answer => answer,
@@ -285,6 +290,19 @@ mod tests {
             assert_eq!(reported == MetadataError::SessionExpired, certain);
             assert_eq!(matches!(reported, MetadataError::Unavailable(_)), !certain);
         }
+    }
+
+    /// A commit is not decided again if an earlier attempt may have stored it.
+    #[tokio::test(start_paused = true)]
+    async fn a_changed_bucket_does_not_hide_an_unknown_outcome() {
+        let changed = || Ok(Err(MetadataError::BucketChanged));
+        let (outcome, _) = call(RetrySafety::Idempotent, vec![not_executed(), changed()]).await;
+        assert_eq!(outcome.certain(), Err(MetadataError::BucketChanged));
+        let (outcome, _) = call(RetrySafety::Idempotent, vec![unknown(), changed()]).await;
+        assert!(matches!(
+            outcome.certain(),
+            Err(MetadataError::Unavailable(_))
+        ));
     }
 
     /// All attempts together end in time, with the latest reason.

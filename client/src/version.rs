@@ -8,14 +8,16 @@
 //! Only the first lookup of a download names a version as S3 does. All later ones use the id that it returned, so that
 //! a download ends with the bytes that it began with, whatever happens to the names.
 
+use crate::context::ClientContext;
 use crate::error::{BucketError, DeleteError, GetError, ListError, PutError};
 use crate::read::download::{Download, ObjectHead};
-use crate::{Client, StoredObject};
+use crate::{Client, KnownBucket, StoredObject};
 use types::ObjectKey;
 use types::acl::Acl;
 use types::wire::metadata::{
-    Bucket, DeleteObject, DeletedObject, ListVersions, LookupRange, ObjectVersion, SetObjectAcl,
-    SetTags, SetVersioning, Tags, VersionPage, VersionTags, Versioning, WriteCondition,
+    Bucket, DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, LookupRange,
+    MetadataError, ObjectVersion, SetObjectAcl, SetTags, SetVersioning, Tags, VersionPage,
+    VersionTags, Versioning, WriteCondition,
 };
 
 impl Client {
@@ -56,14 +58,16 @@ impl Client {
     ///
     /// # Errors
     /// `DeleteMarker`, `NoSuchVersion`, and those of [`Self::head`].
-    pub async fn head_version(
+    pub async fn head_version<'b>(
         &self,
-        bucket: &Bucket,
+        bucket: impl Into<KnownBucket<'b>>,
         key: &ObjectKey,
         version: Option<ObjectVersion>,
         wanted: LookupRange,
     ) -> Result<ObjectHead, GetError> {
-        let found = self.context.look_up_version(bucket, key, version, wanted);
+        let found = self
+            .context
+            .look_up_version(bucket.into(), key, version, wanted);
         Ok(ObjectHead::of(&found.await?))
     }
 
@@ -163,6 +167,35 @@ impl Client {
         let metadata = &self.context.metadata;
         let get = || metadata.version_tags(bucket.id, key.clone(), version);
         Ok(metadata.call(get).await?)
+    }
+}
+
+impl ClientContext {
+    /// Looks a version up, or the current one. Only a lookup without a name in an unversioned bucket can share a call
+    /// with others.
+    pub(crate) async fn look_up_version(
+        &self,
+        known: KnownBucket<'_>,
+        key: &ObjectKey,
+        version: Option<ObjectVersion>,
+        wanted: LookupRange,
+    ) -> Result<LocatedVersion, MetadataError> {
+        let lookup = Lookup {
+            bucket: known.bucket.id,
+            key: key.clone(),
+            wanted,
+            version: None,
+            fence: known.fence(),
+        };
+        let found = if version.is_none() && known.bucket.versioning == Versioning::Unversioned {
+            let found = self.look_up(lookup).await;
+            found.map(|object| LocatedVersion { object, version })
+        } else {
+            let ask = || self.metadata.lookup_version(lookup.clone(), version);
+            self.metadata.call(ask).await
+        };
+        known.note(&found);
+        found
     }
 }
 

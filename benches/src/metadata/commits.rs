@@ -129,6 +129,7 @@ impl Commits {
             condition: WriteCondition::default(),
             lock: Default::default(),
             copied_from: None,
+            fence: None,
         };
         self.server.commit_object(commit).await?;
         Ok(())

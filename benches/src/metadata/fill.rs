@@ -270,6 +270,7 @@ impl Maker {
             expected: None,
             lock: Default::default(),
             copied_from: None,
+            fence: None,
         };
         proposal(number, NamespaceCommand::Commit(commit))
     }

@@ -173,6 +173,7 @@ pub(crate) fn whole(bucket: &Bucket, number: u64) -> Lookup {
         key: name(number),
         wanted: LookupRange::All,
         version: None,
+        fence: None,
     }
 }
 

@@ -19,6 +19,7 @@
 //!   looked up and read again when the client continues (docs/design/data-path.md, "Slow readers").
 //! - Dropping a download stops everything that it started.
 
+use crate::KnownBucket;
 use crate::budget::Reservation;
 use crate::context::ClientContext;
 use crate::error::{GetError, SlowDownCause};
@@ -42,9 +43,7 @@ use tokio::time::{Instant, sleep};
 use types::block::FRAMED_BLOCK_BYTES;
 use types::secret::OutsideKey;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
-    Bucket, LocatedVersion, LookupRange, ObjectLock, ObjectVersion, WallTime,
-};
+use types::wire::metadata::{LocatedVersion, LookupRange, ObjectLock, ObjectVersion, WallTime};
 use types::{Attributes, ObjectKey, VersionId};
 
 /// How many blocks the first and the longest read have.
@@ -120,7 +119,7 @@ impl ObjectHead {
 
 pub(crate) async fn start_download(
     context: Arc<ClientContext>,
-    bucket: &Bucket,
+    bucket: KnownBucket<'_>,
     key: &ObjectKey,
     version: Option<ObjectVersion>,
     wanted: LookupRange,

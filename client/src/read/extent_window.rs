@@ -15,6 +15,7 @@
 //! - Extents are read only as long as the answer allows. After that, the same version is looked up again, because its
 //!   bytes are removed from the disks some time after it was replaced or deleted.
 
+use crate::KnownBucket;
 use crate::context::ClientContext;
 use crate::error::{GetError, SlowDownCause};
 use crate::read::extent::{Extent, covered_until, inconsistent_answer};
@@ -32,7 +33,7 @@ use types::name::ObjectKey;
 use types::secret::OutsideKey;
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{
-    Bucket, LocatedObject, LocatedVersion, Lookup, LookupRange, MAX_EXTENTS, ObjectVersion,
+    LocatedObject, LocatedVersion, Lookup, LookupRange, MAX_EXTENTS, ObjectVersion,
 };
 use types::wire::origin::Origins;
 
@@ -107,6 +108,7 @@ impl ObjectLookup {
             key: self.key.clone(),
             wanted,
             version: Some(version),
+            fence: None,
         };
         let sent = Instant::now();
         let found = self.origin.clone().scope(self.context.look_up(lookup));
@@ -160,20 +162,18 @@ impl ExtentWindow {
     /// range.
     pub(crate) async fn find(
         context: Arc<ClientContext>,
-        bucket: &Bucket,
+        known: KnownBucket<'_>,
         key: &ObjectKey,
         version: Option<ObjectVersion>,
         wanted: LookupRange,
         customer: Option<&OutsideKey>,
     ) -> Result<(LocatedVersion, Range<u64>, Self), GetError> {
         let sent = Instant::now();
-        let mut found = context
-            .look_up_version(bucket, key, version, wanted)
-            .await?;
+        let mut found = context.look_up_version(known, key, version, wanted).await?;
         record_duration(sent);
         let opened = Self::open(
             context,
-            bucket.id,
+            known.bucket.id,
             key,
             wanted,
             customer,

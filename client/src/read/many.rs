@@ -12,7 +12,6 @@
 //! - The caller reserves the memory ([`ReadMemory`]) before it reads. To wait for memory while holding some of it could
 //!   block others for good, so a caller that holds any uses [`Client::try_reserve_reads`].
 
-use crate::Client;
 use crate::budget::Reservation;
 use crate::context::ClientContext;
 use crate::error::GetError;
@@ -22,6 +21,7 @@ use crate::read::extent_window::{ExtentWindow, record_duration};
 use crate::read::fetch::{ReadPath, fetch_blocks};
 use crate::read::fetched::open_segment;
 use crate::read::plan::ShardRead;
+use crate::{Client, KnownBucket};
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use std::ops::Range;
@@ -31,14 +31,14 @@ use types::block::FRAMED_BLOCK_BYTES;
 use types::id::{ChunkId, DiskId};
 use types::size::ByteCount;
 use types::wire::metadata::{
-    Bucket, LocatedObject, Lookup, LookupRange, MAX_LOOKUPS, MetadataError, ObjectVersion,
+    LocatedObject, Lookup, LookupRange, MAX_LOOKUPS, MetadataError, ObjectVersion,
 };
 use types::{ObjectKey, VersionId};
 
 /// A range to look up.
 #[derive(Clone, Debug)]
 pub struct WantedRange<'b> {
-    pub bucket: &'b Bucket,
+    pub bucket: KnownBucket<'b>,
     pub key: ObjectKey,
     /// A version of it, or the current one.
     pub version: Option<ObjectVersion>,
@@ -79,10 +79,11 @@ impl Client {
         let context = &self.context;
         let lookups = wanted.iter().filter(|one| one.version.is_none());
         let lookups = lookups.map(|one| Lookup {
-            bucket: one.bucket.id,
+            bucket: one.bucket.bucket.id,
             key: one.key.clone(),
             wanted: one.range,
             version: None,
+            fence: one.bucket.fence(),
         });
         let versions = wanted.iter().filter(|one| one.version.is_some());
         let versions = versions.map(async |one| {
@@ -102,6 +103,7 @@ impl Client {
                 Some(_) => named.next(),
             };
             let found = found.expect("there is an answer to each lookup");
+            one.bucket.note(&found);
             located.push(self.open_range(one, found, sent).await);
         }
         located
@@ -114,7 +116,7 @@ impl Client {
         sent: Instant,
     ) -> Result<LocatedRange, GetError> {
         let mut found = found?;
-        let (context, bucket) = (Arc::clone(&self.context), wanted.bucket.id);
+        let (context, bucket) = (Arc::clone(&self.context), wanted.bucket.bucket.id);
         let (key, range) = (&wanted.key, wanted.range);
         let opened = ExtentWindow::open(context, bucket, key, range, None, &mut found, sent);
         let (range, extents) = opened.await?;

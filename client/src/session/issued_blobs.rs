@@ -29,6 +29,18 @@ pub(super) struct BucketBlobs {
     pub(super) fetching: tokio::sync::Mutex<()>,
 }
 
+impl IssuedBlobPool {
+    /// Whether a blob for the bucket is ready.
+    pub(super) fn has(&self, bucket: BucketId, max_age: Duration) -> bool {
+        lock(&self.buckets).get(&bucket).is_some_and(|stock| {
+            let blobs = lock(&stock.blobs);
+            blobs
+                .back()
+                .is_some_and(|(since, _)| since.elapsed() < max_age)
+        })
+    }
+}
+
 impl BucketBlobs {
     pub(super) fn take(&self, max_age: Duration) -> Option<(IssuedBlob, usize)> {
         let mut blobs = lock(&self.blobs);

@@ -130,7 +130,12 @@ impl MetadataRouter {
         };
         match status.as_u16() {
             200 => Ok(match response_error(&answer) {
-                // `retry` has to know of these two. All other answers are for the caller to decode.
+                // `retry` has to know of these. All other answers are for the caller to decode.
+                Some(error @ MetadataError::BucketChanged)
+                    if call.repeat != RetrySafety::ReadOnly =>
+                {
+                    Err(error)
+                }
                 Some(error @ (MetadataError::Unavailable(_) | MetadataError::SessionExpired)) => {
                     Err(error)
                 }

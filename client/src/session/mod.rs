@@ -10,5 +10,6 @@ pub(crate) mod lease;
 pub(crate) mod lookup_batcher;
 pub(crate) mod metadata_router;
 pub(crate) mod named_keys;
+pub(crate) mod recalled_buckets;
 mod restock;
 mod server_directory;

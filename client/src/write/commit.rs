@@ -3,6 +3,7 @@
 //! It is sent in the session to which the blob and its chunk ids were issued, and in no other. When that session ends,
 //! its uploads fail.
 
+use crate::RecalledBuckets;
 use crate::context::{ClientContext, commit_result};
 use crate::error::PutError;
 use crate::retry::CallOutcome;
@@ -29,6 +30,7 @@ pub(crate) struct UncommittedBlob<'a> {
     /// The lock of the object. A part has none.
     pub(crate) lock: ObjectLock,
     pub(crate) copied_from: Option<&'a CopySource>,
+    pub(crate) recalled: Option<&'a RecalledBuckets>,
 }
 
 /// A committed object.
@@ -64,9 +66,13 @@ impl UncommittedBlob<'_> {
                 condition: condition.clone(),
                 lock: self.lock,
                 copied_from: self.copied_from.cloned(),
+                fence: self.recalled.and_then(RecalledBuckets::fence),
             })
         };
         let outcome = self.context.execute_in_session(self.session, send).await;
+        if let Some(recalled) = self.recalled {
+            recalled.note_commit(&outcome);
+        }
         let modified = self.result(outcome)?;
         Ok(StoredObject { version, modified })
     }

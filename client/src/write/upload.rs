@@ -14,6 +14,7 @@
 //!   no run. The cluster removes them after their lease has ended.
 //! - After an error, every further call fails.
 
+use crate::RecalledBuckets;
 use crate::context::ClientContext;
 use crate::error::PutError;
 use crate::lock::lock;
@@ -72,6 +73,7 @@ pub struct Upload {
     failed: Option<PutError>,
     lock: ObjectLock,
     copied_from: Option<CopySource>,
+    recalled: Option<Arc<RecalledBuckets>>,
 }
 
 /// What an upload becomes.
@@ -128,6 +130,7 @@ impl Upload {
                 failed: None,
                 lock: ObjectLock::default(),
                 copied_from: None,
+                recalled: None,
             })
         })
     }
@@ -151,6 +154,13 @@ impl Upload {
     #[must_use]
     pub fn copied_from(mut self, source: CopySource) -> Self {
         self.copied_from = Some(source);
+        self
+    }
+
+    /// The same upload of an object, whose commit is refused unless its bucket is still as it was recalled.
+    #[must_use]
+    pub fn fenced_by(mut self, recalled: Option<Arc<RecalledBuckets>>) -> Self {
+        self.recalled = recalled;
         self
     }
 
@@ -227,6 +237,7 @@ impl Upload {
             place,
             lock: self.lock,
             copied_from: self.copied_from.as_ref(),
+            recalled: self.recalled.as_deref(),
         }
     }
 

@@ -28,7 +28,7 @@ async fn locate(
     wanted: &[(&str, LookupRange)],
 ) -> Vec<Result<LocatedRange, GetError>> {
     let wanted = wanted.iter().map(|(name, range)| WantedRange {
-        bucket: &world.bucket,
+        bucket: (&world.bucket).into(),
         key: key(name),
         version: None,
         range: *range,

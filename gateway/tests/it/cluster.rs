@@ -71,24 +71,11 @@ impl World {
             service.clone(),
             disks.clone(),
         );
-        let mut config = GatewayConfig {
-            s3: Some(SocketAddr::from(([127, 0, 0, 1], 0))),
-            behind_tls_proxy: false,
-            s3_tls: None,
-            admin: None,
-            region: None,
-            domains: Vec::new(),
-            signature_v2: false,
-            signature_v2_forms: false,
-            identity_providers: Vec::new(),
-            events: None,
-            sharing: SharingConfig::default(),
-            limits: Limits::default(),
-            leader: Some(LeaderConfig {
-                gateway: node,
-                usages: service.clone(),
-            }),
-        };
+        let mut config = gateway_config();
+        config.leader = Some(LeaderConfig {
+            gateway: node,
+            usages: service.clone(),
+        });
         change(&mut config);
         let high = Label {
             level: 1,
@@ -133,6 +120,25 @@ impl World {
         let users = self.service.users().await.expect("listed");
         let found = users.into_iter().find(|user| user.name == name);
         found.expect("a user").id
+    }
+}
+
+/// A gateway on a free port.
+pub(crate) fn gateway_config() -> GatewayConfig {
+    GatewayConfig {
+        s3: Some(SocketAddr::from(([127, 0, 0, 1], 0))),
+        behind_tls_proxy: false,
+        s3_tls: None,
+        admin: None,
+        region: None,
+        domains: Vec::new(),
+        signature_v2: false,
+        signature_v2_forms: false,
+        identity_providers: Vec::new(),
+        events: None,
+        sharing: SharingConfig::default(),
+        limits: Limits::default(),
+        leader: None,
     }
 }
 

@@ -40,6 +40,7 @@ mod parts;
 mod permissions;
 mod policy_keys;
 mod quotas;
+mod recalled_buckets;
 mod regions;
 mod server;
 mod settings;

@@ -25,6 +25,7 @@ use metadata_state::tables::{BUCKETS, BucketRow, KEKS};
 use std::any::Any;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -111,6 +112,8 @@ pub struct MetadataServer {
     pub(crate) sessions: Mutex<HashMap<SessionId, NodeId>>,
     /// Disclosures of access keys to gateways that are recorded. Ids are never used again, so they stay right.
     pub(crate) disclosed_keys: Mutex<HashSet<(String, NodeId)>>,
+    /// Whether the feature level is known to allow commits with a fence. A level never falls.
+    pub(crate) applies_fences: AtomicBool,
     /// Blob ids that are reserved and not issued yet.
     pub(crate) blob_ids: Mutex<Range<u64>>,
     pub(crate) table: Mutex<Option<Arc<GroupTable>>>,
@@ -157,6 +160,7 @@ impl MetadataServer {
             buckets: Arc::default(),
             sessions: Mutex::default(),
             disclosed_keys: Mutex::default(),
+            applies_fences: AtomicBool::new(false),
             blob_ids: Mutex::new(0..0),
             table: Mutex::default(),
             placement: Mutex::default(),

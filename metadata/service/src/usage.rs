@@ -3,10 +3,10 @@
 //! Operators see the rows that `apply` keeps. Only the number of a tenant's buckets is counted here.
 
 use crate::leader::key_rotation::key_versions;
-use crate::objects::read::buckets_named;
 use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::apply;
 use metadata_state::command::{Command, NamespaceCommand};
+use metadata_state::queries::buckets::buckets_named;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{

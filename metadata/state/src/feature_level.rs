@@ -39,6 +39,7 @@
 //!         tokens of sessions are sealed under keys of their own, which outlive a destruction
 //!         copies are recorded; what a destruction has deleted is named only in sealed rows
 //!         certificates of auditors are registered
+//!         a commit may name the state that its bucket must have
 //!         the cluster may have settings (`types::cluster_settings` has the level of each)
 //!         tenants, users and roles may have weights and ceilings
 //! ```
@@ -134,6 +135,8 @@ pub const REVOKED_REQUESTS: u32 = 8;
 pub const OWN_KEYS: u32 = 8;
 /// Tokens of sessions are sealed under keys of their own.
 pub const TOKEN_KEYS: u32 = 8;
+/// A commit may name the state that its bucket must have.
+pub const BUCKET_FENCES: u32 = types::wire::metadata::BucketFence::FEATURE_LEVEL;
 /// Copies are recorded.
 pub const COPY_RECORDS: u32 = 8;
 /// What a destruction has deleted is named only in sealed rows.

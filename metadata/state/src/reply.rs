@@ -212,6 +212,9 @@ pub enum Refusal {
     /// may propose the same request again.
     #[error("the object's current version is not the expected one")]
     HeadMoved,
+    /// The bucket is not as the fence of the commit says.
+    #[error("the bucket has changed since the gateway saw it")]
+    BucketChanged,
     #[error("no such object")]
     NoSuchObject,
     /// No such upload: it never existed, or was completed or aborted.
@@ -413,6 +416,7 @@ impl From<Refusal> for MetadataError {
             Refusal::SessionExpired => Self::SessionExpired,
             Refusal::NoSuchBucket => Self::NoSuchBucket,
             Refusal::BucketExists { owner } => Self::BucketExists { owner },
+            Refusal::BucketChanged => Self::BucketChanged,
             Refusal::BucketNotEmpty => Self::BucketNotEmpty,
             Refusal::LeaseInvalid => Self::LeaseInvalid,
             Refusal::RunOverlaps => Self::RunOverlaps,

@@ -19,7 +19,7 @@ impl Worker {
             .map(|key| self.history.begin(key, Did::Found(None)))
             .collect();
         let wanted = (0..KEYS).map(|key| WantedRange {
-            bucket: &self.bucket,
+            bucket: (&self.bucket).into(),
             key: name(key),
             version: None,
             range: LookupRange::All,

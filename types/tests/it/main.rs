@@ -191,6 +191,7 @@ fn requests_to_the_metadata_service() {
         condition: WriteCondition::default(),
         lock: Default::default(),
         copied_from: None,
+        fence: None,
     };
     golden(
         "commit-inline",
@@ -237,6 +238,7 @@ fn requests_to_the_metadata_service() {
             key: key(),
             wanted,
             version: None,
+            fence: None,
         }),
     );
     golden(

@@ -210,6 +210,7 @@ fn requests_of_copies_conditions_and_tags() {
             condition: condition(),
             lock: Default::default(),
             copied_from: None,
+            fence: None,
         },
     );
     golden(
@@ -245,6 +246,7 @@ fn lookups_of_parts_and_versions() {
         key: key(),
         wanted,
         version,
+        fence: None,
     };
     golden(
         "lookups-of-parts",

@@ -68,6 +68,7 @@ fn errors_of_accounts_and_members() {
 /// Method: compare the variants in the files with those that the type's decoder knows.
 #[test]
 fn every_variant_has_a_golden_file() {
+    golden("bucket-changed", &MetadataError::BucketChanged);
     let lists = [
         "metadata-errors",
         "metadata-errors-of-uploads",
@@ -86,6 +87,7 @@ fn every_variant_has_a_golden_file() {
         "level-too-low",
         "not-approved",
         "policy-refused",
+        "bucket-changed",
     ];
     errors.extend(alone.map(stored::<MetadataError>));
     assert_every_variant(&errors);

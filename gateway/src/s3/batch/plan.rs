@@ -8,7 +8,7 @@ use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, versioned};
 use crate::s3::call::{Call, Resources};
 use crate::s3::gate::{Access, Gate, Object, Permit, RangeReader, Sight};
 use crate::s3::members::{MemberError, ShardIndex};
-use crate::s3::protocol::error::{ToS3, custom_error, range_not_satisfiable};
+use crate::s3::protocol::error::{ToS3, custom_error, is_bucket_changed, range_not_satisfiable};
 use client::{GetError, LocatedRange};
 use futures::future::join_all;
 use http::StatusCode;
@@ -56,6 +56,15 @@ pub(super) struct Planner {
     buckets: tokio::sync::Mutex<HashMap<BucketName, Sight>>,
 }
 
+/// Where the bucket of an item may come from.
+#[derive(Clone, Copy)]
+enum BucketSource {
+    /// As the gateway saw it last. The lookup of the item confirms it.
+    Memory,
+    /// From a call during this request.
+    Call,
+}
+
 /// An item that the caller may read.
 struct Target<'i> {
     item: &'i Item,
@@ -81,7 +90,30 @@ impl Planner {
     /// # Errors
     /// An item is missing and missing items fail the batch, or the cluster does not answer.
     pub(super) async fn plan(&self, items: &[Item]) -> S3Result<Vec<Entry>> {
-        let targets = join_all(items.iter().map(|item| self.target(item))).await;
+        let mut found = self
+            .find(items.iter().collect(), BucketSource::Memory)
+            .await;
+        let is_outdated =
+            |found: &S3Result<LocatedRange>| found.as_ref().is_err_and(is_bucket_changed);
+        let outdated = items.iter().zip(&found).filter(|(_, it)| is_outdated(it));
+        let outdated: Vec<_> = outdated.map(|(item, _)| item).collect();
+        if !outdated.is_empty() {
+            let again = Box::pin(self.find(outdated, BucketSource::Call)).await;
+            for (found, again) in found.iter_mut().filter(|it| is_outdated(it)).zip(again) {
+                *found = again;
+            }
+        }
+        items
+            .iter()
+            .zip(found)
+            .map(|(item, found)| self.entry(item, found))
+            .collect()
+    }
+
+    /// Decides items and looks them up. The answers are in the same order.
+    async fn find(&self, items: Vec<&Item>, source: BucketSource) -> Vec<S3Result<LocatedRange>> {
+        let targets = items.into_iter().map(|item| self.target(item, source));
+        let targets = join_all(targets.collect::<Vec<_>>()).await;
         let ranges = targets
             .iter()
             .flatten()
@@ -97,23 +129,21 @@ impl Planner {
             async move {
                 let target = target?;
                 match self.check(&target, answer).await {
-                    Err(error) => Err(target.permit.record_failure(error).await),
+                    Err(error) => {
+                        let error = target.permit.confirmed_error(error).await;
+                        Err(target.permit.record_failure(error).await)
+                    }
                     found => found,
                 }
             }
         });
-        let found = join_all(answers.collect::<Vec<_>>()).await;
-        items
-            .iter()
-            .zip(found)
-            .map(|(item, found)| self.entry(item, found))
-            .collect()
+        join_all(answers.collect::<Vec<_>>()).await
     }
 
     /// Decides an item.
-    async fn target<'i>(&self, item: &'i Item) -> S3Result<Target<'i>> {
+    async fn target<'i>(&self, item: &'i Item, source: BucketSource) -> S3Result<Target<'i>> {
         let name = item.bucket.as_ref().unwrap_or(&self.bucket);
-        let bucket = match self.look_for(name).await? {
+        let bucket = match self.look_for(name, source).await? {
             Sight::Seen(bucket) => bucket,
             Sight::Hidden => return Err(self.gate.refuse_hidden(name, item.key.as_str()).await),
             Sight::Nothing => return Err(S3ErrorCode::NoSuchBucket.into()),
@@ -145,12 +175,18 @@ impl Planner {
         })
     }
 
-    async fn look_for(&self, name: &BucketName) -> S3Result<Sight> {
+    async fn look_for(&self, name: &BucketName, source: BucketSource) -> S3Result<Sight> {
         let mut buckets = self.buckets.lock().await;
-        if let Some(known) = buckets.get(name) {
-            return Ok(known.clone());
-        }
-        let found = Box::pin(self.gate.look_for(name)).await?;
+        let recalled = match (buckets.get(name), source) {
+            (Some(Sight::Seen(known)), BucketSource::Call) if known.is_recalled() => None,
+            (Some(known), _) => return Ok(known.clone()),
+            (None, BucketSource::Memory) => Box::pin(self.gate.recall(name)).await,
+            (None, BucketSource::Call) => None,
+        };
+        let found = match recalled {
+            Some(recalled) => Sight::Seen(recalled),
+            None => Box::pin(self.gate.look_for(name)).await?,
+        };
         buckets.insert(name.clone(), found.clone());
         Ok(found)
     }

@@ -4,9 +4,10 @@ use crate::fair::{Meter, UploadMeter};
 use crate::http::upload_body::UploadBody;
 use crate::s3::protocol::error::body_error;
 use bytes::Bytes;
-use http::HeaderMap;
+use client::ReadMemory;
+use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt;
-use s3s::{Body, S3Result};
+use s3s::{Body, S3Error, S3ErrorCode, S3Result};
 use std::sync::Arc;
 use types::size::{ByteCount, GIB};
 
@@ -21,6 +22,22 @@ pub(crate) struct Payload {
     pub(crate) length: Option<u64>,
     /// The headers after the body. They are known once it was read to its end.
     pub(crate) trailers: HeaderMap,
+    kept: Option<KeptPieces>,
+}
+
+/// The pieces that were read, so that they can be read again.
+struct KeptPieces {
+    pieces: Vec<Bytes>,
+    /// The next one to return.
+    next: usize,
+    /// `None`: the source may have more.
+    end: Option<BodyEnd>,
+    _memory: ReadMemory,
+}
+
+enum BodyEnd {
+    Complete,
+    Failed(S3ErrorCode, Option<StatusCode>),
 }
 
 enum PayloadSource {
@@ -43,6 +60,7 @@ impl Payload {
             meter: UploadMeter::default(),
             length,
             trailers: HeaderMap::new(),
+            kept: None,
         }
     }
 
@@ -53,6 +71,7 @@ impl Payload {
             meter: UploadMeter::default(),
             length: None,
             trailers: HeaderMap::new(),
+            kept: None,
         }
     }
 
@@ -69,8 +88,59 @@ impl Payload {
         }
     }
 
+    /// Keeps what is read from now on. `memory` is reserved for the announced length, beyond which nobody may read on.
+    pub(crate) fn keep(&mut self, memory: ReadMemory) {
+        self.kept = Some(KeptPieces {
+            pieces: Vec::new(),
+            next: 0,
+            end: None,
+            _memory: memory,
+        });
+    }
+
+    /// Goes back to the first byte.
+    ///
+    /// # Panics
+    /// When the body is not kept.
+    pub(crate) fn rewind(&mut self) {
+        self.kept.as_mut().expect("the body is kept").next = 0;
+    }
+
     /// The next piece. `None`: the body has ended, and matches its hash or its signatures.
     pub(crate) async fn next(&mut self) -> S3Result<Option<Bytes>> {
+        if let Some(kept) = &mut self.kept {
+            match (kept.pieces.get(kept.next), &kept.end) {
+                (Some(piece), _) => {
+                    kept.next += 1;
+                    return Ok(Some(piece.clone()));
+                }
+                (None, Some(BodyEnd::Complete)) => return Ok(None),
+                // The source reports a wrong hash only once.
+                (None, Some(BodyEnd::Failed(code, status))) => {
+                    let mut error = S3Error::new(code.clone());
+                    error.set_status_code(status.unwrap_or(StatusCode::BAD_REQUEST));
+                    return Err(error);
+                }
+                (None, None) => {}
+            }
+        }
+        let read = self.read().await;
+        if let Some(kept) = &mut self.kept {
+            match &read {
+                Ok(Some(piece)) => {
+                    kept.pieces.push(piece.clone());
+                    kept.next += 1;
+                }
+                Ok(None) => kept.end = Some(BodyEnd::Complete),
+                Err(error) => {
+                    kept.end = Some(BodyEnd::Failed(error.code().clone(), error.status_code()))
+                }
+            }
+        }
+        read
+    }
+
+    async fn read(&mut self) -> S3Result<Option<Bytes>> {
         loop {
             self.meter.ready().await;
             let frame = match &mut self.source {

@@ -1,6 +1,7 @@
 //! Who asks, and under which circumstances. One value for each request, which the decisions and the audit share.
 
 use super::access::Scope;
+use super::recall::Recall;
 use super::settings::AccessCaches;
 use crate::auth::action::{Action, ActionKind};
 use crate::auth::authenticator::Authenticator;
@@ -15,8 +16,8 @@ use crate::http::listener::ClientConnection;
 use crate::s3::protocol::request::Request;
 use client::Client;
 use http::{HeaderMap, HeaderName};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use types::TenantId;
 use types::wire::metadata::{Bucket, ObjectVersion};
 use types::wire::origin::{Origins, RequestOrigin};
@@ -55,6 +56,7 @@ pub(super) struct Asker {
     is_copy: bool,
     /// Whether a refusal of this request is recorded.
     pub(super) is_recorded: AtomicBool,
+    pub(super) recall: Mutex<Recall>,
 }
 
 impl Gatehouse {
@@ -108,6 +110,7 @@ impl Asker {
             origins,
             is_copy: operation.contains("Copy"),
             is_recorded: AtomicBool::new(false),
+            recall: Mutex::default(),
         }
     }
 

@@ -18,9 +18,10 @@ use crate::auth::decision::{
 };
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::version::version_in;
-use client::GetError;
+use client::{GetError, RecalledBuckets};
 use policy::{Decision, Policy};
 use s3s::S3Result;
+use std::sync::Arc;
 use types::TenantId;
 use types::acl::AclPermission;
 use types::wire::metadata::{
@@ -32,6 +33,8 @@ pub(crate) struct SeenBucket {
     pub(super) bucket: Bucket,
     /// `None`: no decision about this caller depends on them.
     settings: Option<AccessSettings>,
+    /// `None`: it was looked up for this request.
+    pub(super) recalled: Option<Arc<RecalledBuckets>>,
 }
 
 /// One question to [`Asker::decide`].
@@ -75,6 +78,7 @@ impl SeenBucket {
         Self {
             bucket,
             settings: None,
+            recalled: None,
         }
     }
 }
@@ -90,7 +94,11 @@ impl Asker {
             true => Some(Box::pin(self.settings(&bucket)).await?),
             false => None,
         };
-        Ok(SeenBucket { bucket, settings })
+        Ok(SeenBucket {
+            bucket,
+            settings,
+            recalled: None,
+        })
     }
 
     pub(super) async fn settings(&self, bucket: &Bucket) -> S3Result<AccessSettings> {
@@ -236,7 +244,9 @@ impl Asker {
     ) -> AccessCase {
         let (tenant, name, version, settings) = match place {
             Place::Account(tenant, name) => (tenant, name, None, None),
-            Place::Bucket(SeenBucket { bucket, settings }) => {
+            Place::Bucket(SeenBucket {
+                bucket, settings, ..
+            }) => {
                 let (tenant, own) = (bucket.tenant, bucket.name.as_str());
                 // A data set version has two names: that of its bucket, and its own.
                 match &bucket.dataset {

@@ -20,6 +20,7 @@ mod decision;
 mod object_permit;
 mod permit;
 mod range_reader;
+mod recall;
 pub(crate) mod setting_cache;
 mod settings;
 mod upload_permit;
@@ -145,7 +146,11 @@ impl Gate {
         wanted: RefusedRequest,
         owner: Option<&str>,
     ) -> S3Result<Arc<SeenBucket>> {
-        let bucket = match self.look_for(name).await? {
+        let sight = match self.recall_if_allowed(name).await {
+            Some(recalled) => Sight::Seen(recalled),
+            None => self.look_for(name).await?,
+        };
+        let bucket = match sight {
             Sight::Seen(bucket) => bucket,
             Sight::Hidden => return Err(self.hide(wanted).await),
             Sight::Nothing => return Err(S3ErrorCode::NoSuchBucket.into()),
@@ -277,7 +282,14 @@ impl Gate {
             change,
             need: Need::Grant,
         };
-        match self.asker.decide(Place::Bucket(bucket), question).await? {
+        let answer = self.asker.decide(Place::Bucket(bucket), question).await;
+        if !matches!(answer, Ok(Answer::Allowed)) {
+            self.asker
+                .confirm(bucket)
+                .await
+                .map_err(recall::unconfirmed)?;
+        }
+        match answer? {
             Answer::Allowed => Ok(Permit::new(
                 Arc::clone(&self.asker),
                 Arc::clone(bucket),

@@ -29,7 +29,7 @@ impl Permit<Object> {
 
     pub(crate) async fn head(&self, wanted: LookupRange) -> Result<ObjectHead, GetError> {
         let version = self.stored_version(GetError::NoSuchVersion)?;
-        self.read(|client, bucket| client.head_version(bucket, self.key(), version, wanted))
+        self.read_fenced(|client, bucket| client.head_version(bucket, self.key(), version, wanted))
             .await
     }
 
@@ -39,7 +39,7 @@ impl Permit<Object> {
         customer: Option<&OutsideKey>,
     ) -> Result<Download, GetError> {
         let version = self.stored_version(GetError::NoSuchVersion)?;
-        self.read(|client, bucket| {
+        self.read_fenced(|client, bucket| {
             client.get_with_key(bucket, self.key(), version, wanted, customer)
         })
         .await
@@ -115,8 +115,13 @@ impl Permit<Object> {
 
     /// Begins to write the object. [`Self::commit`] makes it visible.
     pub(crate) async fn put(&self, length: Option<ByteCount>) -> Result<Upload, PutError> {
-        self.write(|client, bucket| client.put(bucket, self.key().clone(), length))
-            .await
+        // New data keys would be recorded for this request.
+        if !self.seen.is_confirmed() && !self.asker.client().has_issued_blob(self.bucket()) {
+            self.asker.confirm(&self.seen).await?;
+        }
+        let upload =
+            self.write_fenced(|client, known| client.put(known.bucket, self.key().clone(), length));
+        Ok(upload.await?.fenced_by(self.seen.recalled.clone()))
     }
 
     /// The same for a copy of the version in `head`, which `source` may read. The copy is recorded with its source.
@@ -146,7 +151,7 @@ impl Permit<Object> {
         tags: Tags,
         condition: WriteCondition,
     ) -> Result<StoredObject, PutError> {
-        self.write(|_, _| upload.finish(attributes, tags, condition))
+        self.write_fenced(|_, _| upload.finish(attributes, tags, condition))
             .await
     }
 

@@ -3,6 +3,7 @@
 use super::access::{Change, NO_CHANGE, Need, Target};
 use super::asker::Asker;
 use super::decision::{Answer, Place, Question, SeenBucket};
+use super::recall::unconfirmed;
 use super::setting_cache::SettingCache;
 use super::settings::AccessSettings;
 use crate::auth::action::{Action, ActionKind};
@@ -10,7 +11,7 @@ use crate::auth::caller::Requester;
 use crate::fair::Meter;
 use crate::s3::protocol::error::{ToS3, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::ownership::ObjectOwnership;
-use client::{Client, GetError};
+use client::{Client, GetError, KnownBucket};
 use s3s::dto::Owner;
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use seal::binding::BindingKey;
@@ -22,7 +23,7 @@ use types::wire::metadata::Bucket;
 /// One access that was allowed, with its caller. Its methods are the data path.
 pub(crate) struct Permit<T> {
     pub(super) asker: Arc<Asker>,
-    seen: Arc<SeenBucket>,
+    pub(super) seen: Arc<SeenBucket>,
     action: Action,
     pub(super) target: T,
 }
@@ -87,7 +88,16 @@ impl<T: Target> Permit<T> {
         }
     }
 
+    /// The error of an access, unless the access was decided with a recalled bucket that has changed.
+    pub(crate) async fn confirmed_error(&self, error: S3Error) -> S3Error {
+        let recalled = self.seen.recalled.as_deref();
+        self.asker.confirmed_error(recalled, error).await
+    }
+
     async fn refuse(&self, error: S3Error) -> S3Error {
+        if let Err(failure) = self.asker.confirm(&self.seen).await {
+            return unconfirmed(failure);
+        }
         self.asker
             .record_access(
                 self.bucket(),
@@ -162,7 +172,11 @@ impl<T: Target> Permit<T> {
         encryption: Option<&ObjectEncryption>,
         customer: Option<&OutsideKey>,
     ) -> Result<Option<BindingKey>, GetError> {
-        self.write(|client, bucket| client.binding_key(bucket, encryption, customer))
+        // Only a named key takes a call.
+        if let Some(ObjectEncryption::Named(_)) = encryption {
+            self.asker.confirm(&self.seen).await?;
+        }
+        self.write_fenced(|client, known| client.binding_key(known.bucket, encryption, customer))
             .await
     }
 
@@ -171,7 +185,12 @@ impl<T: Target> Permit<T> {
         &'p self,
         call: impl FnOnce(&'p Client, &'p Bucket) -> F,
     ) -> impl Future<Output = F::Output> {
-        self.asker.scope(call(self.asker.client(), self.bucket()))
+        assert!(
+            self.seen.is_confirmed(),
+            "{} was decided with a recalled bucket",
+            self.action.name
+        );
+        self.read_fenced(|client, known| call(client, known.bucket))
     }
 
     /// The same for a change.
@@ -179,13 +198,35 @@ impl<T: Target> Permit<T> {
         &'p self,
         call: impl FnOnce(&'p Client, &'p Bucket) -> F,
     ) -> impl Future<Output = F::Output> {
+        self.assert_writes();
+        self.read(call)
+    }
+
+    /// As [`Self::read`], for a call that carries the fence of a recalled bucket.
+    pub(super) fn read_fenced<'p, F: Future>(
+        &'p self,
+        call: impl FnOnce(&'p Client, KnownBucket<'p>) -> F,
+    ) -> impl Future<Output = F::Output> {
+        self.asker
+            .scope(call(self.asker.client(), self.seen.known()))
+    }
+
+    /// As [`Self::write`], for the steps of an upload whose commit carries the fence.
+    pub(super) fn write_fenced<'p, F: Future>(
+        &'p self,
+        call: impl FnOnce(&'p Client, KnownBucket<'p>) -> F,
+    ) -> impl Future<Output = F::Output> {
+        self.assert_writes();
+        self.read_fenced(call)
+    }
+
+    fn assert_writes(&self) {
         assert_eq!(
             self.action.kind,
             ActionKind::Write,
             "{} allows no change",
             self.action.name
         );
-        self.read(call)
     }
 
     async fn allows(&self, action: Action, change: &Change, need: Need) -> S3Result<bool> {

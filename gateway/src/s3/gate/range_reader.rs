@@ -26,7 +26,7 @@ impl RangeReader {
         let possible = wanted.iter().filter_map(|(permit, range)| {
             let version = permit.stored_version(()).ok()?;
             Some(WantedRange {
-                bucket: permit.bucket(),
+                bucket: permit.seen.known(),
                 key: permit.key().clone(),
                 version,
                 range: *range,

@@ -25,7 +25,7 @@ use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::attributes::ChecksumAlgorithm;
 use types::wire::metadata::UploadedPart;
 
-pub(crate) async fn upload(call: &Call, payload: Payload) -> S3Result<Response> {
+pub(crate) async fn upload(call: &Call, mut payload: Payload) -> S3Result<Response> {
     let declared = DeclaredBody::of(call.request.headers(), &payload)?;
     let number = requested_part(&call.request)?;
     let change = Change::default().creating(false);
@@ -45,7 +45,7 @@ pub(crate) async fn upload(call: &Call, payload: Payload) -> S3Result<Response> 
         .map_err(ToS3::to_s3)?;
     let received = declared.receive(
         part.bound_to(encryption.binding()),
-        payload,
+        &mut payload,
         Some(required),
         encryption.md5(),
     );

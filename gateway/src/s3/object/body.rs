@@ -77,7 +77,7 @@ impl DeclaredBody {
     pub(crate) async fn receive(
         self,
         mut upload: Upload,
-        mut payload: Payload,
+        payload: &mut Payload,
         also: Option<ChecksumAlgorithm>,
         md5: Md5Use,
     ) -> S3Result<ReceivedBody> {

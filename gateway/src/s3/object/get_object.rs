@@ -47,6 +47,26 @@ struct ReadRequest {
 }
 
 pub(crate) async fn get(call: &Call) -> S3Result<Response> {
+    call.gate.allow_recall();
+    loop {
+        match get_once(call).await {
+            Err(error) => call.gate.begin_again_after(error).await?,
+            done => return done,
+        }
+    }
+}
+
+pub(crate) async fn head(call: &Call) -> S3Result<Response> {
+    call.gate.allow_recall();
+    loop {
+        match head_once(call).await {
+            Err(error) => call.gate.begin_again_after(error).await?,
+            done => return done,
+        }
+    }
+}
+
+async fn get_once(call: &Call) -> S3Result<Response> {
     let mut read = ReadRequest::new(call).await?;
     let mut found = read.download().await;
     let excluded = match found.as_ref().map(|found| &found.head.attributes.etag) {
@@ -70,7 +90,7 @@ pub(crate) async fn get(call: &Call) -> S3Result<Response> {
     Ok(response)
 }
 
-pub(crate) async fn head(call: &Call) -> S3Result<Response> {
+async fn head_once(call: &Call) -> S3Result<Response> {
     let mut read = ReadRequest::new(call).await?;
     let wanted = match read.selection {
         Selection::Part(number) => LookupRange::Part(number),

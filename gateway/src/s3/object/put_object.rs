@@ -2,6 +2,9 @@
 //!
 //! Everything that can be refused is refused before the first byte of the body is read. The object becomes visible only
 //! after the whole body was read and every declared length and checksum was right.
+//!
+//! A short body is decided with a recalled bucket, and kept. If the bucket turns out to have changed, the request is
+//! decided again, and then refused or stored from the kept body.
 
 use super::body::{DeclaredBody, ReceivedBody};
 use super::expiration;
@@ -16,11 +19,30 @@ use http::header::ETAG;
 use s3s::{S3Result, s3_error};
 use types::wire::metadata::ObjectLock;
 
-pub(crate) async fn put(call: &Call, payload: Payload) -> S3Result<Response> {
+/// The longest body that is kept until its commit. Beside a longer one, the call that finds the bucket costs little.
+const MAX_KEPT_BYTES: usize = 256 << 10;
+
+pub(crate) async fn put(call: &Call, mut payload: Payload) -> S3Result<Response> {
+    let length = payload.length.and_then(|it| usize::try_from(it).ok());
+    let short = length.filter(|length| *length <= MAX_KEPT_BYTES);
+    if let Some(memory) = short.and_then(|length| call.gate.range_reader().try_reserve(length)) {
+        payload.keep(memory);
+        call.gate.allow_recall();
+    }
+    loop {
+        match put_once(call, &mut payload).await {
+            Err(error) => call.gate.begin_again_after(error).await?,
+            done => return done,
+        }
+        payload.rewind();
+    }
+}
+
+async fn put_once(call: &Call, payload: &mut Payload) -> S3Result<Response> {
     let request = &call.request;
     let condition = creation_condition(request)?;
     let requested = RequestedObject::created_by(request)?;
-    let declared = DeclaredBody::of(request.headers(), &payload)?;
+    let declared = DeclaredBody::of(request.headers(), payload)?;
     if requested.change.lock != ObjectLock::default() && !declared.has_checksum() {
         return Err(s3_error!(
             InvalidRequest,

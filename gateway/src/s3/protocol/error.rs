@@ -51,6 +51,8 @@ use types::wire::usage::ExceededQuota;
 /// The message if a lock forbids a change.
 pub(crate) const LOCKED: &str = "Access Denied because object protected by object lock.";
 
+const BUCKET_CHANGED: &str = "BucketChanged";
+
 /// Converts an error into one of S3.
 pub(crate) trait ToS3: Sized {
     /// The error for the client. Logs the causes that the client does not see.
@@ -110,6 +112,7 @@ impl ToS3 for GetError {
             Self::Key(refusal) => refused_read(refusal),
             Self::RangeNotSatisfiable { length } => range_not_satisfiable(length),
             Self::SlowDown(_) => log_and_hide(S3ErrorCode::SlowDown, &self),
+            Self::Refused(MetadataError::BucketChanged) => bucket_changed(),
             Self::Unavailable { .. } => log_and_hide(S3ErrorCode::ServiceUnavailable, &self),
             _ => log_and_hide(S3ErrorCode::InternalError, &self),
         }
@@ -186,6 +189,7 @@ fn quota_exceeded(exceeded: ExceededQuota) -> S3Error {
 fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
     match refused {
         MetadataError::VersionLocked => s3_error!(AccessDenied, "{LOCKED}"),
+        MetadataError::BucketChanged => bucket_changed(),
         MetadataError::BucketNotLockable => not_lockable(),
         MetadataError::NoSuchNamedKey => refused_read(KeyRefusal::NoNamedKey),
         MetadataError::LockNeedsVersions => s3_error!(
@@ -311,6 +315,17 @@ pub(crate) fn undoes_lookup(error: &S3Error) -> bool {
     let is_refused =
         |status: StatusCode| status.is_client_error() || status == StatusCode::NOT_MODIFIED;
     error.status_code().is_some_and(is_refused) && !is_missing && error.message() != Some(LOCKED)
+}
+
+/// Whether an access has failed because it was decided with an outdated bucket. It is decided again, so no client gets
+/// this error.
+pub(crate) fn is_bucket_changed(error: &S3Error) -> bool {
+    error.code().as_str() == BUCKET_CHANGED
+}
+
+fn bucket_changed() -> S3Error {
+    let message = "The bucket has changed during the request. Please try again.";
+    custom_error(StatusCode::SERVICE_UNAVAILABLE, BUCKET_CHANGED, message)
 }
 
 /// Whether an error says that a named key cannot be used.

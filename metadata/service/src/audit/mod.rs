@@ -46,6 +46,7 @@ use std::time::Duration;
 use subject::CallSubject;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use types::wire::calls::response_error;
 use types::wire::find_call;
 use types::wire::metadata::MetadataError;
 use types::wire::service::AuditRule;
@@ -246,14 +247,22 @@ impl CallAudit {
                 record.refused.clone_from(&refused);
             }
         }
-        for (record, result) in records.iter_mut().zip(results) {
-            match result {
-                Ok(found) => {
+        let mut results = results.into_iter();
+        records.retain_mut(|record| {
+            match results.next() {
+                // Nothing was looked up. The gateway decides again, and that is recorded.
+                Some(Err(MetadataError::BucketChanged)) => return false,
+                Some(Err(error)) => record.refused = error.to_string(),
+                Some(Ok(found)) => {
                     record.version = Some(found.version);
                     record.range = Some((found.first.get(), found.wanted.get()));
                 }
-                Err(error) => record.refused = error.to_string(),
+                None => {}
             }
+            true
+        });
+        if records.is_empty() {
+            return Ok(());
         }
         self.append(&records).await?;
         if let Some(disclosure) = disclosure {
@@ -325,7 +334,11 @@ impl MetadataServer {
             drop(tokio::time::timeout(SETTINGS_TIMEOUT, self.current_settings()).await);
         }
         Ok(match self.active_audit().await {
-            Some(audit) => PendingRecord::Begun(audit.begin(self, caller, path, body).await?),
+            Some(audit) => {
+                self.check_encoded_fence(path, body, caller.label.as_deref())
+                    .await?;
+                PendingRecord::Begun(audit.begin(self, caller, path, body).await?)
+            }
             None => PendingRecord::Off { caller, path, body },
         })
     }
@@ -382,6 +395,9 @@ impl MetadataServer {
             let call = match pending {
                 PendingRecord::Begun(call) => call,
                 PendingRecord::Off { caller, path, body } => match self.active_audit().await {
+                    Some(_) if response_error(&answer) == Some(MetadataError::BucketChanged) => {
+                        None
+                    }
                     Some(audit) => audit.begin(self, caller, path, body).await?,
                     None => None,
                 },

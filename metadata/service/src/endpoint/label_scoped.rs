@@ -15,7 +15,7 @@ use crate::server::MetadataServer;
 use std::sync::Arc;
 use types::label_catalogue::LabelEntry;
 use types::wire::accounts::{AccessKeyInfo, Credential, NewAccessKey};
-use types::wire::metadata::{Bucket, CallRepetition, Lookup, MetadataError};
+use types::wire::metadata::{Bucket, BucketFence, CallRepetition, Lookup, MetadataError};
 use types::wire::named_keys::NamedKeyInfo;
 use types::wire::policies::PolicyHolder;
 use types::wire::roles::{FoundSession, IssuedSession, SessionCredential};
@@ -33,6 +33,8 @@ pub(crate) struct LabelScoped {
     pub(crate) gateway: Option<NodeId>,
     /// `None`: every label.
     pub(crate) label: Option<Arc<Label>>,
+    /// Whether the audit has checked the fence of a commit, and recorded the commit.
+    pub(crate) is_fence_checked: bool,
 }
 
 types::metadata_calls!(scoped by LabelScoped);
@@ -75,8 +77,21 @@ impl LabelScoped {
 
     async fn read_each(&self, requests: &mut [Lookup]) -> Result<(), MetadataError> {
         for request in requests {
-            self.read(&mut request.bucket).await?;
+            self.read_one(request).await?;
         }
+        Ok(())
+    }
+
+    async fn read_one(&self, request: &mut Lookup) -> Result<(), MetadataError> {
+        self.limit(&mut request.fence);
+        self.read(&mut request.bucket).await
+    }
+
+    /// A commit that is recorded is not refused for its fence any more: the gateway would send it again, and it would
+    /// have two records.
+    async fn commit_fence(&self, fence: &mut Option<BucketFence>) -> Result<(), MetadataError> {
+        fence.take_if(|_| self.is_fence_checked);
+        self.limit(fence);
         Ok(())
     }
 
@@ -225,6 +240,13 @@ impl LabelScoped {
 impl LabelScoped {
     fn covers(&self, label: &Label) -> bool {
         self.label.as_ref().is_none_or(|own| own.dominates(label))
+    }
+
+    /// Whether a fence holds must not depend on buckets that the caller cannot see.
+    fn limit(&self, fence: &mut Option<BucketFence>) {
+        if let Some(fence) = fence {
+            fence.up_to = self.label.as_deref().cloned().map(Box::new);
+        }
     }
 
     /// Whether the label covers a bucket. `None` if there is no such bucket.

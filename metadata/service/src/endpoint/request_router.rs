@@ -21,6 +21,7 @@
 //! behind it runs. Meanwhile every call gets 421 or 503.
 
 use crate::MetadataServer;
+use crate::audit::PendingRecord;
 use crate::endpoint::label_scoped::LabelScoped;
 use crate::endpoint::node_scoped::NodeScoped;
 use crate::endpoint::permissions::is_allowed;
@@ -293,6 +294,7 @@ async fn serve(
         server: Arc::clone(server),
         gateway: caller.node.filter(|_| caller.role == Role::Gateway),
         label: caller.label.clone(),
+        is_fence_checked: matches!(audited, PendingRecord::Begun(_)),
     };
     let operator = CallingOperator::new(registrar, caller);
     let enrolling = CallerEnrolment {

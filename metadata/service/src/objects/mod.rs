@@ -5,6 +5,7 @@ mod conditional_writes;
 mod copy;
 pub(crate) mod datasets;
 mod encryption;
+mod fence;
 mod guards;
 mod key_destruction;
 pub(crate) mod object_lock;

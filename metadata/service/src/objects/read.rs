@@ -1,16 +1,15 @@
 //! Reads: lookups, listings, buckets, the group table.
 
+use super::fence::FenceCheck;
 use crate::keyring::BucketKey;
 use crate::server::{MetadataServer, lock, report_damaged};
-use metadata_state::queries::datasets::shown_bucket;
+use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::FoundManifestRow;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use metadata_state::queries::object_lookup;
 use metadata_state::queries::object_lookup::{FoundExtent, FoundObject};
-use metadata_state::store::StoreError;
-use metadata_state::store::txn::Rows;
-use metadata_state::tables::{BUCKET_NAMES, DISKS, HeadRow, TableKey};
+use metadata_state::tables::{DISKS, HeadRow, TableKey};
 use seal::wrap::ReferenceContext;
 use seal::{row, wrap};
 use serde::Deserialize;
@@ -34,7 +33,8 @@ impl MetadataServer {
     pub(crate) async fn lookup(&self, request: Lookup) -> Result<LocatedObject, MetadataError> {
         let (request, found) = self
             .read(move |store| {
-                let found = object_lookup::locate(store, &request)?;
+                let locate = || object_lookup::locate(store, &request);
+                let found = FenceCheck::new(store).before(&request, locate)?;
                 Ok((request, found))
             })
             .await?;
@@ -52,8 +52,10 @@ impl MetadataServer {
         }
         let found = self
             .read(move |store| {
+                let mut fences = FenceCheck::new(store);
                 let locate = |request: Lookup| {
-                    let found = object_lookup::locate(store, &request)?;
+                    let found =
+                        fences.before(&request, || object_lookup::locate(store, &request))?;
                     Ok((request, found))
                 };
                 requests
@@ -305,15 +307,4 @@ pub(crate) fn open_attributes<T: DeserializeOwned>(
     bucket_key
         .open_attributes(key, head.version, &head.attributes)
         .map_err(|error| report_damaged("an object's attributes", bucket, error))
-}
-
-/// The buckets whose name rows begin with `prefix`, in order of name.
-pub(crate) fn buckets_named(rows: &impl Rows, prefix: &[u8]) -> Result<Vec<Bucket>, StoreError> {
-    let mut buckets = Vec::new();
-    for row in BUCKET_NAMES.scan(rows, prefix) {
-        let (_, id) = row?;
-        let bucket = shown_bucket(rows, id)?.ok_or(StoreError::Damaged)?;
-        buckets.push(bucket);
-    }
-    Ok(buckets)
 }

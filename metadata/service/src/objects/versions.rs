@@ -1,6 +1,7 @@
 //! Calls about versions of objects.
 
 use super::conditional_writes::WriteTarget;
+use super::fence::FenceCheck;
 use super::read::{ListedAttributes, open_attributes, sealed_under, stored_with};
 use crate::keyring::BucketKey;
 use crate::server::{MetadataServer, lock, unexpected_reply};
@@ -51,11 +52,12 @@ impl MetadataServer {
         version: Option<ObjectVersion>,
     ) -> Result<LocatedVersion, MetadataError> {
         let locate = move |store: &Store| {
-            let found = match request.version {
+            let locate = || match request.version {
                 // A request that reads on names the id that it got at first, which may be gone from the bucket by now.
-                Some(_) => object_lookup::locate(store, &request)?,
-                None => object_lookup::locate_version(store, &request, version)?,
+                Some(_) => object_lookup::locate(store, &request),
+                None => object_lookup::locate_version(store, &request, version),
             };
+            let found = FenceCheck::new(store).before(&request, locate)?;
             Ok((request, found))
         };
         let (request, found) = self.read(locate).await?;

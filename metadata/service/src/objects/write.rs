@@ -241,6 +241,21 @@ impl MetadataServer {
         &self,
         request: CommitObject,
     ) -> Result<WallTime, MetadataError> {
+        let (bucket, fence) = (request.bucket, request.fence.clone());
+        if fence.is_some() {
+            self.require_fence_level().await?;
+        }
+        match self.check_and_commit(request).await {
+            Err(error @ (MetadataError::Unavailable(_) | MetadataError::BucketChanged)) => {
+                Err(error)
+            }
+            // It may have been refused before `apply` saw its fence, and only because the bucket has changed.
+            Err(error) => self.check_fence(bucket, fence).await.and(Err(error)),
+            committed => committed,
+        }
+    }
+
+    async fn check_and_commit(&self, request: CommitObject) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         bounded_place(&request.place)?;
@@ -316,6 +331,7 @@ impl MetadataServer {
             expected: None,
             lock,
             copied_from: request.copied_from.as_ref().map(copied),
+            fence: request.fence,
         })
     }
 

@@ -86,6 +86,7 @@ impl Gateway {
             key: key(name),
             wanted: LookupRange::All,
             version: None,
+            fence: None,
         };
         self.server.lookup(lookup).await
     }

@@ -461,6 +461,7 @@ async fn a_version_is_read_like_a_bucket() {
         key: key("object"),
         wanted: LookupRange::All,
         version,
+        fence: None,
     };
     let found = gateway.server.lookup(lookup(None)).await.unwrap();
     assert_eq!((found.version, found.length.get()), (old, 5));

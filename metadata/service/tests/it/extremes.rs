@@ -108,6 +108,7 @@ fn commit() -> impl Strategy<Value = Commit> {
             expected: None,
             lock: Default::default(),
             copied_from: None,
+            fence: None,
         }
     })
 }
@@ -663,6 +664,7 @@ fn lookup() -> impl Strategy<Value = Lookup> {
         key: key("object"),
         wanted,
         version: None,
+        fence: None,
     })
 }
 

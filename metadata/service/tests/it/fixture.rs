@@ -387,6 +387,7 @@ impl World {
             expected: None,
             lock: Default::default(),
             copied_from: None,
+            fence: None,
         }
     }
 

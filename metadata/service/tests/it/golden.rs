@@ -180,7 +180,19 @@ fn commit(place: CommittedLocation) -> Commit {
         expected: None,
         lock: Default::default(),
         copied_from: None,
+        fence: None,
     }
+}
+
+/// The file has the digest of a bucket, so it also shows if the digest is computed in another way.
+fn fenced_commit() -> Command {
+    let mut fence = types::wire::metadata::BucketFence::around(&[bucket()]);
+    fence.up_to = Some(Box::new(label()));
+    let sealed = Bytes::from_static(b"sealed");
+    Command::Namespace(NamespaceCommand::Commit(Commit {
+        fence: Some(fence),
+        ..commit(CommittedLocation::Inline { sealed })
+    }))
 }
 
 fn sealed_tags() -> SealedTags {
@@ -535,6 +547,7 @@ fn commands_are_readable_for_ever() {
         .chain(relabel::commands())
         .chain([destruction::deletion(), closings::release()])
         .chain(destruction::copies())
+        .chain([("commit fenced", fenced_commit())])
     {
         check(name, command);
     }
@@ -646,6 +659,7 @@ fn replies_are_readable_for_ever() {
         .chain(recovery::refusals())
         .chain([("bad cluster setting", Refusal::BadClusterSetting)])
         .chain([("bad share", Refusal::BadShare)])
+        .chain([("bucket changed", Refusal::BucketChanged)])
         .chain(policies::refusals());
     let later = later.chain(named_keys::refusals());
     let later = later.chain(versions::refusals());

@@ -138,6 +138,7 @@ impl<'m> Trial<'m> {
             key: key("object"),
             wanted,
             version: Some(self.version),
+            fence: None,
         };
         locate(&self.machine.store, &lookup).unwrap()
     }

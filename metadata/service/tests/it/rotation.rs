@@ -238,6 +238,7 @@ async fn who_reads_an_old_version_reads_on() {
                 key: key(name),
                 wanted: LookupRange::All,
                 version: Some(version),
+                fence: None,
             };
             match gateway.server.lookup(lookup).await {
                 Ok(_) => read += 1,

@@ -157,6 +157,7 @@ impl Gateway {
             condition: WriteCondition::default(),
             lock: Default::default(),
             copied_from: None,
+            fence: None,
         }
     }
 
@@ -221,6 +222,7 @@ impl Gateway {
             key: key(name),
             wanted,
             version: None,
+            fence: None,
         }
     }
 }

@@ -60,6 +60,7 @@ impl Gateway {
             key: key(name),
             wanted: LookupRange::All,
             version: Some(version),
+            fence: None,
         };
         let located = self.server.lookup(lookup).await?;
         assert_eq!(located.extents.len(), 1);

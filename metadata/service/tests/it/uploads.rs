@@ -152,6 +152,7 @@ impl World {
             key: key(name),
             wanted: LookupRange::All,
             version,
+            fence: None,
         };
         let found = locate(&self.machine.store, &lookup).unwrap()?;
         Ok(found.extents.iter().map(|at| at.extent.length.get()).sum())
@@ -668,6 +669,7 @@ fn a_part_is_located_by_its_number() {
             key: key("object"),
             wanted: LookupRange::Part(number),
             version: None,
+            fence: None,
         };
         let found = locate(&world.machine.store, &lookup).unwrap()?;
         let starts = found

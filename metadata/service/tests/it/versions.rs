@@ -475,6 +475,7 @@ impl Gateway {
             key: key("object"),
             wanted: LookupRange::All,
             version: None,
+            fence: None,
         };
         self.server.lookup_version(lookup, version).await
     }

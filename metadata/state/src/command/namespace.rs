@@ -11,7 +11,7 @@ use types::id::{
 use types::placement::{Epoch, Slot};
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{
-    AbortUpload, BucketSetting, CreateBucket, DeleteBucket, DropDataset, NameDataset,
+    AbortUpload, BucketFence, BucketSetting, CreateBucket, DeleteBucket, DropDataset, NameDataset,
     SetBucketLock, SetVersioning,
 };
 use types::wire::upkeep::{CompletedRepair, RunSlot};
@@ -279,6 +279,9 @@ pub struct Commit {
     /// The version whose bytes were read for it, if it is a copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied_from: Option<CopiedVersion>,
+    /// The state that its bucket must have. `None`: any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<BucketFence>,
 }
 
 /// Deletes an object. Deleting an object that does not exist succeeds.

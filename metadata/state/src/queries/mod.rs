@@ -1,6 +1,7 @@
 //! Read-only views of the rows. Values stay sealed and keys wrapped; callers verify and open them.
 
 pub mod blob_pieces;
+pub mod buckets;
 pub mod certificates;
 pub mod copies;
 pub mod copy_source;

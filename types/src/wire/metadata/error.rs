@@ -41,6 +41,10 @@ pub enum MetadataError {
     /// The bucket keeps versions since the request was prepared. Look the bucket up again.
     #[error("the bucket keeps versions now")]
     VersioningChanged,
+    /// The bucket is not as the request's [`BucketFence`](super::BucketFence) says. The audit has no record of the
+    /// request. Look the bucket up, and decide again.
+    #[error("the bucket has changed since the gateway saw it")]
+    BucketChanged,
     /// The range begins at or after the end of the object.
     #[error("the range lies outside the object's {length} bytes")]
     RangeNotSatisfiable {

@@ -1,6 +1,6 @@
 //! Lookups: which range of an object is requested, and where its bytes are.
 
-use super::{ObjectLock, WallTime};
+use super::{BucketFence, ObjectLock, WallTime};
 use crate::attributes::Attributes;
 use crate::id::{BucketId, VersionId};
 use crate::manifest::LocatedExtent;
@@ -59,6 +59,9 @@ pub struct Lookup {
     /// is over. After that it is `NoSuchObject`.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub version: Option<VersionId>,
+    /// The state of the bucket with which the gateway has decided, if it has not looked the bucket up for this request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<BucketFence>,
 }
 
 /// The answer to a lookup.

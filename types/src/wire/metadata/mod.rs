@@ -7,6 +7,7 @@
 mod bucket;
 mod dataset;
 mod error;
+mod fence;
 mod guards;
 mod list;
 mod lookup;
@@ -33,6 +34,7 @@ pub use bucket::{
 };
 pub use dataset::{Dataset, DatasetObjects, DatasetSource, DropDataset, NameDataset};
 pub use error::{ExceededQuota, MetadataError};
+pub use fence::BucketFence;
 pub use guards::ObjectGuards;
 pub use list::{ListEntry, ListObjects, ListPage};
 pub use lookup::{LocatedObject, Lookup, LookupRange, MAX_EXTENTS, MAX_LOOKUPS};
@@ -118,14 +120,14 @@ service! {
         fn fits(request: QuotaCheck) -> ();
         /// Makes an object version visible. Returns when it was committed.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
-               scope: own_request(request.request), write(request.bucket))]
+               scope: own_request(request.request), write(request.bucket), commit_fence(request.fence))]
         fn commit_object(request: CommitObject) -> WallTime;
         /// Deletes an object. The answer does not say whether it existed.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
                scope: own_request(request.request), write(request.bucket))]
         fn delete_object(request: DeleteObject) -> ();
         /// Looks an object up. Linearizable.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_one(request))]
         fn lookup(request: Lookup) -> LocatedObject;
         /// Looks up to [`MAX_LOOKUPS`] objects up at one moment, each as [`Self::lookup`] does. The answers are in the
         /// order of the requests. Servers of older builds answer [`MetadataError::NoSuchCall`].
@@ -188,7 +190,7 @@ service! {
         fn set_versioning(request: SetVersioning) -> ();
         /// Looks up a version of an object, or the current one. `DeleteMarker` if that is a delete marker.
         /// Linearizable.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_one(request))]
         fn lookup_version(request: Lookup, version: Option<ObjectVersion>) -> LocatedVersion;
         /// Deletes a version for good. Without `version` it deletes the object as S3 does in a bucket that keeps
         /// versions: a delete marker with the id `marker` becomes the current version.

@@ -1,6 +1,6 @@
 //! Objects: how they are committed, copied, tagged and deleted.
 
-use super::{ObjectLock, WallTime};
+use super::{BucketFence, ObjectLock, WallTime};
 use crate::acl::Acl;
 use crate::attributes::{Attributes, Checksum};
 use crate::id::{BlobId, BucketId, ChunkId, GroupId, LeaseId, RequestId, VersionId};
@@ -76,6 +76,9 @@ pub struct CommitObject {
     /// The version whose bytes were read for it, if it is a copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied_from: Option<CopySource>,
+    /// The state of the bucket with which the gateway has decided, if it has not looked the bucket up for this request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<BucketFence>,
 }
 
 /// Deletes an object. That also succeeds if the object does not exist.

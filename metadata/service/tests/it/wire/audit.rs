@@ -4,7 +4,7 @@ use super::cleared::{gateway, level};
 use super::downtime::operator;
 use super::{CLUSTER, IDS, World, credentials, eventually, real_disks};
 use ca::{Identity, Role};
-use client::{Client, NewBucket, RemoteMetadata};
+use client::{Client, KnownBucket, NewBucket, RemoteMetadata};
 use rpc::{AddressResolver, Channel};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use types::wire::calls::{CERTIFICATES_PATH, VersionedAllowlist};
 use types::wire::certificates::CertificateRole;
 use types::wire::destruction::DestructionTarget;
 use types::wire::labels::Relabel;
-use types::wire::metadata::{Bucket, MetadataError};
+use types::wire::metadata::{Bucket, LookupRange, MetadataError, Tags, WriteCondition};
 use types::wire::origin::RequestOrigin;
 use types::wire::trail::{
     AuditFilter, AuditRow, BucketReport, HANDOVER_UNDER_WAY, RefusedRequest, TrailPage,
@@ -23,7 +23,7 @@ use types::wire::trail::{
 use types::wire::{
     AccountService, AdminService, AuditTrails, Destructions, LabelNames, MetadataService,
 };
-use types::{Label, LabelCatalogue, NodeId, TenantId, codec};
+use types::{Attributes, Label, LabelCatalogue, NodeId, ObjectKey, TenantId, codec};
 
 fn audited() -> World {
     let mut service = ServerConfig::new(crate::fixture::profile());
@@ -307,6 +307,47 @@ fn reports_on_data_have_labels_versions_and_destructions() {
     ];
     assert_eq!(shown("corpus"), expected);
     assert_eq!(shown("corpus--v1"), expected);
+}
+
+/// A lookup or commit with an outdated bucket has no effect and no record. Buckets above a gateway's label do not outdate
+/// what it has seen.
+#[test]
+fn outdated_requests_are_not_recorded() {
+    let world = audited();
+    let (_, other) = gateway(&world, 8, None);
+    let (_, client) = gateway(&world, 9, Some(level(1)));
+    let key: ObjectKey = "key".to_owned().try_into().unwrap();
+    world.outside.block_on(async {
+        let own = bucket(&other, "corpus", 1).await;
+        client.buckets_named(&own.name).await.unwrap();
+        let put_and_head = async || {
+            let recall = async || client.recall_buckets(&own.name).await.unwrap();
+            let upload = client.put(&own, key.clone(), None).await.unwrap();
+            let upload = upload.fenced_by(Some(Arc::new(recall().await)));
+            let put = upload.finish(
+                Attributes::default(),
+                Tags::default(),
+                WriteCondition::default(),
+            );
+            let put = put.await.err();
+            let known = KnownBucket {
+                bucket: &own,
+                recalled: Some(&recall().await),
+            };
+            let head = client.head_version(known, &key, None, LookupRange::Nothing);
+            (put, head.await.err())
+        };
+        bucket(&other, "corpus", 2).await;
+        assert_eq!(put_and_head().await, (None, None));
+        bucket(&other, "corpus", 0).await;
+        let changed = MetadataError::BucketChanged;
+        assert_eq!(
+            put_and_head().await,
+            (Some(changed.clone().into()), Some(changed.into()))
+        );
+    });
+    let rows = report(&world, "corpus", Some("key"), None);
+    assert_eq!(rows.len(), 2, "{rows:?}");
 }
 
 /// An auditor reads trails, and what is needed to verify them. Gateways of earlier builds never hear of auditors.

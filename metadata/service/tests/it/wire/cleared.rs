@@ -107,6 +107,7 @@ async fn all_about(
         key: key.clone(),
         wanted: LookupRange::All,
         version: None,
+        fence: None,
     };
     let fits = QuotaCheck {
         bucket,

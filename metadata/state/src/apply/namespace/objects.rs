@@ -6,6 +6,8 @@ use super::{copy_records, object_lock, tags, usage, versions};
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{Commit, Delete, ExpectedVersion};
+use crate::feature_level;
+use crate::queries::buckets::is_outdated;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
@@ -97,6 +99,11 @@ fn check_commit(
     txn: &Txn<'_>,
     commit: &Commit,
 ) -> Result<(BucketRow, BlobRowLocation), ApplyError> {
+    if is_outdated(txn, commit.bucket, commit.fence.as_ref())?
+        && feature_level::of_namespace(txn)? >= feature_level::BUCKET_FENCES
+    {
+        return Err(Refusal::BucketChanged.into());
+    }
     let bucket = blobs::writable_bucket(txn, commit.bucket, commit.kek_version)?;
     if VERSION_IDS.contains(txn, &commit.version)? {
         return Err(Refusal::VersionExists.into());
