@@ -33,7 +33,6 @@ use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use openraft::{BasicNode, RaftMetrics};
 use seal::{Provider, StorageKey};
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -363,7 +362,7 @@ impl RaftNode {
     /// # Errors
     /// When they cannot be read.
     #[cfg(debug_assertions)]
-    pub async fn logged(&self, from: u64) -> io::Result<Vec<LoggedEntry>> {
+    pub async fn logged(&self, from: u64) -> std::io::Result<Vec<LoggedEntry>> {
         self.log.entries(from).await
     }
 
