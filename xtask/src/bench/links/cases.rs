@@ -31,6 +31,8 @@ pub(super) struct Network {
     pub(super) storage_rate: Option<u64>,
     pub(super) gateway_rate: Option<u64>,
     pub(super) fault: Option<Fault>,
+    /// Whether gateways have their default read cache, or none.
+    pub(super) read_cache: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,6 +80,7 @@ const SIX: Network = Network {
     storage_rate: Some(100),
     gateway_rate: None,
     fault: None,
+    read_cache: false,
 };
 
 /// All cases. Neighbours can often use the same cluster.
@@ -111,7 +114,7 @@ pub(super) fn all() -> Vec<Case> {
             gateways,
             storage_rate: Some(50),
             gateway_rate: Some(200),
-            fault: None,
+            ..SIX
         };
         let plural = if gateways == 1 { "" } else { "s" };
         let suffix = format!(", {storage} servers, {gateways} gateway{plural}");
@@ -146,7 +149,10 @@ pub(super) fn all() -> Vec<Case> {
     add(
         "same-object",
         "100 hosts read one object",
-        SIX,
+        Network {
+            read_cache: true,
+            ..SIX
+        },
         Load::SameObject,
     );
     let storm = |weight, streams, gateways| Storm {

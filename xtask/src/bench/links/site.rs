@@ -51,7 +51,9 @@ impl Site {
         let layout = Layout {
             storage: network.storage,
             gateways_apart: network.gateways,
-            gateway_keys: vec!["read_cache_mib = 0".into()],
+            gateway_keys: Vec::from_iter(
+                (!network.read_cache).then(|| "read_cache_mib = 0".into()),
+            ),
             ..Layout::default()
         };
         let cluster = Joined::start_laid_out(programs.strongroom.clone(), "links", layout)?;
@@ -93,7 +95,7 @@ impl Site {
     /// Makes this the site of another case, and lifts its limits. False if the case needs a new site: it has other
     /// servers, or what the last case did could disturb it.
     pub(super) fn reuse(&mut self, network: Network) -> Result<bool> {
-        let servers = |network: Network| (network.storage, network.gateways);
+        let servers = |network: Network| (network.storage, network.gateways, network.read_cache);
         let is_harmless = match self.network.fault {
             None => true,
             Some(fault) => fault == Fault::Delay && network.fault == Some(fault),
