@@ -57,7 +57,9 @@ const FIRST_WINDOW: usize = 4 * FRAMED_BLOCK_BYTES;
 const NEXT_WINDOW: usize = 2 * MAX_READ_BLOCKS * FRAMED_BLOCK_BYTES;
 /// The window doubles up to this size, which keeps fast disks busy and still fits into the processor's cache.
 const USUAL_WINDOW: usize = 8 * MAX_READ_BLOCKS * FRAMED_BLOCK_BYTES;
-/// Beyond that, it grows by [`NEXT_WINDOW`] each time that the download waits this long for a read.
+/// It has that size at once if the download waits this long for a read: the path is slow, or the disks are busy.
+const SHORT_WAIT: Duration = Duration::from_millis(2);
+/// After a wait of this length it has its limit, so that several chunks keep all links of a group busy.
 const LONG_WAIT: Duration = Duration::from_millis(10);
 /// While memory is short, bytes that the client does not take are kept for 1/8 of the time for which others wait for
 /// memory. They are checked as often, so that others get the memory after twice that time at most.
@@ -292,8 +294,11 @@ impl DownloadReader {
         };
         let fetched = fetched.ok_or(SlowDownCause::Stopping)??;
         self.waited_until = self.waited_until.max(fetched.since);
-        if fetched.since.saturating_duration_since(began) >= LONG_WAIT {
-            self.widen_window(self.window + NEXT_WINDOW);
+        let waited = fetched.since.saturating_duration_since(began);
+        if waited >= LONG_WAIT {
+            self.widen_window(usize::MAX);
+        } else if waited >= SHORT_WAIT {
+            self.widen_window(USUAL_WINDOW);
         }
         Ok(fetched)
     }
