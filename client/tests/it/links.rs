@@ -143,10 +143,6 @@ async fn downloads_fill_the_links() {
     for (streams, mib, least) in [(1, 192, 0.8), (4, 64, 0.9), (24, 16, 0.9)] {
         let world = cluster(streams, mib, production()).await;
         let (links, sent) = read_once(&world, streams).await;
-        eprintln!(
-            "{streams} streams: {:.2} of the links, {sent:.3}",
-            links / 6.0
-        );
         assert!(links / 6.0 >= least, "{streams} streams: {links}");
         assert!(sent < 1.01, "{streams} streams: {sent}");
         world.memory_comes_back().await;
@@ -164,7 +160,6 @@ async fn a_bad_disk_costs_its_own_link() {
         }
         read_once(&world, 1).await;
         let (links, sent) = read_once(&world, 4).await;
-        eprintln!("{fault:?}: {:.2} of the links, {sent:.3}", links / 5.0);
         assert!(links / 5.0 >= 0.8, "{fault:?}: {links}");
         assert!(sent < 1.05, "{fault:?}: {sent}");
     }
@@ -180,7 +175,6 @@ async fn uploads_fill_the_links_and_lose_no_shard() {
         futures::future::join_all((0..streams).map(put)).await;
         let sent = world.disks.links.carried() as f64;
         let links = sent / one_link() * MEASURED.div_duration_f64(began.elapsed());
-        eprintln!("{streams} uploads: {:.2} of the links", links / 6.0);
         assert!(links / 6.0 >= least, "{streams} streams: {links}");
         assert_eq!(world.disks.shards_of(1), 40 * 6);
     }
@@ -231,7 +225,6 @@ async fn users_share_by_weight() {
         let _warming = (first.take(), second.take());
         sleep(MEASURED * 2).await;
         let ratio = first.take() / second.take();
-        eprintln!("weight {weight}: {ratio:.2}");
         assert!((ratio / weight - 1.0).abs() < 0.1, "{weight}: {ratio}");
     }
     let _readers = Load::reads(&world, &user(1.0), 0..24);
@@ -266,7 +259,6 @@ async fn a_modest_user_is_hardly_delayed() {
         };
         sleep(MEASURED / 2).await;
         let beside = user(1.0).scope(modest()).await;
-        eprintln!("beside a storm: {beside:?}, alone {alone:?}");
         assert!(storm.take() > one_link());
         // Here, reads and writes share one direction of a link, so both requests wait behind two or three packets.
         assert!(beside < alone * 4, "{beside:?}, not {alone:?}");
