@@ -12,6 +12,8 @@ use std::time::Duration;
 const SLOW_FACTOR: u32 = 4;
 /// The lowest limit for a slow request.
 pub(crate) const MIN_SLOW_AFTER: Duration = Duration::from_millis(20);
+/// The limit before the first answer. The first requests of a gateway often come all at once.
+const FIRST_SLOW_AFTER: Duration = Duration::from_millis(100);
 /// The highest limit, which is half of the time that a disk has for a shard.
 const MAX_SLOW_AFTER: Duration = Duration::from_secs(5);
 /// A disk that answers nothing for this long is silent, unless requests usually take as long.
@@ -50,6 +52,9 @@ impl Latencies {
 
     pub(super) fn slow_after(&self, bytes: usize) -> Duration {
         let [short, long] = &*lock(&self.0);
+        if short.total + long.total == 0 {
+            return FIRST_SLOW_AFTER;
+        }
         let usual = match (bytes > SHORT_BYTES, long.total) {
             (false, _) => short.usual(),
             (true, 0) => short.usual() * u32::try_from(bytes / SHORT_BYTES).unwrap_or(1),

@@ -217,13 +217,18 @@ async fn a_dropped_reader_fails_nobody() {
 /// Two users get the links by their weights, not by their numbers of streams. Uploads are not starved by downloads.
 #[tokio::test(start_paused = true)]
 async fn users_share_by_weight() {
-    let world = cluster(24, 8, production()).await;
-    for (weight, streams) in [(3.0, 12), (1.0, 4)] {
+    let config = ClientConfig {
+        memory: ClientConfig::new(config().node).memory,
+        ..production()
+    };
+    let world = cluster(24, 8, config).await;
+    for (weight, streams) in [(3.0, 12), (1.0, 6)] {
         let mut first = Load::reads(&world, &user(weight), 0..streams);
         let mut second = Load::reads(&world, &user(1.0), streams..24);
         sleep(MEASURED).await;
         let _warming = (first.take(), second.take());
-        sleep(MEASURED * 2).await;
+        // Long, because up to 100 MB are read ahead and not counted yet.
+        sleep(MEASURED * 6).await;
         let ratio = first.take() / second.take();
         assert!((ratio / weight - 1.0).abs() < 0.1, "{weight}: {ratio}");
     }
