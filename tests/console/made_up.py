@@ -161,7 +161,31 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
             {"name": "payroll", "state": "Active", "label_text": "level 0", "created": now}
         ],
         "label ls": [{"kind": "level", "number": 2, "name": "RESTRICTED"}],
+        "top": top([one["bucket"]["name"] for one in made], dice),
     }
+
+
+def top(buckets, dice):
+    """Each person runs one job on one bucket, and the first one has to wait."""
+    rows = [
+        {
+            "kind": "user",
+            "user": name,
+            "tenant_text": "tenant1",
+            "bucket": bucket,
+            "job": f"pretrain-{name}",
+            "read_bytes": dice.randrange(10**9),
+            "written_bytes": dice.randrange(10**7),
+            "requests": dice.randrange(900),
+            "refused": 0,
+            "waits": name == PEOPLE[0],
+            "at_ceiling": False,
+        }
+        for name, bucket in zip(PEOPLE, buckets, strict=False)
+    ]
+    share = {"holder": f"user {PEOPLE[0]}", "weight": 3, "bytes": None, "requests": 500}
+    lists = dict.fromkeys(["users", "buckets", "jobs"], rows)
+    return {"seconds": 5, "left_out": 0, "shares": [share], **lists}
 
 
 def counters(name, at, phase):
