@@ -13,7 +13,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{
     CertificateDer, CertificateSigningRequestDer, PrivateKeyDer, PrivatePkcs8KeyDer, UnixTime,
 };
-use rustls::server::WebPkiClientVerifier;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -203,7 +202,7 @@ impl Authority {
     pub fn has_issued(&self, certificate: &CertificateDer<'_>) -> bool {
         let mut roots = RootCertStore::empty();
         let verifier = roots.add(self.certificate.clone()).ok().and_then(|()| {
-            let builder = WebPkiClientVerifier::builder(Arc::new(roots));
+            let builder = crate::provider::client_verifier(Arc::new(roots));
             builder.build().ok()
         });
         verifier.is_some_and(|verifier| {

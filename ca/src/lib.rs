@@ -4,6 +4,7 @@
 //! identity.rs           cluster, role and node id, as a certificate names them
 //! peer_certificate.rs   the content of a peer's certificate
 //! trust.rs              which genuine certificates are still accepted, and for which roles
+//! provider.rs           the cryptography of TLS
 //! tls.rs                mutual TLS between holders of such certificates
 //! token.rs              the token with which one server joins the cluster
 //! authority.rs          issues certificates and tokens
@@ -25,6 +26,7 @@
 mod authority;
 mod identity;
 mod peer_certificate;
+pub mod provider;
 mod signature;
 mod tls;
 mod token;

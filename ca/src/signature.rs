@@ -12,7 +12,6 @@ use crate::identity::{Identity, IdentityError};
 use crate::tls::Credentials;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::{Error, RootCertStore, SignatureScheme};
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -78,7 +77,7 @@ impl TextSignature {
         let mut roots = RootCertStore::empty();
         let added = roots.add(authority.clone().into_owned());
         added.map_err(SignatureError::Certificate)?;
-        let verifier = WebPkiClientVerifier::builder(Arc::new(roots)).build();
+        let verifier = crate::provider::client_verifier(Arc::new(roots)).build();
         let verifier = verifier
             .map_err(|error| SignatureError::Certificate(Error::General(error.to_string())))?;
         verifier

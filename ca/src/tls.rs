@@ -10,7 +10,6 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{
     ClientHello, NoServerSessionStorage, ResolvesServerCert, VerifierBuilderError,
-    WebPkiClientVerifier,
 };
 use rustls::sign::CertifiedKey;
 use rustls::{
@@ -175,7 +174,7 @@ impl Credentials {
     /// # Errors
     /// When TLS refuses the configuration.
     pub fn server_without_client_auth(&self) -> Result<ServerConfig, Error> {
-        let builder = ServerConfig::builder().with_no_client_auth();
+        let builder = crate::provider::server_builder().with_no_client_auth();
         Ok(builder.with_cert_resolver(Arc::new(self.current.clone())))
     }
 
@@ -187,7 +186,7 @@ impl Credentials {
     pub fn mutual_tls_server(&self, roles: &'static [Role]) -> Result<MutualTls, Error> {
         let own = Identity::from_certificate(&self.certificate());
         let own = own.map_err(|error| Error::General(error.to_string()))?;
-        let verifier = WebPkiClientVerifier::builder(Arc::clone(&self.roots)).build();
+        let verifier = crate::provider::client_verifier(Arc::clone(&self.roots)).build();
         let genuine =
             verifier.map_err(|error: VerifierBuilderError| Error::General(error.to_string()))?;
         let admission = AdmissionPolicy::new(own.cluster, roles, self.trust.clone());
@@ -195,7 +194,7 @@ impl Credentials {
             genuine,
             admission: admission.clone(),
         };
-        let mut config = ServerConfig::builder()
+        let mut config = crate::provider::server_builder()
             .with_client_cert_verifier(Arc::new(verifier))
             .with_cert_resolver(Arc::new(self.current.clone()));
         // The certificate of a resumed session would not be verified again.
@@ -209,7 +208,7 @@ impl Credentials {
     /// # Errors
     /// When TLS refuses the configuration.
     pub fn client(&self) -> Result<ClientConfig, Error> {
-        let mut config = ClientConfig::builder()
+        let mut config = crate::provider::client_builder()
             .with_root_certificates(Arc::clone(&self.roots))
             .with_client_cert_resolver(Arc::new(self.current.clone()));
         config.resumption = Resumption::disabled();

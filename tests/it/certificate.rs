@@ -63,7 +63,7 @@ impl Operator {
 
     /// A client that resumes sessions, as real ones do.
     fn client(&self) -> Arc<ClientConfig> {
-        let builder = ClientConfig::builder().with_root_certificates(self.roots.clone());
+        let builder = ca::provider::client_builder().with_root_certificates(self.roots.clone());
         Arc::new(builder.with_no_client_auth())
     }
 }

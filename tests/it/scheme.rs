@@ -9,7 +9,7 @@ use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
 use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{ClientConnection, RootCertStore, StreamOwned};
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
@@ -101,7 +101,7 @@ pub(crate) fn session(cluster: &Cluster, stream: TcpStream) -> Session {
     let mut roots = RootCertStore::empty();
     let pem = CertificateDer::from_pem_file(authority(cluster)).expect("a certificate");
     roots.add(pem).expect("a root");
-    let config = ClientConfig::builder()
+    let config = ca::provider::client_builder()
         .with_root_certificates(roots)
         .with_no_client_auth();
     let session = ClientConnection::new(Arc::new(config), server.ip().into());

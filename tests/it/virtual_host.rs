@@ -2,7 +2,7 @@
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{ClientConnection, RootCertStore, StreamOwned};
 use std::io::Write;
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ async fn both_styles_work() {
     let mut roots = RootCertStore::empty();
     let authority = CertificateDer::from_pem_file(cluster.data().join("ca.pem")).unwrap();
     roots.add(authority).unwrap();
-    let config = ClientConfig::builder().with_root_certificates(roots);
+    let config = ca::provider::client_builder().with_root_certificates(roots);
     let config = Arc::new(config.with_no_client_auth());
     for host in ["bucket.s3.test", "bucket.store.example", "s3.test"] {
         let session = ClientConnection::new(config.clone(), host.try_into().unwrap()).unwrap();

@@ -28,7 +28,7 @@ pub(crate) fn trust(ca: &Path) -> Result<Arc<ClientConfig>> {
     for certificate in CertificateDer::pem_file_iter(ca).context("reading the CA")? {
         roots.add(certificate.context("reading the CA")?)?;
     }
-    let config = ClientConfig::builder().with_root_certificates(roots);
+    let config = ca::provider::client_builder().with_root_certificates(roots);
     Ok(Arc::new(config.with_no_client_auth()))
 }
 

@@ -12,7 +12,6 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::convert::Infallible;
@@ -44,7 +43,7 @@ pub(crate) fn serve(folder: &Path, host: &str) -> Result<()> {
     let chain =
         CertificateDer::pem_file_iter(folder.join("cert.pem"))?.collect::<Result<_, _>>()?;
     let key = PrivateKeyDer::from_pem_file(folder.join("key.pem"))?;
-    let tls = ServerConfig::builder()
+    let tls = ca::provider::server_builder()
         .with_no_client_auth()
         .with_single_cert(chain, key)?;
     let tls = TlsAcceptor::from(Arc::new(tls));

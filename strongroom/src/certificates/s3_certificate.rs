@@ -84,7 +84,7 @@ pub(crate) fn record_expiry(which: &'static str, (_, until): Validity) {
 impl CertificateFiles {
     /// Reads the files into a TLS configuration without client certificates.
     fn load(&self) -> Result<(ServerConfig, Validity)> {
-        let builder = ServerConfig::builder().with_no_client_auth();
+        let builder = ca::provider::server_builder().with_no_client_auth();
         let chain = self.chain()?;
         let key = PrivateKeyDer::from_pem_file(&self.key).map_err(anyhow::Error::from);
         let key = key.with_context(|| {

@@ -3,7 +3,6 @@
 use super::{write_json, write_line};
 use crate::command::output::display::table;
 use anyhow::{Result, ensure};
-use rustls::crypto::aws_lc_rs::default_provider;
 use serde_json::json;
 
 #[derive(clap::Args)]
@@ -40,7 +39,7 @@ const OUTSIDE: [(&str, &str); 4] = [
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     let Action::Status = options.action;
-    let (is_fips, tls) = (seal::provider::is_fips(), default_provider());
+    let (is_fips, tls) = (seal::provider::is_fips(), ca::provider::get());
     let data = seal::provider::fastest().name();
     let suites: Vec<String> = tls
         .cipher_suites
@@ -54,6 +53,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             "tls_fips": tls.fips(),
             "object_data": data,
             "tls": suites,
+            "tls_ring": ca::provider::uses_ring(),
             "outside": outside,
         }));
     }
@@ -61,13 +61,20 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         true => "AWS-LC, FIPS module, in FIPS mode",
         false => "AWS-LC, not validated",
     };
+    let records = match ca::provider::uses_ring() {
+        true => ", with the AES suites of TLS 1.3 by ring",
+        false => "",
+    };
     let own = [
         (
             "keys and metadata",
             format!("AES-256-GCM, HKDF, HMAC, by {module}"),
         ),
         ("object data", format!("AES-256-GCM, by {data}")),
-        ("TLS", format!("by {module}: {}", suites.join(", "))),
+        (
+            "TLS",
+            format!("by {module}{records}: {}", suites.join(", ")),
+        ),
     ];
     let outside = OUTSIDE.map(|(what, by)| (what, by.to_owned()));
     let rows = own.into_iter().chain(outside);
@@ -79,7 +86,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 pub(crate) fn require_fips() -> Result<()> {
     if cfg!(feature = "fips") {
         ensure!(
-            seal::provider::is_fips() && default_provider().fips(),
+            seal::provider::is_fips() && ca::provider::get().fips(),
             "this is a FIPS build, and its cryptographic module is not in FIPS mode"
         );
     }

@@ -10,7 +10,7 @@ use aws_sdk_s3::Client;
 use aws_sdk_s3::operation::RequestId;
 use aws_smithy_http_client::Builder;
 use rustls::pki_types::PrivatePkcs8KeyDer;
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use rustls::{ServerConnection, StreamOwned};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -262,7 +262,7 @@ impl Siem {
     fn start() -> Self {
         let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-        let config = ServerConfig::builder().with_no_client_auth();
+        let config = ca::provider::server_builder().with_no_client_auth();
         let config = config.with_single_cert(vec![made.cert.der().clone()], key.into());
         let config = Arc::new(config.unwrap());
         let socket = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -149,7 +149,7 @@ fn look_at_gateway(machine: &Machine, state: &mut ClusterState) -> Result<()> {
 
 /// The certificate that a server shows, whoever has signed it. Nothing is sent to the server.
 async fn shown_certificate(address: &HostAddress) -> Result<CertificateDer<'static>> {
-    let config = rustls::ClientConfig::builder();
+    let config = ca::provider::client_builder();
     let provider = Arc::clone(config.crypto_provider());
     let config = config
         .dangerous()

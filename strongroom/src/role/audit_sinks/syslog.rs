@@ -14,9 +14,9 @@ use anyhow::{Context, Result, bail};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use metadata::{AuditSink, MetadataServer};
+use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use serde::Serialize;
 use socket2::SockRef;
 use std::collections::VecDeque;
@@ -259,7 +259,7 @@ fn tls(config: &SyslogConfig) -> Result<TlsConnector> {
         let added = roots.add(authority);
         added.with_context(|| format!("in {}", config.ca.display()))?;
     }
-    let builder = ClientConfig::builder().with_root_certificates(roots);
+    let builder = ca::provider::client_builder().with_root_certificates(roots);
     let config = match &config.certificate {
         None => builder.with_no_client_auth(),
         Some(file) => {
