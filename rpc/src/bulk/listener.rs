@@ -1,6 +1,7 @@
 //! The server's end: limits connections in number and time, and lets running requests finish at the end.
 
-use super::{ALPN_HTTP_1_1, WRITE_BYTES};
+use super::callers::Callers;
+use super::{ALLOWED_CONNECTIONS, ALPN_HTTP_1_1, READ_BYTES, WRITE_BYTES};
 use crate::connection::accept::{
     ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, bind,
 };
@@ -11,10 +12,10 @@ use ca::MutualTls;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -24,7 +25,8 @@ use types::ByteCount;
 /// Limits of a listener. The defaults are for production.
 #[derive(Clone, Debug)]
 pub struct BulkLimits {
-    /// Open connections. Further ones wait in the kernel's backlog. Each has at most one request in progress.
+    /// Open connections, which the callers share. Further ones wait in the kernel's backlog. Each has at most one request
+    /// in progress.
     pub connections: usize,
     /// How long the head of a request may take. An idle connection is closed after the same time.
     pub head: Duration,
@@ -39,7 +41,7 @@ pub struct BulkLimits {
 impl Default for BulkLimits {
     fn default() -> Self {
         Self {
-            connections: 1024,
+            connections: 4096,
             head: Duration::from_secs(60),
             idle: Duration::from_secs(10),
             least: ByteCount::new(64 << 10),
@@ -109,7 +111,7 @@ async fn serve(
     limits: BulkLimits,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let graceful = GracefulShutdown::new();
+    let callers = Callers::new(limits.connections);
     let mut connections = JoinSet::new();
     let stopping = stopped.clone();
     let serve = |stream| {
@@ -118,7 +120,7 @@ async fn serve(
             entrance.clone(),
             Arc::clone(&service),
             limits.clone(),
-            graceful.watcher(),
+            Arc::clone(&callers),
             stopping.clone(),
         )
     };
@@ -127,7 +129,8 @@ async fn serve(
         _ = stopped.wait_for(|stop| *stop) => {}
     }
     drop(source);
-    let drained = tokio::time::timeout(limits.drain, graceful.shutdown());
+    let ended = async { while connections.join_next().await.is_some() {} };
+    let drained = tokio::time::timeout(limits.drain, ended);
     if drained.await.is_err() {
         let cut = connections.len();
         tracing::warn!(
@@ -143,7 +146,7 @@ async fn serve_connection(
     entrance: TlsEntrance,
     service: Arc<dyn Service>,
     limits: BulkLimits,
-    watcher: Watcher,
+    callers: Arc<Callers>,
     mut stopped: watch::Receiver<bool>,
 ) -> io::Result<()> {
     let (mut stream, caller) = tokio::select! {
@@ -152,15 +155,35 @@ async fn serve_connection(
         _ = stopped.wait_for(|stop| *stop) => return Ok(()),
     };
     stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
-    let calling = caller.clone();
+    let seat = Arc::new(callers.seat(caller.identity().clone()));
+    let (calling, seated) = (caller.clone(), Arc::clone(&seat));
     let handle = service_fn(move |request| {
+        seated.begin_request();
         let answer = calling.clone().call(Arc::clone(&service), request);
-        async move { Ok::<_, Infallible>(answer.await) }
+        let seat = Arc::clone(&seated);
+        async move {
+            let mut answer = answer.await;
+            let allowed = seat.end_request().into();
+            answer.headers_mut().insert(ALLOWED_CONNECTIONS, allowed);
+            Ok::<_, Infallible>(answer)
+        }
     });
     let io = TokioIo::new(StallGuard::new(stream, limits.pace()));
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.head)
+        .max_buf_size(READ_BYTES)
         .serve_connection(io, handle);
-    caller.serve(watcher.watch(connection)).await
+    let served = async {
+        let mut connection = pin!(connection);
+        tokio::select! {
+            biased;
+            ended = &mut connection => return ended,
+            () = seat.displaced() => {}
+            _ = stopped.wait_for(|stop| *stop) => {}
+        }
+        connection.as_mut().graceful_shutdown();
+        connection.await
+    };
+    caller.serve(served).await
 }

@@ -9,37 +9,24 @@
 //! be safe to repeat. If a call is given up, its connection is closed, so that the next call never reads half an
 //! answer.
 
-use super::body::{self, ReadBodyError};
-use super::{ALPN_HTTP_1_1, WRITE_BYTES};
+use super::ALPN_HTTP_1_1;
+use super::exchange::{AttemptError, BulkRequest, Connection, Sink};
+use super::turns::Turns;
 use crate::connection::addresses::AddressResolver;
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
 use crate::trace;
 use bytes::Bytes;
 use ca::{Credentials, Identity};
-use http_body::{Body, Frame, SizeHint};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::HOST;
-use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
-use std::collections::VecDeque;
-use std::convert::Infallible;
-use std::io;
-use std::pin::Pin;
+use hyper::StatusCode;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
-use tracing::{Instrument, Span};
-
-/// The longest body that says why a call was refused.
-const MAX_REFUSAL_BYTES: usize = 64 << 10;
+use tracing::Instrument;
 
 /// Limits of a pool. The defaults are for production.
 #[derive(Clone, Debug)]
 pub struct PoolLimits {
-    /// Calls at a time, each on a connection of its own. Further calls wait.
+    /// Calls at a time, each on a connection of its own. Further calls wait. A server with many callers allows fewer.
     pub connections: usize,
     /// How long connecting may take, including the TLS handshake.
     pub connect: Duration,
@@ -65,47 +52,8 @@ impl Default for PoolLimits {
 pub struct ConnectionPool {
     dialer: Dialer,
     limits: PoolLimits,
-    permits: Semaphore,
+    turns: Turns,
     idle: Mutex<Vec<(Connection, Instant)>>,
-}
-
-#[derive(Clone, Debug)]
-pub struct BulkRequest {
-    /// The HTTP method.
-    pub method: Method,
-    /// Path and query.
-    pub target: String,
-    /// The body, in pieces that are sent without being joined.
-    pub body: Vec<Bytes>,
-}
-
-impl BulkRequest {
-    /// A request without a body.
-    pub fn get(target: String) -> Self {
-        Self {
-            method: Method::GET,
-            target,
-            body: Vec::new(),
-        }
-    }
-}
-
-/// What becomes of the body of an answer.
-enum Sink<'a> {
-    /// It is returned, and may have this many bytes.
-    Whole(usize),
-    /// If the status is 200, its pieces are passed to a function, which can refuse them. Another body is returned.
-    Pieces(&'a mut (dyn FnMut(Bytes) -> Result<(), String> + Send)),
-}
-
-/// How an attempt on one connection failed.
-enum AttemptError {
-    /// Nothing was sent.
-    Unsent(String),
-    /// The connection broke before the answer began.
-    Unanswered(String),
-    /// The connection broke later.
-    Broken(String),
 }
 
 impl ConnectionPool {
@@ -121,7 +69,7 @@ impl ConnectionPool {
     ) -> Result<Self, rustls::Error> {
         Ok(Self {
             dialer: Dialer::new(credentials, peer, addresses, ALPN_HTTP_1_1)?,
-            permits: Semaphore::new(limits.connections),
+            turns: Turns::new(limits.connections),
             limits,
             idle: Mutex::default(),
         })
@@ -169,7 +117,7 @@ impl ConnectionPool {
         mut sink: Sink<'_>,
     ) -> Result<(StatusCode, Bytes), CallError> {
         let broken = |why: String| self.dialer.broken(why);
-        let _permit = self.permits.acquire().await.expect("never closed");
+        let _turn = self.turns.take().await;
         let exchange = async {
             // Whether an earlier attempt may have been executed.
             let mut maybe_executed = false;
@@ -205,51 +153,20 @@ impl ConnectionPool {
         sink: &mut Sink<'_>,
     ) -> Result<(StatusCode, Bytes), AttemptError> {
         let name = self.peer().server_name();
-        let mut head = Request::builder()
-            .method(&request.method)
-            .uri(&request.target)
-            .header(HOST, &*name.to_str());
-        if let Some((name, value)) = trace::header(&Span::current()) {
-            head = head.header(name, value);
-        }
-        let request = head.body(PiecesBody(request.body.iter().cloned().collect()));
-        let request = request.map_err(|error| AttemptError::Broken(error.to_string()))?;
-        let ready = connection.sender.ready().await;
-        ready.map_err(|error| AttemptError::Unsent(error_with_causes(&error)))?;
-        let response = connection.sender.send_request(request).await;
-        let response = response.map_err(|error| match error.is_canceled() {
-            true => AttemptError::Unsent(error_with_causes(&error)),
-            false => AttemptError::Unanswered(error_with_causes(&error)),
-        })?;
-        let status = response.status();
-        let broken = |error: ReadBodyError| AttemptError::Broken(error_with_causes(&error));
-        let mut body = response.into_body();
-        let body = match sink {
-            Sink::Whole(longest) => body::read_body(body, *longest).await,
-            Sink::Pieces(_) if status != StatusCode::OK => {
-                body::read_body(body, MAX_REFUSAL_BYTES).await
-            }
-            Sink::Pieces(take) => {
-                while let Some(piece) = body::next_piece(&mut body, None).await.map_err(broken)? {
-                    take(piece).map_err(AttemptError::Broken)?;
-                }
-                Ok(Bytes::new())
-            }
-        };
-        let body = body.map_err(broken)?;
+        let answer = connection.exchange(&name.to_str(), request, sink).await?;
+        self.turns.allow(answer.allowed_connections);
         self.put_back(connection);
-        Ok((status, body))
+        Ok((answer.status, answer.body))
     }
 
     /// The idle connection that was used last. So connections that are not needed grow old and are closed.
     fn take_idle(&self) -> Option<Connection> {
-        let mut idle = self.lock();
-        while let Some((connection, since)) = idle.pop() {
-            if since.elapsed() < self.limits.idle && !connection.sender.is_closed() {
+        loop {
+            let (mut connection, since) = self.lock().pop()?;
+            if since.elapsed() < self.limits.idle && connection.is_open() {
                 return Some(connection);
             }
         }
-        None
     }
 
     fn put_back(&self, connection: Connection) {
@@ -257,26 +174,13 @@ impl ConnectionPool {
         let too_old = |since: &Instant| since.elapsed() >= self.limits.idle;
         idle.retain(|(_, since)| !too_old(since));
         idle.push((connection, Instant::now()));
+        let surplus = idle.len().saturating_sub(self.turns.allowed());
+        idle.drain(..surplus);
     }
 
     /// A new connection, or why there is none.
     async fn connect(&self) -> Result<Connection, String> {
-        let connect = async {
-            let mut stream = self.dialer.connect().await?;
-            stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
-            let (sender, connection) = http1::handshake(TokioIo::new(stream))
-                .await
-                .map_err(io::Error::other)?;
-            let task = tokio::spawn(async move {
-                if let Err(error) = connection.await {
-                    tracing::debug!(
-                        error = error_with_causes(&error),
-                        "a connection for bulk ended"
-                    );
-                }
-            });
-            Ok::<_, io::Error>(Connection { sender, task })
-        };
+        let connect = async { Connection::over(self.dialer.connect().await?).await };
         match timeout(self.limits.connect, connect).await {
             Ok(connected) => connected.map_err(|error| error_with_causes(&error)),
             Err(_) => Err("connecting takes too long".to_owned()),
@@ -285,42 +189,5 @@ impl ConnectionPool {
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Vec<(Connection, Instant)>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// One connection. Dropping it closes it at once.
-struct Connection {
-    sender: SendRequest<PiecesBody>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-/// A body of pieces in memory.
-struct PiecesBody(VecDeque<Bytes>);
-
-impl Body for PiecesBody {
-    type Data = Bytes;
-    type Error = Infallible;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let piece = self.0.pop_front();
-        Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        let bytes: usize = self.0.iter().map(Bytes::len).sum();
-        SizeHint::with_exact(bytes as u64)
     }
 }

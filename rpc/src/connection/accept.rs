@@ -8,7 +8,7 @@ use crate::connection::addresses::TransportStream;
 use crate::connection::large_reads::LargeReads;
 use crate::service::{CallResponse, ChannelBinding, Request, Service, make_response};
 use crate::trace;
-use ca::{AdmissionPolicy, MutualTls, PeerCertificate};
+use ca::{AdmissionPolicy, Identity, MutualTls, PeerCertificate};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use hyper::StatusCode;
@@ -205,6 +205,10 @@ impl TlsEntrance {
 }
 
 impl AuthenticatedCaller {
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.certificate.identity
+    }
+
     /// Answers a request, if the caller is still admitted.
     pub(crate) async fn call(
         self,
