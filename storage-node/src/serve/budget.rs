@@ -1,5 +1,6 @@
-//! Memory for the bodies of requests and responses. It is reserved before it is used. Nobody waits for it: if
-//! there is none, the answer is `Busy`, and the caller uses other disks.
+//! Memory for the bodies of requests and responses. It is reserved before it is used. When many gateways
+//! send at once, requests wait for it briefly, in the order of their arrival for each disk. After that the answer
+//! is `Busy`, and the caller uses other disks.
 //!
 //! A shard's memory is held until its disk writes it, even if the client is gone. So a disk that hangs
 //! returns nothing. Therefore a disk gets more only while it holds no more than is free. One that hangs
@@ -9,37 +10,91 @@
 use crate::lock;
 use bytes::Bytes;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::timeout;
 use types::{ByteCount, DiskId};
 
 /// A limited number of bytes.
-pub(super) struct MemoryBudget(Arc<Mutex<BudgetState>>);
+pub(super) struct MemoryBudget {
+    shared: Arc<Shared>,
+    wait: Duration,
+}
+
+struct Shared {
+    state: Mutex<BudgetState>,
+    freed: Notify,
+}
+
+/// Who holds it is the next to get memory.
+type Line = tokio::sync::Mutex<()>;
 
 struct BudgetState {
     free: usize,
     /// Memory of the shards that each disk still has to write.
     held_by_disk: HashMap<DiskId, usize>,
+    lines: HashMap<Option<DiskId>, Weak<Line>>,
 }
 
 /// Reserved bytes. They are free again when this is dropped.
 pub(super) struct MemoryReservation {
-    state: Arc<Mutex<BudgetState>>,
+    shared: Arc<Shared>,
     bytes: usize,
     disk: Option<DiskId>,
 }
 
 impl MemoryBudget {
-    pub(super) fn new(bytes: ByteCount) -> Self {
-        Self(Arc::new(Mutex::new(BudgetState {
+    pub(super) fn new(bytes: ByteCount, wait: Duration) -> Self {
+        let state = Mutex::new(BudgetState {
             free: bytes.as_usize(),
             held_by_disk: HashMap::new(),
-        })))
+            lines: HashMap::new(),
+        });
+        let freed = Notify::new();
+        let shared = Arc::new(Shared { state, freed });
+        Self { shared, wait }
     }
 
-    /// Reserves memory, or returns `None`. `disk` is the disk that will store the bytes; if it already holds
-    /// more than is free, it gets none.
-    pub(super) fn reserve(&self, bytes: usize, disk: Option<DiskId>) -> Option<MemoryReservation> {
-        let mut state = lock(&self.0);
+    /// Reserves memory, or returns `None` after the wait. `disk` is the disk that will store the bytes; while it
+    /// holds more than is free, it gets none.
+    pub(super) async fn reserve(
+        &self,
+        bytes: usize,
+        disk: Option<DiskId>,
+    ) -> Option<MemoryReservation> {
+        let line = {
+            let mut state = lock(&self.shared.state);
+            state.lines.retain(|_, line| line.strong_count() > 0);
+            if !state.lines.contains_key(&disk)
+                && let Some(reservation) = self.take(&mut state, bytes, disk)
+            {
+                return Some(reservation);
+            }
+            let known = state.lines.entry(disk).or_default();
+            let line: Arc<Line> = known.upgrade().unwrap_or_default();
+            *known = Arc::downgrade(&line);
+            line
+        };
+        let in_turn = async {
+            let _first = line.lock().await;
+            loop {
+                let freed = self.shared.freed.notified();
+                if let Some(reservation) = self.take(&mut lock(&self.shared.state), bytes, disk) {
+                    return reservation;
+                }
+                freed.await;
+            }
+        };
+        timeout(self.wait, in_turn).await.ok()
+    }
+
+    fn take(
+        &self,
+        state: &mut BudgetState,
+        bytes: usize,
+        disk: Option<DiskId>,
+    ) -> Option<MemoryReservation> {
         let free = state.free;
         let left = free.checked_sub(bytes)?;
         if let Some(disk) = disk {
@@ -53,7 +108,7 @@ impl MemoryBudget {
         }
         state.free = left;
         Some(MemoryReservation {
-            state: Arc::clone(&self.0),
+            shared: Arc::clone(&self.shared),
             bytes,
             disk,
         })
@@ -62,12 +117,15 @@ impl MemoryBudget {
 
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
-        let mut state = lock(&self.state);
+        let mut state = lock(&self.shared.state);
         state.free += self.bytes;
         if let Some(disk) = self.disk
             && let Some(held) = state.held_by_disk.get_mut(&disk)
         {
             *held -= self.bytes;
+        }
+        if !state.lines.is_empty() {
+            self.shared.freed.notify_waiters();
         }
     }
 }
@@ -94,38 +152,67 @@ impl MemoryReservation {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
+
+    const WAIT: Duration = Duration::from_secs(1);
+
+    fn at_once(
+        budget: &MemoryBudget,
+        bytes: usize,
+        disk: Option<DiskId>,
+    ) -> Option<MemoryReservation> {
+        budget.take(&mut lock(&budget.shared.state), bytes, disk)
+    }
+
+    /// A later request does not pass one that waits for the same disk. A disk that hangs delays no other.
+    #[tokio::test(start_paused = true)]
+    async fn requests_wait_in_order_and_not_for_long() {
+        let budget = MemoryBudget::new(ByteCount::new(10), WAIT);
+        let [hanging, healthy] = [1, 2].map(|disk| Some(DiskId::new(disk)));
+        let _never_returned = budget.reserve(6, hanging).await;
+        let first = budget.reserve(2, healthy).await;
+        let [mut stuck, mut large, mut small] = [(1, hanging), (3, healthy), (1, healthy)]
+            .map(|(bytes, disk)| budget.reserve(bytes, disk).boxed());
+        for waiting in [&mut stuck, &mut large, &mut small] {
+            assert!(waiting.now_or_never().is_none());
+        }
+        drop(first);
+        assert!(large.now_or_never().flatten().is_some());
+        assert!(small.now_or_never().flatten().is_some());
+        assert!(stuck.await.is_none());
+    }
 
     /// Memory stays reserved until the last part of the bytes is dropped.
     #[test]
     fn bytes_are_paid_for_until_they_are_gone() {
-        let budget = MemoryBudget::new(ByteCount::new(3));
-        let reservation = budget.reserve(2, None).unwrap();
-        assert!(budget.reserve(2, None).is_none());
-        let one = budget.reserve(1, None).unwrap();
-        assert!(budget.reserve(1, None).is_none());
+        let budget = MemoryBudget::new(ByteCount::new(3), WAIT);
+        let reservation = at_once(&budget, 2, None).unwrap();
+        assert!(at_once(&budget, 2, None).is_none());
+        let one = at_once(&budget, 1, None).unwrap();
+        assert!(at_once(&budget, 1, None).is_none());
         drop(one);
         let mut held = reservation.attach_to(Bytes::from_static(b"bytes"));
         let piece = held.split_to(2);
         drop(held);
         assert_eq!(piece, "by");
-        assert!(budget.reserve(2, None).is_none());
+        assert!(at_once(&budget, 2, None).is_none());
         drop(piece);
-        assert!(budget.reserve(3, None).is_some());
-        assert!(budget.reserve(usize::MAX, None).is_none());
+        assert!(at_once(&budget, 3, None).is_some());
+        assert!(at_once(&budget, usize::MAX, None).is_none());
     }
 
     /// Each disk that hangs takes half of what is left. When its calls return, all of it is free again.
     #[test]
     fn disks_that_hang_leave_memory_to_others() {
-        let budget = MemoryBudget::new(ByteCount::new(512));
+        let budget = MemoryBudget::new(ByteCount::new(512), WAIT);
         let fill = |disk| {
-            let take = || budget.reserve(1, Some(DiskId::new(disk)));
+            let take = || at_once(&budget, 1, Some(DiskId::new(disk)));
             std::iter::from_fn(take).collect::<Vec<MemoryReservation>>()
         };
         let hanging = [1, 2, 3].map(fill);
         assert_eq!(hanging.each_ref().map(Vec::len), [257, 128, 64]);
         drop(hanging);
         assert_eq!(fill(1).len(), 257);
-        assert!(budget.reserve(512, None).is_some());
+        assert!(at_once(&budget, 512, None).is_some());
     }
 }

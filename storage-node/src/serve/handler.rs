@@ -50,8 +50,8 @@ impl RequestHandler {
             shards,
             node: any.downcast().ok(),
             extra_services,
-            received: MemoryBudget::new(limits.receive_memory),
-            sent: MemoryBudget::new(limits.send_memory),
+            received: MemoryBudget::new(limits.receive_memory, limits.memory_wait),
+            sent: MemoryBudget::new(limits.send_memory, limits.memory_wait),
             bulk: limits.bulk.clone(),
             meters: ServiceMeters::new(),
         }
@@ -176,7 +176,7 @@ impl RequestHandler {
                 );
             }
         };
-        let Some(reservation) = self.received.reserve(length, Some(disk)) else {
+        let Some(reservation) = self.received.reserve(length, Some(disk)).await else {
             return self.refuse_busy(disk, body).await;
         };
         let (head, record) = match receive_record(body, length, self.bulk.pace()).await {
@@ -221,7 +221,7 @@ impl RequestHandler {
         // The storage server knows where the shard ends, and refuses what is beyond.
         let most = (read.blocks as usize).saturating_mul(FRAMED_BLOCK_BYTES);
         // Not counted for the disk: when a reader gives up on a disk that hangs, its memory is free again.
-        let reservation = self.sent.reserve(most.min(MAX_SHARD_BYTES), None);
+        let reservation = self.sent.reserve(most.min(MAX_SHARD_BYTES), None).await;
         let reservation = reservation.ok_or(ReadError::Busy { disk: read.disk })?;
         Ok(reservation.attach_to(self.shards.read(read).await?))
     }

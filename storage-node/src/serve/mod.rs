@@ -8,7 +8,7 @@
 //!
 //! The service behind it decides everything; this module only adds limits. The number of connections is limited,
 //! and each has one request in progress. Memory for bodies is reserved from two budgets, one for each direction,
-//! before a body or a disk is read. If a budget is used up, the answer is `Busy` at once. The same holds for a disk
+//! before a body or a disk is read. If a budget is used up, a request waits briefly, and then gets `Busy`. The same holds for a disk
 //! that already has more than is free, so that one that hangs does not take the memory of the others. A connection
 //! that is too slow is closed. A response holds its memory until it is sent, but nothing of the disk.
 
@@ -23,6 +23,7 @@ use rpc::bulk::{BulkLimits, BulkListener};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use types::ByteCount;
 use types::size::MIB;
 use types::wire::{ScrubService, ShardStore};
@@ -42,8 +43,7 @@ pub struct ExtraServices {
     pub operators: Option<Arc<dyn Service>>,
 }
 
-/// Limits of the service. The defaults are for production: all allowed connections can receive a shard of 1
-/// MiB at once. A reader that gets `Busy` would have to rebuild its shard from others.
+/// Limits of the service. The defaults are for production.
 #[derive(Clone, Debug)]
 pub struct ServeLimits {
     /// Memory for shards that are being received, or wait to be written. A disk that holds more than is free
@@ -51,6 +51,8 @@ pub struct ServeLimits {
     pub receive_memory: ByteCount,
     /// Memory for responses that are being read from disks or sent.
     pub send_memory: ByteCount,
+    /// How long a request waits for either. It is shorter than the time after which gateways take a disk for silent.
+    pub memory_wait: Duration,
     /// Limits of connections and of their speed.
     pub bulk: BulkLimits,
 }
@@ -60,6 +62,7 @@ impl Default for ServeLimits {
         Self {
             receive_memory: ByteCount::new(512 * MIB),
             send_memory: ByteCount::new(1024 * MIB),
+            memory_wait: Duration::from_millis(1500),
             bulk: BulkLimits::default(),
         }
     }

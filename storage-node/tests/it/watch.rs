@@ -300,6 +300,7 @@ fn a_disk_that_hangs_leaves_memory_to_others() {
         let certificates = ClusterCertificates::new();
         let limits = ServeLimits {
             receive_memory: ByteCount::new(64 << 10),
+            memory_wait: Duration::ZERO,
             ..ServeLimits::default()
         };
         let server = certificates.serve(Arc::clone(&node) as _, limits).await;

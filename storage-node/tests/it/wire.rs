@@ -229,7 +229,7 @@ fn certificates_open_what_they_should() {
         roots
             .add(certificates.authority().certificate().clone())
             .unwrap();
-        let nobody = ClientConfig::builder()
+        let nobody = ca::provider::client_builder()
             .with_root_certificates(roots)
             .with_no_client_auth();
         let cases = [
@@ -476,6 +476,7 @@ pub(crate) fn short() -> ServeLimits {
     ServeLimits {
         send_memory: ByteCount::new(MAX_SHARD_BYTES as u64 + 4096),
         receive_memory: ByteCount::new(3 << 20),
+        memory_wait: Duration::ZERO,
         bulk: BulkLimits {
             idle: Duration::from_millis(500),
             drain: Duration::from_millis(500),
