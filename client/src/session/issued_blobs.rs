@@ -8,7 +8,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
-use types::BucketId;
+use types::{BucketId, Label};
 
 use types::wire::metadata::IssuedBlob;
 
@@ -25,11 +25,26 @@ pub(crate) struct IssuedBlobPool {
 
 #[derive(Debug, Default)]
 pub(super) struct BucketBlobs {
+    /// That of the bucket. Keys are wrapped for it, and are refused under another one.
+    pub(super) label: Option<Label>,
     pub(super) blobs: Mutex<VecDeque<(Instant, IssuedBlob)>>,
     pub(super) fetching: tokio::sync::Mutex<()>,
 }
 
 impl IssuedBlobPool {
+    /// The blobs of a bucket. Those from before a relabelling are wiped.
+    pub(super) fn stock(&self, bucket: BucketId, label: &Label) -> Arc<BucketBlobs> {
+        let mut buckets = lock(&self.buckets);
+        let stock = buckets.entry(bucket).or_default();
+        if stock.label.as_ref() != Some(label) {
+            *stock = Arc::new(BucketBlobs {
+                label: Some(label.clone()),
+                ..BucketBlobs::default()
+            });
+        }
+        Arc::clone(stock)
+    }
+
     /// Whether a blob for the bucket is ready.
     pub(super) fn has(&self, bucket: BucketId, max_age: Duration) -> bool {
         lock(&self.buckets).get(&bucket).is_some_and(|stock| {
@@ -52,5 +67,19 @@ impl BucketBlobs {
         }
         let (_, blob) = blobs.pop_front()?;
         Some((blob, blobs.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relabelled_bucket_gets_new_blobs() {
+        let (pool, bucket) = (IssuedBlobPool::default(), BucketId::new(1));
+        let stock = |label: &str| pool.stock(bucket, &label.parse().unwrap());
+        let first = stock("level 1");
+        assert!(Arc::ptr_eq(&first, &stock("level 1")));
+        assert!(!Arc::ptr_eq(&first, &stock("level 2")));
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use types::BucketId;
 use types::id::LeaseId;
-use types::wire::metadata::{IssuedBlob, MetadataError};
+use types::wire::metadata::{Bucket, IssuedBlob, MetadataError};
 
 impl LeasePool {
     /// Takes 1 to `most` consecutive ids. Opens a lease if none has any left.
@@ -137,9 +137,9 @@ impl IssuedBlobPool {
         &self,
         sessions: &SessionManager,
         session: &Session,
-        bucket: BucketId,
+        bucket: &Bucket,
     ) -> Result<IssuedBlob, MetadataError> {
-        let stock = Arc::clone(lock(&self.buckets).entry(bucket).or_default());
+        let stock = self.stock(bucket.id, &bucket.label);
         loop {
             if let Some((blob, left)) = stock.take(sessions.issued_keys_last) {
                 if left == LOW_WATERMARK {
@@ -149,7 +149,7 @@ impl IssuedBlobPool {
             }
             let _one_at_a_time = sessions.metadata.wait_for_turn(&stock.fetching).await?;
             if lock(&stock.blobs).is_empty() {
-                stock.fetch(sessions, session, bucket).await?;
+                stock.fetch(sessions, session, bucket.id).await?;
             }
         }
     }

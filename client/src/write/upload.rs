@@ -101,7 +101,7 @@ impl Upload {
         Box::pin(async move {
             let (fits, issued) = futures::join!(
                 check_quota(&context, &bucket, &key, target, declared),
-                context.issue_blob(bucket.id)
+                context.issue_blob(&bucket)
             );
             fits?;
             let (session, issued) = issued?;
