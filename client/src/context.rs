@@ -3,13 +3,13 @@
 use crate::ClientConfig;
 use crate::budget::BufferBudget;
 use crate::error::PutError;
+use crate::fair::share::Share;
 use crate::fair::turns::FairTurns;
 use crate::lock::lock;
 use crate::nodes::disk_queue::DiskQueues;
 use crate::nodes::placement::PlacementCache;
 use crate::read::hedges::HedgeBudget;
 use crate::read::in_flight::ReadsInFlight;
-use crate::read::processors::Processors;
 use crate::read::read_cache::ReadCache;
 use crate::retry::{CallOutcome, MetadataCaller};
 use crate::session::bucket_lookups::BucketLookups;
@@ -24,9 +24,11 @@ use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::timeout;
-use types::id::{BucketId, RequestId, VersionId};
+use types::id::{RequestId, VersionId};
 use types::profile::Profile;
-use types::wire::metadata::{IssuedBlob, LocatedObject, Lookup, MetadataError, MetadataFuture};
+use types::wire::metadata::{
+    Bucket, IssuedBlob, LocatedObject, Lookup, MetadataError, MetadataFuture,
+};
 use types::wire::{MetadataService, ShardStore};
 
 /// This many commands keep the metadata service busy. Further ones wait here, in fair order.
@@ -48,7 +50,6 @@ pub(crate) struct ClientContext {
     pub(crate) budget: BufferBudget,
     pub(crate) queues: DiskQueues,
     pub(crate) hedges: HedgeBudget,
-    pub(crate) processors: Processors,
     pub(crate) reads_in_flight: ReadsInFlight,
     pub(crate) named_keys: NamedKeyCache,
     pub(crate) read_cache: ReadCache,
@@ -71,9 +72,8 @@ impl ClientContext {
             sessions: SessionManager::new(metadata.clone(), config.node, config.issued_keys_last),
             groups: PlacementCache::new(metadata.clone()),
             budget: BufferBudget::new(config.memory, config.memory_timeout),
-            queues: DiskQueues::default(),
+            queues: DiskQueues::new(config.balancing),
             hedges: HedgeBudget::default(),
-            processors: Processors::new(config.balancing),
             reads_in_flight: ReadsInFlight::default(),
             named_keys: NamedKeyCache::default(),
             read_cache: ReadCache::new(config.read_cache),
@@ -123,7 +123,7 @@ impl ClientContext {
     /// Takes a blob id with its key for one upload into `bucket`. Returns the session to which it was issued as well.
     pub(crate) async fn issue_blob(
         &self,
-        bucket: BucketId,
+        bucket: &Bucket,
     ) -> Result<(Arc<Session>, IssuedBlob), MetadataError> {
         let mut session = self.sessions.current().await?;
         loop {
@@ -144,6 +144,7 @@ impl ClientContext {
 
     /// Looks an object up: in a call of its own, or together with other lookups.
     pub(crate) async fn look_up(&self, lookup: Lookup) -> Result<LocatedObject, MetadataError> {
+        self.queues.headroom.note_request(&Share::current());
         let _turn = timeout(TURN_TIMEOUT, self.lookup_turns.take()).await;
         let ask = || self.lookups.look_up(lookup.clone());
         self.metadata.call(ask).await
@@ -187,6 +188,7 @@ impl ClientContext {
         session: &Session,
         send: impl Fn(RequestId) -> MetadataFuture<'a, T>,
     ) -> CallOutcome<T> {
+        self.queues.headroom.note_request(&Share::current());
         let _turn = timeout(TURN_TIMEOUT, self.command_turns.take()).await;
         let numbered = session.next_request().await;
         let outcome = self

@@ -3,8 +3,9 @@
 //! A gateway makes one [`Share`] for each user, and opens its scope around each use of the data path. Work outside any
 //! scope belongs to one common share.
 
+use crate::fair::headroom::Load;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex};
 use types::TenantId;
 
 tokio::task_local! {
@@ -22,6 +23,7 @@ pub struct Share {
     tenant_weight: Weight,
     user_weight: Weight,
     waited: AtomicBool,
+    pub(super) load: Mutex<Load>,
 }
 
 impl Share {
@@ -34,6 +36,7 @@ impl Share {
             tenant_weight: Weight::default(),
             user_weight: Weight::default(),
             waited: AtomicBool::new(false),
+            load: Mutex::default(),
         })
     }
 

@@ -14,6 +14,9 @@
 //! The first term keeps a slow link busy. The second one opens the window until answers take longer than 10 ms. On a full
 //! link, each gateway then gets bytes in proportion to the first term, as in FAST TCP (Jin, Wei and Low, 2004).
 
+use crate::config::Balancing;
+use crate::fair::headroom::{Headroom, Wanted};
+use crate::fair::processors::Processors;
 use crate::fair::semaphore::{FairSemaphore, Limits, Permit};
 use crate::fair::share::{Share, Weight};
 use crate::lock::lock;
@@ -21,7 +24,7 @@ use crate::nodes::disk_health::DiskUse;
 use crate::nodes::disk_timing::{DiskSpeed, DiskTiming, is_slower_than};
 use crate::nodes::latency::{Latencies, MIN_SLOW_AFTER};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::DiskId;
@@ -32,15 +35,17 @@ use types::placement::Group;
 const REQUEST_BYTES: usize = 32 << 10;
 /// What a request for a full shard on flash counts as.
 const SHARD_BYTES: usize = 16 * FRAMED_BLOCK_BYTES + REQUEST_BYTES;
+const LONG_READ: Duration = Duration::from_millis(20);
 /// A request that was sent is stuck after this many times the limit for slow ones, even if its disk answers others.
 const STUCK_FACTOR: u32 = 4;
 
 /// The queues of all disks that this gateway has used.
-#[derive(Default)]
 pub(crate) struct DiskQueues {
-    queues: Mutex<HashMap<DiskId, [Arc<DiskQueue>; 2]>>,
+    queues: RwLock<HashMap<DiskId, [Arc<DiskQueue>; 2]>>,
     latencies: [Latencies; 2],
     pub(crate) gateway_weight: Weight,
+    pub(crate) processors: Processors,
+    pub(crate) headroom: Headroom,
 }
 
 /// One direction of one disk. A link carries both directions at once.
@@ -68,6 +73,16 @@ struct InFlight<'a> {
 }
 
 impl DiskQueues {
+    pub(crate) fn new(balancing: Balancing) -> Self {
+        Self {
+            queues: RwLock::default(),
+            latencies: Default::default(),
+            gateway_weight: Weight::default(),
+            processors: Processors::new(balancing),
+            headroom: Headroom::new(std::thread::available_parallelism().map_or(1, usize::from)),
+        }
+    }
+
     pub(crate) fn request(&self, disk: DiskId, purpose: DiskUse, bytes: usize) -> DiskRequest<'_> {
         DiskRequest {
             queues: self,
@@ -94,8 +109,18 @@ impl DiskQueues {
         self.latencies[purpose as usize].slow_after(bytes)
     }
 
+    /// Whether whole shards have lately taken so long that a download needs several chunks in flight.
+    pub(crate) fn reads_take_long(&self) -> bool {
+        self.latencies[DiskUse::Read as usize].usual_for_long() >= LONG_READ
+    }
+
     fn queue(&self, disk: DiskId, purpose: DiskUse) -> Arc<DiskQueue> {
-        let mut queues = lock(&self.queues);
+        let queues = self.queues.read().unwrap_or_else(PoisonError::into_inner);
+        if let Some(both) = queues.get(&disk) {
+            return Arc::clone(&both[purpose as usize]);
+        }
+        drop(queues);
+        let mut queues = self.queues.write().unwrap_or_else(PoisonError::into_inner);
         let both = queues
             .entry(disk)
             .or_insert_with(|| [(); 2].map(|()| Arc::new(DiskQueue::new())));
@@ -124,8 +149,10 @@ impl DiskRequest<'_> {
         timeout: Duration,
         exchange: impl FnOnce() -> F,
     ) -> Option<Result<T, E>> {
-        let share = Share::current();
-        let permit = self.queue.window.acquire(&share, self.cost()).await;
+        let wanted = Wanted::new(Share::current(), self.cost());
+        let permit = self.queue.window.acquire(&wanted.share, self.cost()).await;
+        let idle_part = || self.queues.processors.idle_part();
+        let admission = self.queues.headroom.admit(&wanted, idle_part).await;
         let sent = *self.sent.get_or_init(Instant::now);
         lock(&self.queue.timing).record_sent(sent);
         let mut in_flight = InFlight {
@@ -134,7 +161,9 @@ impl DiskRequest<'_> {
             answered: false,
             _permit: permit,
         };
-        let answer = tokio::time::timeout(timeout, exchange()).await.ok();
+        let answer = tokio::time::timeout(timeout, admission.run(exchange()))
+            .await
+            .ok();
         in_flight.answered = matches!(answer, Some(Ok(_)));
         answer
     }
@@ -143,12 +172,10 @@ impl DiskRequest<'_> {
         self.began.elapsed()
     }
 
-    /// For how long the disk has answered nothing, while this request waited.
+    /// For how long the disk has owed an answer and given none, while this request waited.
     pub(crate) fn silence(&self) -> Duration {
-        let answered = lock(&self.queue.timing).answered();
-        answered
-            .map_or(self.began, |at| at.max(self.began))
-            .elapsed()
+        let since = lock(&self.queue.timing).silent_since();
+        since.map_or(Duration::ZERO, |since| since.max(self.began).elapsed())
     }
 
     /// Whether the disk has answered any request since this one began.

@@ -29,6 +29,8 @@ pub(super) struct DiskTiming {
     /// Since when requests have been in flight without one ending.
     busy_since: Option<Instant>,
     answered: Option<Instant>,
+    /// Since when an answer has been due, and none came. A request that is given up does not end that.
+    silent_since: Option<Instant>,
     /// Means over the last requests.
     latency: f64,
     busy: f64,
@@ -42,6 +44,7 @@ impl DiskTiming {
     pub(super) fn record_sent(&mut self, now: Instant) {
         self.in_flight += 1;
         self.busy_since.get_or_insert(now);
+        self.silent_since.get_or_insert(now);
     }
 
     /// A request has ended with these bytes, or without an answer.
@@ -56,6 +59,7 @@ impl DiskTiming {
             self.busy += LAST_WEIGHT * busy.as_secs_f64();
             return;
         };
+        self.silent_since = self.busy_since;
         let (weight, age) = match self.answered.replace(now) {
             Some(before) => (LAST_WEIGHT, now - before),
             None => (1.0, Duration::ZERO),
@@ -68,6 +72,10 @@ impl DiskTiming {
 
     pub(super) fn answered(&self) -> Option<Instant> {
         self.answered
+    }
+
+    pub(super) fn silent_since(&self) -> Option<Instant> {
+        self.silent_since
     }
 
     pub(super) fn speed(&self) -> Option<DiskSpeed> {

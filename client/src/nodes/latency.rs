@@ -50,6 +50,10 @@ impl Latencies {
         }
     }
 
+    pub(super) fn usual_for_long(&self) -> Duration {
+        lock(&self.0)[1].usual()
+    }
+
     pub(super) fn slow_after(&self, bytes: usize) -> Duration {
         let [short, long] = &*lock(&self.0);
         if short.total + long.total == 0 {

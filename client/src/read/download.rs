@@ -59,7 +59,8 @@ const NEXT_WINDOW: usize = 2 * MAX_READ_BLOCKS * FRAMED_BLOCK_BYTES;
 const USUAL_WINDOW: usize = 8 * MAX_READ_BLOCKS * FRAMED_BLOCK_BYTES;
 /// It has that size at once if the download waits this long for a read: the path is slow, or the disks are busy.
 const SHORT_WAIT: Duration = Duration::from_millis(2);
-/// After a wait of this length it has its limit, so that several chunks keep all links of a group busy.
+/// After a wait of this length it has its limit, so that several chunks keep all links of a group busy. It also has
+/// it after the first read, if shards have lately taken long.
 const LONG_WAIT: Duration = Duration::from_millis(10);
 /// While memory is short, bytes that the client does not take are kept for 1/8 of the time for which others wait for
 /// memory. They are checked as often, so that others get the memory after twice that time at most.
@@ -295,7 +296,7 @@ impl DownloadReader {
         let fetched = fetched.ok_or(SlowDownCause::Stopping)??;
         self.waited_until = self.waited_until.max(fetched.since);
         let waited = fetched.since.saturating_duration_since(began);
-        if waited >= LONG_WAIT {
+        if waited >= LONG_WAIT || self.context.queues.reads_take_long() {
             self.widen_window(usize::MAX);
         } else if waited >= SHORT_WAIT {
             self.widen_window(USUAL_WINDOW);

@@ -20,7 +20,6 @@ pub(crate) mod hedges;
 pub(crate) mod in_flight;
 pub(crate) mod many;
 mod plan;
-pub(crate) mod processors;
 pub(crate) mod read_cache;
 mod source_choice;
 mod stripe;

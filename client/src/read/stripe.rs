@@ -28,6 +28,8 @@ use types::block::FRAMED_BLOCK_BYTES;
 const MIN_BALANCED_BLOCKS: usize = 8;
 /// Nothing is gained by going around a disk that answers sooner: decoding a shard takes a fair part of this time.
 const MIN_BALANCED_LATENCY: Duration = Duration::from_millis(2);
+/// The part of their time that the processors must have to spare.
+const MIN_BALANCED_IDLE: f64 = 1.0 / 3.0;
 
 /// Consecutive reads of one chunk. The rows of the first one include those of all others.
 pub(super) struct Stripe(Vec<ShardRead>);
@@ -122,7 +124,8 @@ impl Stripe {
         chunk.layout.profile().total_shards() * self.0[0].blocks * FRAMED_BLOCK_BYTES - self.bytes()
     }
 
-    /// Whether it has k shards, and a parity shard is among the k best.
+    /// Whether it has k shards, and a parity shard is among the k best. On slow links a download starts several chunks
+    /// before the first of them shows in the queues, so there each is a stripe, and chooses its disks when it runs.
     fn would_spread(&self, reader: &ChunkReader<'_>) -> bool {
         let needed = reader.chunk.layout.profile().data_shards();
         let best = || {
@@ -133,7 +136,7 @@ impl Stripe {
         };
         self.0.len() == needed
             && self.is_worth_balancing(reader)
-            && best().any(|shard| shard >= needed)
+            && (reader.context.queues.reads_take_long() || best().any(|shard| shard >= needed))
     }
 
     fn is_worth_balancing(&self, reader: &ChunkReader<'_>) -> bool {
@@ -145,6 +148,6 @@ impl Stripe {
         };
         let mut speeds = self.0.iter().filter_map(speed);
         speeds.any(|speed| speed.latency >= MIN_BALANCED_LATENCY)
-            && reader.context.processors.have_time()
+            && reader.context.queues.processors.idle_part() >= MIN_BALANCED_IDLE
     }
 }

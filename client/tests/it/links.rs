@@ -149,6 +149,24 @@ async fn downloads_fill_the_links() {
     }
 }
 
+/// A download does not begin on the data disks alone, once the gateway knows that the links are slow.
+#[tokio::test(start_paused = true)]
+async fn a_short_download_fills_the_links() {
+    let memory = ClientConfig::new(config().node).memory;
+    let world = cluster(
+        1,
+        64,
+        ClientConfig {
+            memory,
+            ..production()
+        },
+    )
+    .await;
+    read_once(&world, 1).await;
+    let (links, sent) = read_once(&world, 1).await;
+    assert!(links / 6.0 >= 0.85 && sent < 1.01, "{links} {sent}");
+}
+
 /// A lost disk, a silent one and one behind a link of a tenth of the speed cost about their own link.
 #[tokio::test(start_paused = true)]
 async fn a_bad_disk_costs_its_own_link() {

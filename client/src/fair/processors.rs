@@ -1,4 +1,4 @@
-//! Whether the processors of this machine have time to spare.
+//! How much time the processors of this machine have to spare.
 
 use crate::config::Balancing;
 use crate::lock::lock;
@@ -8,9 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The kernel counts in ticks of 10 ms, so shorter periods would be too coarse.
-const PERIOD: Duration = Duration::from_millis(200);
-/// There is time to spare while the processors are idle for one part in this many.
-const IDLE_PART: u64 = 3;
+pub(super) const PERIOD: Duration = Duration::from_millis(200);
 
 pub(crate) struct Processors {
     balancing: Balancing,
@@ -22,7 +20,7 @@ struct Sample {
     at: Instant,
     idle: u64,
     busy: u64,
-    had_time: bool,
+    idle_part: f64,
 }
 
 impl Processors {
@@ -33,14 +31,14 @@ impl Processors {
         }
     }
 
-    /// By the last period. True where the kernel does not say.
-    pub(super) fn have_time(&self) -> bool {
+    /// The part of the last period in which they were idle. 1 where the kernel does not say.
+    pub(crate) fn idle_part(&self) -> f64 {
         if self.balancing == Balancing::Always {
-            return true;
+            return 1.0;
         }
         let mut last = lock(&self.last);
         if let Some(fresh) = last.filter(|sample| sample.at.elapsed() < PERIOD) {
-            return fresh.had_time;
+            return fresh.idle_part;
         }
         let (idle, busy) = KernelStats::current().map_or((0, 0), |stats| {
             let ticks = stats.total;
@@ -49,14 +47,15 @@ impl Processors {
             (idle, ticks.user + ticks.nice + ticks.system + interrupts)
         });
         let (idle_before, busy_before) = last.map_or((0, 0), |sample| (sample.idle, sample.busy));
-        let had_time =
-            idle.saturating_sub(idle_before) * (IDLE_PART - 1) >= busy.saturating_sub(busy_before);
+        let [more_idle, more_busy] = [(idle, idle_before), (busy, busy_before)]
+            .map(|(now, before)| now.saturating_sub(before));
+        let idle_part = 1.0 - more_busy as f64 / (more_idle + more_busy).max(1) as f64;
         *last = Some(Sample {
             at: Instant::now(),
             idle,
             busy,
-            had_time,
+            idle_part,
         });
-        had_time
+        idle_part
     }
 }
