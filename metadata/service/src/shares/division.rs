@@ -12,6 +12,10 @@ const FLOOR: f64 = 0.1;
 const MAX_CREDIT: f64 = 2.0;
 const MAX_DEBT: f64 = 3.0;
 
+/// A gateway's weight is raised by at most this factor, and the factor fades by that much with each report.
+const MAX_CATCH_UP: f64 = 2.0;
+const CATCH_UP_FADING: f64 = 0.98;
+
 /// A user who has to wait.
 pub(super) struct Waiter {
     pub(super) tenant: TenantId,
@@ -41,6 +45,15 @@ pub(super) fn gateway_weights(waiters: &[Waiter]) -> BTreeMap<NodeId, f64> {
     let mean = weights.values().sum::<f64>() / weights.len() as f64;
     weights.values_mut().for_each(|weight| *weight /= mean);
     weights
+}
+
+/// The next factor for the weight of a gateway that gets `own` bytes for each unit of weight, while all get `mean`.
+///
+/// Windows divide a link only roughly: the smaller one gets too little. A factor is never below 1, so a gateway that is
+/// slow for a reason of its own takes nothing from the others.
+pub(super) fn catch_up(factor: f64, own: f64, mean: f64) -> f64 {
+    let behind = if own > 0.0 { mean / own } else { 1.0 };
+    (factor * behind.sqrt() * CATCH_UP_FADING).clamp(1.0, MAX_CATCH_UP)
 }
 
 /// Divides a ceiling among gateways, max-min fairly. The parts add up to the ceiling.

@@ -1,6 +1,6 @@
 //! Who is active at which gateway, and what each gateway gets for them. No I/O, and no clock.
 
-use super::division::{Credit, Waiter, divide, gateway_weights};
+use super::division::{Credit, Waiter, catch_up, divide, gateway_weights};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,6 +22,8 @@ pub(super) struct RuledReport {
 #[derive(Default)]
 pub(super) struct Ledger {
     tenants: BTreeMap<TenantId, ActiveTenant>,
+    /// The factor of [`catch_up`], for each gateway at which anybody waits.
+    factors: BTreeMap<NodeId, f64>,
 }
 
 struct ActiveTenant {
@@ -47,6 +49,7 @@ struct Terms {
 struct Presence {
     reported: Instant,
     waited: Option<Instant>,
+    bytes_per_second: f64,
     /// What [`divide`] takes for the ceilings of the user.
     demand: Measures<f64>,
     /// The same for those of its tenant.
@@ -82,11 +85,33 @@ impl Ledger {
                 tenant: *of_tenant.or_insert_with(|| tenant.terms.allot(gateway, &tenant.claims())),
             }
         });
-        let weight = gateway_weights(&self.waiters()).remove(&gateway);
         Allotments {
             users: users.collect(),
-            gateway_weight: at_least_one(weight.unwrap_or(1.0) * 1e6),
+            gateway_weight: at_least_one(self.next_weight(gateway) * 1e6),
         }
+    }
+
+    /// The weight of a gateway, raised if its waiting users have got less than is due to them.
+    fn next_weight(&mut self, gateway: NodeId) -> f64 {
+        let weights = gateway_weights(&self.waiters());
+        self.factors.retain(|at, _| weights.contains_key(at));
+        let Some(weight) = weights.get(&gateway) else {
+            return 1.0;
+        };
+        let (mut own, mut all) = (0.0, 0.0);
+        let users = self
+            .tenants
+            .values()
+            .flat_map(|tenant| tenant.users.values());
+        for (at, presence) in users.flat_map(|user| &user.at) {
+            if presence.waited.is_some() {
+                all += presence.bytes_per_second;
+                own += f64::from(*at == gateway) * presence.bytes_per_second;
+            }
+        }
+        let factor = self.factors.entry(gateway).or_insert(1.0);
+        *factor = catch_up(*factor, own / weight, all / weights.len() as f64);
+        weight * *factor
     }
 
     fn expire(&mut self, now: Instant) {
@@ -121,16 +146,18 @@ impl Ledger {
         let used = Measures::from_fn(|measure| counts.used(measure));
         tenant.terms.settle(ruled.tenant, used, answered, now);
         user.terms.settle(ruled.user, used, answered, now);
+        let rate = |measure| used[measure] as f64 * 1e3 / report.elapsed_ms.max(1) as f64;
         let demand = |held_back: Measures<bool>| {
             Measures::from_fn(|measure| match held_back[measure] {
                 true => f64::INFINITY,
-                false => used[measure] as f64 * 1e3 / report.elapsed_ms.max(1) as f64,
+                false => rate(measure),
             })
         };
         let waited_before = before.and_then(|before| before.waited);
         let presence = Presence {
             reported: now,
             waited: report.waited.then_some(now).or(waited_before),
+            bytes_per_second: rate(Measure::Bytes),
             demand: demand(report.held_back),
             tenant_demand: demand(report.tenant_held_back),
         };
@@ -284,6 +311,32 @@ mod tests {
         assert_eq!(answer(2, report("bob", 1), 3), (0, 2, 1_000_000));
         assert_eq!(answer(2, waiting("bob", 1), 4), (1, 1, 1_000_000));
         assert_eq!(ledger.tenants[&TenantId::new(1)].users.len(), 1);
+    }
+
+    /// Method: a link that divides its bytes by the windows, but gives the smaller one a third too little.
+    #[test]
+    fn a_gateway_that_gets_too_little_catches_up() {
+        let (mut ledger, start) = (Ledger::default(), Instant::now());
+        let mut windows = [1_000_000; 2];
+        let pulls = |[ada, bob]: [u64; 2]| [ada, bob * 2 / 3];
+        for second in 0..12 {
+            let pull = pulls(windows);
+            for (at, mut ruled) in [waiting("ada", 3), waiting("bob", 1)]
+                .into_iter()
+                .enumerate()
+            {
+                ruled.report.rows[0].counts.read_bytes = 1_000_000 * pull[at] / (pull[0] + pull[1]);
+                let answer =
+                    ledger.answer(NodeId::new(at as u64), &[ruled], start + SECOND * second);
+                windows[at] = answer.gateway_weight;
+            }
+        }
+        let [ada, bob] = pulls(windows);
+        assert!(
+            (2.7..3.3).contains(&(ada as f64 / bob as f64)),
+            "{windows:?}"
+        );
+        assert_eq!(windows[0], 1_500_000, "nobody's window shrinks");
     }
 
     /// The ceiling of a tenant is used up and not exceeded, wherever its users are. A storm before it is not held
