@@ -30,8 +30,8 @@ const DUE_BYTES: usize = 3 * BATCH_BYTES;
 const FULL_BYTES: usize = 4 * BATCH_BYTES;
 /// A shorter piece counts as this long. Even a small one costs a handle, and can keep a large buffer alive.
 const MIN_PIECE_BYTES: usize = 16 << 10;
-/// Up to this length, no thread is used: 40 µs of MD5.
-const INLINE_BYTES: usize = 32 << 10;
+/// Up to this length, no thread is used: 0.2 ms of MD5. The threads may be busy with large bodies for much longer.
+const INLINE_BYTES: usize = 128 << 10;
 /// How many bodies a thread hashes at once.
 const MAX_TOGETHER: usize = 8;
 
