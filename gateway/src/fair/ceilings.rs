@@ -23,6 +23,17 @@ pub(super) const MAX_PAUSE: Duration = Duration::from_secs(15);
 const TRANSFER_RATE: f64 = (4 << 20) as f64;
 /// So many are always admitted, so that one long body does not lock its user out.
 const MIN_TRANSFERS: f64 = 2.0;
+/// The same for parts. AWS's clients move a file in ten parts at once, and give up if one is refused a few times.
+const MIN_PARTS: f64 = 12.0;
+
+/// What a request moves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Moves {
+    NoBytes,
+    Object,
+    /// A range of an object, or a part of an upload.
+    Part,
+}
 
 #[derive(Default)]
 pub(super) struct Ceilings {
@@ -55,16 +66,21 @@ impl Ceilings {
     }
 
     /// Whether a new request is refused: by which ceiling, and how long it takes to pay the debt.
-    pub(super) fn refusal(&self, is_transfer: bool) -> Option<(Measure, Duration)> {
+    pub(super) fn refusal(&self, moves: Moves) -> Option<(Measure, Duration)> {
         let of_requests = self.with(Measure::Requests, |it| it.debt());
         let of_bytes = || {
             self.with(Measure::Bytes, |it| {
-                let admitted = (it.rate / TRANSFER_RATE).max(MIN_TRANSFERS);
+                let least = if moves == Moves::Part {
+                    MIN_PARTS
+                } else {
+                    MIN_TRANSFERS
+                };
+                let admitted = (it.rate / TRANSFER_RATE).max(least);
                 let is_crowded = f64::from(self.transfers.load(Relaxed)) >= admitted;
                 it.debt().filter(|debt| is_crowded || *debt > MAX_PAUSE)
             })
         };
-        of_requests.or_else(|| is_transfer.then(of_bytes).flatten())
+        of_requests.or_else(|| (moves != Moves::NoBytes).then(of_bytes).flatten())
     }
 
     /// Takes tokens. Returns how long it takes to pay the debt, if there is one.
@@ -74,6 +90,26 @@ impl Ceilings {
             it.debt()
         });
         charged.map(|(_, debt)| debt)
+    }
+
+    /// Sets the parts to a fraction of those of `whole`.
+    pub(super) fn set_to_fraction(&self, whole: &Self, fraction: f64) {
+        #[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
+        let part = |it: &mut TokenBucket| Some((it.rate * fraction * 1e3) as u64);
+        self.set(Measures::from_fn(|measure| {
+            Some(whole.with(measure, part)?.1)
+        }));
+    }
+
+    pub(super) fn has_any(&self) -> bool {
+        self.has_any.load(Relaxed)
+    }
+
+    pub(super) fn forgive(&self, measure: Measure) {
+        self.with(measure, |it| {
+            it.tokens = it.tokens.max(0.0);
+            Some(())
+        });
     }
 
     /// Which parts have run out since the last call, or are still in debt.
@@ -86,8 +122,12 @@ impl Ceilings {
     }
 
     pub(super) fn is_in_debt(&self) -> bool {
+        (Measure::ALL.into_iter()).any(|measure| self.owes(measure))
+    }
+
+    pub(super) fn owes(&self, measure: Measure) -> bool {
         let is_in_debt = |it: &mut TokenBucket| (it.tokens < 0.0).then_some(());
-        (Measure::ALL.into_iter()).any(|measure| self.with(measure, is_in_debt).is_some())
+        self.with(measure, is_in_debt).is_some()
     }
 
     /// Uses the token bucket of a ceiling, if there is one.
@@ -154,7 +194,7 @@ mod tests {
         advance(SECOND * 3600).await;
         let mut admitted = 0;
         for _ in 0..10_000 {
-            if ceilings.refusal(false).is_none() {
+            if ceilings.refusal(Moves::NoBytes).is_none() {
                 ceilings.charge(Measure::Requests, 1);
                 admitted += 1;
             }
@@ -171,7 +211,7 @@ mod tests {
         let ceilings = ceilings(Measure::Requests, 10);
         ceilings.charge(Measure::Requests, 110);
         assert_eq!(
-            ceilings.refusal(false),
+            ceilings.refusal(Moves::NoBytes),
             Some((Measure::Requests, SECOND * 10))
         );
         ceilings.set(Measures {
@@ -179,11 +219,11 @@ mod tests {
             requests: Some(5000),
         });
         assert_eq!(
-            ceilings.refusal(false),
+            ceilings.refusal(Moves::NoBytes),
             Some((Measure::Requests, SECOND * 20))
         );
         ceilings.set(Measures::default());
-        assert!(ceilings.refusal(false).is_none() && !ceilings.is_in_debt());
+        assert!(ceilings.refusal(Moves::NoBytes).is_none() && !ceilings.is_in_debt());
     }
 
     #[tokio::test(start_paused = true)]
@@ -200,8 +240,9 @@ mod tests {
             ceilings.transfers.store(running, Relaxed);
             let pause = ceilings.charge(Measure::Bytes, (1 + debt) * (mebibytes << 20));
             assert_eq!(pause.unwrap_or_default(), Duration::from_secs(debt));
-            assert_eq!(ceilings.refusal(true).is_some(), is_refused);
-            assert_eq!(ceilings.refusal(false), None);
+            assert_eq!(ceilings.refusal(Moves::Object).is_some(), is_refused);
+            assert_eq!(ceilings.refusal(Moves::Part).is_some(), debt > 15, "parts");
+            assert_eq!(ceilings.refusal(Moves::NoBytes), None);
         }
     }
 }

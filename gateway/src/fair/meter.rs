@@ -1,7 +1,7 @@
 //! One request, from the check of its signature to the end of its response.
 
 use super::body::MeteredBody;
-use super::ceilings::MAX_PAUSE;
+use super::ceilings::{MAX_PAUSE, Moves};
 use super::tally::Row;
 use super::users::{ActiveUser, ActiveUsers};
 use crate::auth::caller::Requester;
@@ -25,6 +25,7 @@ const MAX_RETRY_AFTER: u64 = 60;
 pub(crate) struct Meter {
     users: Arc<ActiveUsers>,
     transfer: Option<Transfer>,
+    moves: Moves,
     job: Box<str>,
     /// A request without a signature has none until its bucket is found.
     admission: OnceLock<Admission>,
@@ -51,15 +52,21 @@ impl Meter {
         users: &Arc<ActiveUsers>,
         requester: &Requester,
         operation: &str,
+        has_range: bool,
         job: &str,
     ) -> Arc<Self> {
+        let transfer = match operation {
+            "GetObject" | "BatchGetObjects" => Some(Transfer::Download),
+            "PutObject" | "PostObject" | "UploadPart" => Some(Transfer::Upload),
+            "CopyObject" | "UploadPartCopy" | "CopyDatasetVersion" => Some(Transfer::Copy),
+            _ => None,
+        };
         let meter = Self {
             users: Arc::clone(users),
-            transfer: match operation {
-                "GetObject" | "BatchGetObjects" => Some(Transfer::Download),
-                "PutObject" | "PostObject" | "UploadPart" => Some(Transfer::Upload),
-                "CopyObject" | "UploadPartCopy" | "CopyDatasetVersion" => Some(Transfer::Copy),
-                _ => None,
+            transfer,
+            moves: match (operation, has_range) {
+                ("UploadPart" | "UploadPartCopy", _) | ("GetObject", true) => Moves::Part,
+                _ => transfer.map_or(Moves::NoBytes, |_| Moves::Object),
             },
             job: job.into(),
             admission: OnceLock::new(),
@@ -162,15 +169,9 @@ impl Meter {
 
     fn admit(&self, user: Arc<ActiveUser>) {
         self.admission.get_or_init(|| {
-            let (all, is_transfer) = (user.all_ceilings(), self.transfer.is_some());
-            let refusals = all.iter().filter_map(|it| it.refusal(is_transfer));
-            let refusal = refusals.max_by_key(|(_, debt)| *debt);
-            match refusal {
-                Some(_) => metrics::counter!(THROTTLED).increment(1),
-                None => all.iter().for_each(|ceilings| {
-                    ceilings.charge(Measure::Requests, 1);
-                    ceilings.transfers.fetch_add(is_transfer.into(), Relaxed);
-                }),
+            let refusal = user.allowance.admit(self.moves).err();
+            if refusal.is_some() {
+                metrics::counter!(THROTTLED).increment(1);
             }
             Admission { user, refusal }
         });
@@ -188,9 +189,8 @@ impl Meter {
     }
 
     fn charge(&self, measure: Measure, amount: usize) -> Option<Duration> {
-        let all = self.admission.get()?.user.all_ceilings();
-        let [own, of_tenant] = all.map(|ceilings| ceilings.charge(measure, amount as u64));
-        Some(own.max(of_tenant)?.min(MAX_PAUSE))
+        let allowance = &self.admission.get()?.user.allowance;
+        Some(allowance.charge(measure, amount as u64)?.min(MAX_PAUSE))
     }
 }
 
@@ -200,11 +200,8 @@ impl Drop for Meter {
         self.row(None);
         if let Some(admission) = self.admission.get()
             && admission.refusal.is_none()
-            && self.transfer.is_some()
         {
-            for ceilings in admission.user.all_ceilings() {
-                ceilings.transfers.fetch_sub(1, Relaxed);
-            }
+            admission.user.allowance.end(self.moves);
         }
     }
 }
@@ -229,11 +226,11 @@ mod tests {
     fn admitted(operation: &str) -> (Arc<Meter>, Arc<ActiveUser>) {
         let users = Arc::new(ActiveUsers::default());
         let user = users.anonymous(TenantId::new(1));
-        user.tenant_ceilings.set(Measures {
+        user.allowance.of_tenant.set(Measures {
             bytes: Some(10_000 << 16),
             requests: None,
         });
-        let meter = Meter::new(&users, &Requester::Anonymous, operation, "");
+        let meter = Meter::new(&users, &Requester::Anonymous, operation, false, "");
         meter.admit(Arc::clone(&user));
         (meter, user)
     }
@@ -255,12 +252,12 @@ mod tests {
         };
         let (response, began) = (meter.run(answer).await, Instant::now());
         drop(meter);
-        assert_eq!(user.tenant_ceilings.transfers.load(Relaxed), 1);
+        assert_eq!(user.allowance.of_tenant.transfers.load(Relaxed), 1);
         let whole = BodyExt::collect(response.into_body()).await;
         assert_eq!(whole.expect("a body").to_bytes().len(), 110 << 16);
         assert_eq!(began.elapsed().as_secs_f64().round(), 10.0);
         assert_eq!(user.tally.take()[0].counts.read_bytes, 110 << 16);
-        assert_eq!(user.tenant_ceilings.transfers.load(Relaxed), 0);
+        assert_eq!(user.allowance.of_tenant.transfers.load(Relaxed), 0);
     }
 
     #[tokio::test(start_paused = true)]

@@ -7,12 +7,14 @@
 //! users      those who have sent requests lately
 //! tally      what one of them has done, by bucket and job
 //! ceilings   this gateway's part of the ceilings of a user or tenant
+//! allowance  what the ceilings of a user and of its tenant allow it together
 //! reporter   tells the metadata leader each second, and applies its answer
 //! ```
 //!
 //! No request waits for the leader, and none takes a lock that all users share. docs/design/fair-shares.md has the
 //! reasons.
 
+mod allowance;
 mod body;
 mod ceilings;
 mod job;

@@ -7,6 +7,7 @@
 //!
 //! Without an answer, the gateway is fair by itself: it goes by the weights and the parts of ceilings that it knows.
 
+use super::allowance::Allowance;
 use super::lock;
 use super::meter::THROTTLED;
 use super::tally::MAX_ROWS;
@@ -20,8 +21,8 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use types::wire::metadata::MetadataError;
 use types::wire::shares::{
-    Allotment, Allotments, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, REPORT_INTERVAL, UserAllotment,
-    UserReport,
+    Allotment, Allotments, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, Measures, REPORT_INTERVAL,
+    UserAllotment, UserReport,
 };
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -73,6 +74,7 @@ impl Reporter {
                 Some(answer) => {
                     let allotted = users.iter().zip(answer.users);
                     allotted.for_each(|(user, allotment)| apply(user, allotment));
+                    set_portions(&self.users.remaining(Instant::now()));
                     let weight = answer.gateway_weight.max(1) as f64 / 1e6;
                     self.client.set_gateway_weight(weight);
                 }
@@ -126,7 +128,7 @@ fn collect(
         };
         let of_tenant = of_tenants.entry(user.tenant);
         report.tenant_held_back =
-            *of_tenant.or_insert_with(|| user.tenant_ceilings.take_held_back());
+            *of_tenant.or_insert_with(|| user.allowance.of_tenant.take_held_back());
         rows += report.rows.len();
         reports.push(report);
         users.push(user);
@@ -144,7 +146,7 @@ fn report_of(user: &ActiveUser, occasion: Occasion, now: Instant) -> Option<User
     }
     let (rows, waited) = (user.tally.take(), user.share.take_waited());
     // While a debt is paid, the leader must not give this gateway's part to others.
-    let is_in_debt = || since.is_some() && user.all_ceilings().iter().any(|it| it.is_in_debt());
+    let is_in_debt = || since.is_some() && user.allowance.is_in_debt();
     if rows.is_empty() && !waited && !has_woken && !is_in_debt() {
         if since.is_some_and(|since| now - since >= REPORT_INTERVAL / 2) {
             reported.has_slept = true;
@@ -159,7 +161,7 @@ fn report_of(user: &ActiveUser, occasion: Occasion, now: Instant) -> Option<User
         tenant: user.tenant,
         elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
         waited,
-        held_back: user.ceilings.take_held_back(),
+        held_back: user.allowance.own.take_held_back(),
         tenant_held_back: Default::default(),
         rows,
     })
@@ -170,8 +172,33 @@ fn apply(user: &ActiveUser, allotment: UserAllotment) {
     let share = &user.share;
     share.set_weights(weight_here(of_tenant), weight_here(own));
     lock(&user.reported).weights = Some((of_tenant.weight.max(1), own.weight.max(1)));
-    user.ceilings.set(own.parts);
-    user.tenant_ceilings.set(of_tenant.parts);
+    user.allowance.own.set(own.parts);
+    user.allowance.of_tenant.set(of_tenant.parts);
+}
+
+/// Divides the ceilings of each tenant among its active users, by their weights.
+fn set_portions(users: &[Arc<ActiveUser>]) {
+    let weight = |user: &ActiveUser| {
+        let own = lock(&user.reported).weights.map_or(1, |(_, own)| own);
+        f64::from(own) * f64::from(user.is_awake.load(Relaxed))
+    };
+    let weights: Vec<f64> = users.iter().map(|user| weight(user)).collect();
+    let mut sums = HashMap::new();
+    for (user, weight) in users.iter().zip(&weights) {
+        *sums.entry(user.tenant).or_insert(0.0) += weight;
+    }
+    for (user, own) in users.iter().zip(weights) {
+        let Allowance {
+            of_tenant, portion, ..
+        } = &user.allowance;
+        let sum = sums[&user.tenant];
+        // A user that sleeps keeps a portion, so that its next request is not refused.
+        match own {
+            _ if own == sum => portion.set(Measures::default()),
+            0.0 => portion.set_to_fraction(of_tenant, 1.0 / (sum + 1.0)),
+            _ => portion.set_to_fraction(of_tenant, own / sum),
+        }
+    }
 }
 
 fn go_alone(user: &ActiveUser) {
@@ -196,6 +223,23 @@ mod tests {
         let row = user.tally.row(Some(BucketId::new(bucket)), "job");
         row.requests.fetch_add(1, Relaxed);
         user
+    }
+
+    #[test]
+    fn only_users_who_share_a_ceiling_have_portions() {
+        let all = ActiveUsers::default();
+        let users = [1, 2, 3].map(|tenant| all.anonymous(types::TenantId::new(tenant)));
+        for user in &users[..2] {
+            user.allowance
+                .of_tenant
+                .set(Measures::from_fn(|_| Some(1000)));
+        }
+        // The first and the last one count twice, as if their tenants had two users.
+        set_portions(&[0, 0, 1, 2, 2].map(|at| Arc::clone(&users[at])));
+        assert_eq!(
+            users.map(|user| user.allowance.portion.has_any()),
+            [true, false, false]
+        );
     }
 
     #[test]
@@ -236,8 +280,8 @@ mod tests {
     async fn a_user_in_debt_is_reported_until_it_has_paid() {
         let users = ActiveUsers::default();
         let user = request(&users, 1, 1);
-        user.ceilings.set(Measures::from_fn(|_| Some(10_000)));
-        user.ceilings.charge(Measure::Requests, 35);
+        user.allowance.own.set(Measures::from_fn(|_| Some(10_000)));
+        user.allowance.own.charge(Measure::Requests, 35);
         for is_in_debt in [true, true, true, false] {
             let (_, reports) = collect(&users, Occasion::Interval, Instant::now());
             let held_back = reports.first().map(|report| report.held_back.requests);

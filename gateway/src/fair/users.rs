@@ -2,6 +2,7 @@
 //!
 //! The sessions of a role are one user. So are the requests without a signature to the buckets of one tenant.
 
+use super::allowance::Allowance;
 use super::ceilings::Ceilings;
 use super::lock;
 use super::tally::Tally;
@@ -40,8 +41,7 @@ pub(super) struct ActiveUser {
     pub(super) holder: ShareHolder,
     pub(super) tenant: TenantId,
     pub(super) share: Arc<Share>,
-    pub(super) ceilings: Ceilings,
-    pub(super) tenant_ceilings: Arc<Ceilings>,
+    pub(super) allowance: Allowance,
     pub(super) tally: Tally,
     /// A request sets this. The reporter clears it after a second without traffic.
     pub(super) is_awake: AtomicBool,
@@ -122,19 +122,11 @@ impl ActiveUsers {
             holder,
             tenant,
             share: Share::new(tenant),
-            ceilings: Ceilings::default(),
-            tenant_ceilings: Arc::clone(lock(&self.tenants).entry(tenant).or_default()),
+            allowance: Allowance::new(Arc::clone(lock(&self.tenants).entry(tenant).or_default())),
             tally: Tally::default(),
             is_awake: AtomicBool::new(false),
             reported: Mutex::default(),
         })
-    }
-}
-
-impl ActiveUser {
-    /// Its own, and those of its tenant.
-    pub(super) fn all_ceilings(&self) -> [&Ceilings; 2] {
-        [&self.ceilings, &self.tenant_ceilings]
     }
 }
 

@@ -231,6 +231,7 @@ impl S3Frontend {
             &self.users,
             &identity.requester,
             name,
+            request.headers().contains_key(http::header::RANGE),
             job.as_deref().unwrap_or_default(),
         );
         let operation =
