@@ -9,7 +9,7 @@
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
-use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
 use reqwest::{Certificate, Client, Method, NoProxy, Proxy, StatusCode, Url};
 use s3s_sigv4::{AmzDate, Payload};
 use std::fs;
@@ -58,6 +58,8 @@ pub(crate) struct S3Answer {
 #[error("{message}")]
 pub(crate) struct S3Refusal {
     pub(crate) status: StatusCode,
+    /// The wait after which the request may be sent again.
+    pub(crate) retry_after: Option<Duration>,
     message: String,
 }
 
@@ -115,6 +117,7 @@ impl S3Endpoint {
     ) -> Result<Self> {
         let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
         let mut http = gateway::direct_client()
+            .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(TIMEOUT);
         if let Some(proxy) = proxy {
@@ -189,7 +192,16 @@ impl S3Endpoint {
         let body = String::from_utf8_lossy(&body);
         let message = element(&body, "Message").or_else(|| element(&body, "Code"));
         let message = message.unwrap_or_else(|| format!("the gateway answered {status}"));
-        Err(S3Refusal { status, message }.into())
+        let seconds = headers
+            .get(RETRY_AFTER)
+            .and_then(|it| it.to_str().ok()?.parse().ok());
+        let retry_after = seconds.map(Duration::from_secs);
+        Err(S3Refusal {
+            status,
+            retry_after,
+            message,
+        }
+        .into())
     }
 
     fn signed_headers(

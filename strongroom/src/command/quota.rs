@@ -131,7 +131,7 @@ pub(super) fn bytes(text: &str) -> Result<LimitChange, String> {
     let (number, unit) = unit.unwrap_or((text, 1));
     let most = |number: u64| number.checked_mul(unit);
     limit(number, most).ok_or_else(|| {
-        "give a number of bytes, also with KiB, MiB, GiB, TiB or PiB; or none".to_owned()
+        "give a whole number of bytes, also with KiB, MiB, GiB, TiB or PiB; or none".to_owned()
     })
 }
 

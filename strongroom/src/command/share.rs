@@ -55,7 +55,7 @@ struct HolderArgs {
 #[group(required = true, multiple = true)]
 struct ChangeArgs {
     /// Its share when there is not enough for all, relative to the others: 1 to 1000
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = weight)]
     weight: Option<u32>,
     /// Most bytes a second, read and written together; a number, also with KiB, MiB or GiB; or none
     #[arg(long, value_name = "N", value_parser = quota::bytes)]
@@ -79,6 +79,10 @@ pub(crate) fn run(options: Options) -> Result<()> {
             set(&options.cluster, &holder.into_holder(), change)
         }
     }
+}
+
+fn weight(text: &str) -> Result<u32, &'static str> {
+    text.parse().or(Err("give a whole number from 1 to 1000"))
 }
 
 fn list(cluster: &Cluster) -> Result<()> {
