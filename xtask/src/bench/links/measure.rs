@@ -16,11 +16,12 @@ use std::time::{Duration, Instant};
 pub(super) const TCP: &str = "plain TCP";
 pub(super) const ALONE: &str = "alone";
 pub(super) const BESIDE: &str = "beside";
+pub(super) const BESIDE_TCP: &str = "plain TCP, beside two connections";
 pub(super) const STORMS: [&str; 2] = ["storm", "second"];
 const USER: &str = "bench";
 
-/// Streams read at most so many large objects.
-const OBJECTS: u64 = 24;
+/// Streams read at most so many large objects. With fewer, 500 streams would meet, and share their reads.
+const OBJECTS: u64 = 64;
 /// With more streams, a window is twice as long: the gateway's memory takes longer to fill and to turn over, and it
 /// refuses a request only after 10 s.
 const MANY: u64 = 200;
@@ -105,9 +106,14 @@ impl Trial<'_> {
         self.site.limit(self.mbit)?;
         let tcp = self.plain_tcp(direction)?;
         let gateways: Vec<usize> = (0..self.site.network().gateways).collect();
-        let window = self.window * if streams > MANY { 2 } else { 1 };
-        let mut running = [self.start(USER, &gateways, work)?];
         let network = self.site.network();
+        let mut window = self.window * if streams > MANY { 2 } else { 1 };
+        if network.gateway_rate.is_some() {
+            // What a gateway holds in its memory varies by as much on slow links, so the window needs as many bytes.
+            let six_links = 6.0 * self.mbit as f64 / 8e3;
+            window = window.mul_f64((six_links / tcp.throughput()).clamp(1.5, 4.0));
+        }
+        let mut running = [self.start(USER, &gateways, work)?];
         if direction == Direction::Put && network.gateway_rate.is_some() {
             // Through a limited link, a gateway's memory would still be filling when the window ends.
             self.site.limit_gateways(None)?;
@@ -164,7 +170,28 @@ impl Trial<'_> {
             self.start(USER, &[0], work)?,
         ];
         let [storm, beside] = self.window(&mut both, direction, self.window)?;
-        Ok(vec![(ALONE, alone), (BESIDE, beside), (STORMS[0], storm)])
+        drop(both);
+        let mut parties = vec![(ALONE, alone), (BESIDE, beside), (STORMS[0], storm)];
+        if self.site.network().storage_rate.is_some() {
+            parties.push((BESIDE_TCP, self.modest_on_plain_tcp(work, direction)?));
+        }
+        Ok(parties)
+    }
+
+    /// The same requests to the reference server, on one link that two plain connections fill.
+    fn modest_on_plain_tcp(&mut self, work: Work, direction: Direction) -> Result<Sample> {
+        self.site.is_idle()?;
+        let filling = Work {
+            round: direction.verb(),
+            length: LARGE,
+            objects: 2,
+            streams: 2,
+        };
+        let references = self.site.references()?;
+        let start = |work| Streams::start(&self.programs.load, &references[..1], work, &[]);
+        let mut both = [start(filling)?, start(work)?];
+        let [_, beside] = self.window_at(&mut both, Sender::Machine, false, 2 * BRIEF)?;
+        Ok(beside)
     }
 
     fn checkpoint(&mut self) -> Result<Parties> {

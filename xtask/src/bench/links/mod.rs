@@ -52,7 +52,7 @@ pub(crate) struct Options {
     /// Mbit/s of a storage server's link. The rates of other links follow from it
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(10..=100_000))]
     mbit: u64,
-    /// Seconds of a measurement, after half as many in which it settles; twice as long with 500 streams
+    /// Seconds of a measurement, after half as many in which it settles; longer with 500 streams or slower links
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
     /// Number of repetitions

@@ -8,7 +8,7 @@ use super::super::run::Run;
 use super::super::sample::Sample;
 use super::super::servers::STRONGROOM;
 use super::cases::{self, Case, Fault, Load, SHARD};
-use super::measure::{ALONE, BESIDE, STORMS, TCP};
+use super::measure::{ALONE, BESIDE, BESIDE_TCP, STORMS, TCP};
 use anyhow::Result;
 
 const STEADY: f64 = 0.95;
@@ -40,7 +40,7 @@ pub(super) fn rows(run: &Run, case: &Case) -> String {
             1,
         )
     };
-    let parties = [STRONGROOM, ALONE, BESIDE, STORMS[0], STORMS[1]].into_iter();
+    let parties = [STRONGROOM, ALONE, BESIDE, STORMS[0], STORMS[1], BESIDE_TCP].into_iter();
     let row = |party| {
         let figure = |of: fn(&Sample) -> Option<f64>| run.figure(name, party, of);
         let middle = match case.load {
