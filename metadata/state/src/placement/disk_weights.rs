@@ -1,29 +1,42 @@
-//! How many slots each disk should have compared with others, according to its capacity.
+//! How much each disk should hold compared with others, and how much each slot counts.
 //!
-//! All slots hold about the same amount of data. So a disk with many slots for its size fills up first, and then its
-//! groups accept nothing more. Storage servers report the capacities.
+//! A disk that holds much for its size fills up first, and then its groups accept nothing more. Groups of one age and
+//! profile hold about the same, but later ones hold less. Storage servers report capacities and the sizes of slots.
 
+use crate::placement::group_planner::SLOTS_PER_DISK;
 use std::collections::HashMap;
 use types::ByteCount;
-use types::id::DiskId;
+use types::id::{DiskId, GroupId};
+use types::placement::Group;
+use types::profile::Profile;
 
 /// Disks count as equally large while the largest is at most this many quarters of the smallest.
 const ALIKE: u64 = 5;
+/// An empty slot counts as this part of a full one. So the slots of an empty cluster are spread by their number.
+const EMPTY_SLOT_PART: u64 = 16;
 
 /// The weight of each disk. All disks weigh the same if no capacity is known, or if they are equally large.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskWeights {
     of: HashMap<DiskId, u64>,
     /// Weight of a disk whose capacity is not known: that of the median disk.
     usual: u64,
+    /// The bytes in one slot of each group, as far as they are known.
+    slot_bytes: HashMap<GroupId, ByteCount>,
+    /// What a slot counts beyond its bytes.
+    empty_slot: u64,
 }
 
-/// Slots of a disk divided by its weight.
+/// What the slots of a disk count, divided by its weight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DiskLoad(u128);
 
 impl DiskLoad {
     pub(crate) const MOST: Self = Self(u128::MAX);
+
+    pub(crate) fn new(held: u64, weight: u64) -> Self {
+        Self((u128::from(held) << 64) / u128::from(weight.max(1)))
+    }
 }
 
 impl Default for DiskWeights {
@@ -31,6 +44,8 @@ impl Default for DiskWeights {
         Self {
             of: HashMap::new(),
             usual: 1,
+            slot_bytes: HashMap::new(),
+            empty_slot: 1,
         }
     }
 }
@@ -46,6 +61,7 @@ impl DiskWeights {
             (Some(least), Some(most)) if most / ALIKE > least / 4 => Self {
                 usual: sorted[sorted.len() / 2],
                 of,
+                ..Self::default()
             },
             _ => Self::default(),
         }
@@ -56,11 +72,43 @@ impl DiskWeights {
         self.of.is_empty()
     }
 
-    /// The load of a disk with this many slots.
-    pub(crate) fn load(&self, disk: DiskId, slots: usize) -> DiskLoad {
-        let weight = self.of.get(&disk).copied().unwrap_or(self.usual);
-        DiskLoad(((slots as u128) << 64) / u128::from(weight))
+    /// Counts slots by their bytes, and not all alike. `capacity` is that of a usual disk.
+    #[must_use]
+    pub fn with_slot_bytes(
+        self,
+        slot_bytes: HashMap<GroupId, ByteCount>,
+        capacity: ByteCount,
+    ) -> Self {
+        Self {
+            slot_bytes,
+            empty_slot: (capacity.get() / SLOTS_PER_DISK as u64 / EMPTY_SLOT_PART).max(1),
+            ..self
+        }
     }
+
+    /// What a slot of this group counts. A fallback group gets no data while all is well, so only its bytes count.
+    pub(crate) fn slot_size(&self, group: &Group) -> u64 {
+        let bytes = self.slot_bytes.get(&group.id).map_or(0, |held| held.get());
+        match is_fallback(group.profile) {
+            true => bytes,
+            false => bytes + self.empty_slot,
+        }
+    }
+
+    pub(crate) fn weight(&self, disk: DiskId) -> u64 {
+        self.of.get(&disk).copied().unwrap_or(self.usual)
+    }
+
+    /// The load of a disk with this many slots, if all count alike.
+    pub(crate) fn load(&self, disk: DiskId, slots: usize) -> DiskLoad {
+        DiskLoad::new(slots as u64, self.weight(disk))
+    }
+}
+
+/// Whether no bucket can have this profile: its shards are longer than those of its class.
+pub fn is_fallback(profile: Profile) -> bool {
+    let plain = Profile::new(1, 1, profile.class()).expect("1+1 is a profile");
+    profile.segments_per_shard() > plain.segments_per_shard()
 }
 
 #[cfg(test)]

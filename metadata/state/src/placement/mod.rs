@@ -6,3 +6,7 @@ pub mod group_planner;
 pub mod move_planner;
 pub mod racks;
 pub mod replacement_planner;
+pub mod spread;
+pub mod target_disks;
+#[cfg(test)]
+mod test_cluster;
