@@ -13,7 +13,9 @@ use types::profile::Profile;
 /// Disks count as equally large while the largest is at most this many quarters of the smallest.
 const ALIKE: u64 = 5;
 /// An empty slot counts as this part of a full one. So the slots of an empty cluster are spread by their number.
-const EMPTY_SLOT_PART: u64 = 16;
+const EMPTY_SLOT_PART: u64 = 128;
+/// On small disks, a few objects do not make a slot large.
+const MIN_EMPTY_SLOT: u64 = 256 << 20;
 
 /// The weight of each disk. All disks weigh the same if no capacity is known, or if they are equally large.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,9 +35,18 @@ pub(crate) struct DiskLoad(u128);
 
 impl DiskLoad {
     pub(crate) const MOST: Self = Self(u128::MAX);
+    pub(crate) const NONE: Self = Self(0);
 
     pub(crate) fn new(held: u64, weight: u64) -> Self {
         Self((u128::from(held) << 64) / u128::from(weight.max(1)))
+    }
+
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self(self.0.saturating_add(other.0))
+    }
+
+    pub(crate) fn per_mille(self, parts: u64) -> Self {
+        Self(self.0.saturating_mul(u128::from(parts)) / 1000)
     }
 }
 
@@ -81,7 +92,8 @@ impl DiskWeights {
     ) -> Self {
         Self {
             slot_bytes,
-            empty_slot: (capacity.get() / SLOTS_PER_DISK as u64 / EMPTY_SLOT_PART).max(1),
+            empty_slot: (capacity.get() / SLOTS_PER_DISK as u64 / EMPTY_SLOT_PART)
+                .max(MIN_EMPTY_SLOT),
             ..self
         }
     }

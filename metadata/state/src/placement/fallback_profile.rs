@@ -1,6 +1,6 @@
 //! Which profile fits the existing servers, and which one takes over while a server is away.
 //!
-//! A *failure domain* is a rack, or a server whose rack has no name; if there is only one, each of its disks is one. A
+//! A *failure domain* is a rack, or a server whose rack has no name; if there is only one, its servers or disks are. A
 //! profile k + m fits when no domain has more than m disks of a group, because then any domain may be lost. Uploads need
 //! one shard more than reads (`Profile::min_write_quorum`). So without some domains everything can be read and nothing
 //! written:
@@ -15,14 +15,20 @@
 
 use crate::placement::disk_weights::DiskWeights;
 use crate::placement::group_planner;
-use crate::placement::group_planner::can_hold_group;
+use crate::placement::group_planner::{NewGroups, can_hold_group};
 use crate::placement::racks::{Rack, Racks};
 use std::collections::BTreeMap;
-use types::id::DiskId;
+use types::id::{DiskId, NodeId};
 use types::placement::{Disk, Group, GroupMember};
 use types::profile::Profile;
 
-/// The disks of a class, by failure domain.
+/// How many groups have to take uploads while a domain is away, for a profile with so many groups. Fewer may all be
+/// closed for moves or full, and gateways would not come across them.
+pub(super) fn min_bearing(groups: usize) -> usize {
+    (groups / 16).max(8)
+}
+
+/// The disks of a class, by failure domain, each in the order of their ids.
 struct FailureDomains<'d>(Vec<Vec<&'d Disk>>);
 
 impl<'d> FailureDomains<'d> {
@@ -33,7 +39,17 @@ impl<'d> FailureDomains<'d> {
         }
         let mut domains: Vec<Vec<&Disk>> = by_rack.into_values().collect();
         if let [only] = &domains[..] {
-            domains = only.iter().map(|disk| vec![*disk]).collect();
+            let mut by_server: BTreeMap<NodeId, Vec<&Disk>> = BTreeMap::new();
+            for disk in only {
+                by_server.entry(disk.node).or_default().push(disk);
+            }
+            domains = match by_server.len() {
+                1 => only.iter().map(|disk| vec![*disk]).collect(),
+                _ => by_server.into_values().collect(),
+            };
+        }
+        for disks in &mut domains {
+            disks.sort_by_key(|disk| disk.id);
         }
         Self(domains)
     }
@@ -50,7 +66,8 @@ impl<'d> FailureDomains<'d> {
 
     /// How many disks of a group are in a domain.
     fn shared(&self, domain: usize, members: &[GroupMember]) -> usize {
-        let has = |disk: DiskId| self.0[domain].iter().any(|own| own.id == disk);
+        let own = &self.0[domain];
+        let has = |disk: DiskId| own.binary_search_by_key(&disk, |own| own.id).is_ok();
         members.iter().filter(|member| has(member.disk)).count()
     }
 
@@ -98,34 +115,30 @@ fn fitting_domains(domains: &[usize], profile: Profile) -> Option<Profile> {
     Profile::new(few(data), few(parity), profile.class()).ok()
 }
 
-/// A profile that replaces another one for a while, and the members of its groups.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FallbackLayout {
-    /// The profile of the groups.
-    pub profile: Profile,
-    /// The groups that do not use the first domain, then those that do not use the second, and so on.
-    pub groups: Vec<Vec<GroupMember>>,
-}
-
-/// Plans fallback groups beside the groups of `profile`, so that uploads go on whichever domain is lost. `None` if the
-/// existing groups are enough, or if no fallback is possible.
-pub fn plan_fallback(
+/// Plans fallback groups for `profile` beside the existing groups, so that uploads go on whichever domain is lost: first
+/// those that do not use one domain, then those that do not use the next, and so on. `None` if the existing groups are
+/// enough, or if no fallback is possible.
+pub fn plan_fallback<'g>(
     disks: &[Disk],
-    groups: &[Group],
+    groups: impl IntoIterator<Item = &'g Group>,
     profile: Profile,
     racks: &Racks,
-) -> Option<FallbackLayout> {
+) -> Option<NewGroups> {
     let of_class = disks.iter().filter(|disk| disk.class == profile.class());
     let domains = FailureDomains::of(of_class, racks);
-    let groups = groups.iter().filter(|group| group.profile == profile);
-    let groups: Vec<&Group> = groups.collect();
-    if groups.is_empty() {
-        return None;
-    }
+    let serves =
+        |group: &&Group| group.profile == profile || group.profile.is_fallback_for(profile);
+    let groups: Vec<&Group> = groups.into_iter().filter(serves).collect();
+    let own = groups.iter().filter(|group| group.profile == profile);
+    let enough = match own.count() {
+        0 => return None,
+        own => min_bearing(own),
+    };
     let stops = |lost: &usize| {
-        let bears =
-            |group: &&Group| domains.shared(*lost, &group.members) <= profile.max_disks_away();
-        !groups.iter().any(bears)
+        let bearing = groups.iter().filter(|group| {
+            domains.shared(*lost, &group.members) <= group.profile.max_disks_away()
+        });
+        bearing.take(enough).count() < enough
     };
     let lost: Vec<FailureDomains<'_>> = (0..domains.0.len())
         .filter(stops)
@@ -163,16 +176,14 @@ pub fn plan_fallback(
             .take(enough)
             .collect::<Vec<_>>()
     });
-    Some(FallbackLayout {
-        profile: fallback,
-        groups: groups.collect(),
-    })
+    let (profile, groups) = (fallback, groups.collect());
+    Some(NewGroups { profile, groups }).filter(|new| !new.groups.is_empty())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::id::{GroupId, NodeId};
+    use types::id::GroupId;
     use types::profile::DiskClass;
 
     /// This many disks on each server.
@@ -274,8 +285,9 @@ mod tests {
                 assert!(taking.any(bears), "{told}: without {lost}, and another");
             }
             assert_eq!(
-                plan_fallback(&disks, &groups, profile, &racks).map(|again| again.profile),
-                Some(found.profile)
+                plan_fallback(&disks, &groups, profile, &racks),
+                None,
+                "{told}"
             );
         }
     }

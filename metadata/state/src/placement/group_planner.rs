@@ -9,6 +9,7 @@
 
 use crate::placement::disk_weights::DiskWeights;
 use crate::placement::racks::Racks;
+use crate::placement::spread::Together;
 use std::collections::{BTreeMap, HashMap};
 use types::id::{DiskId, GroupId, NodeId};
 use types::placement::{Disk, Epoch, Group, GroupMember, GroupState};
@@ -31,10 +32,18 @@ pub enum PlanError {
     },
 }
 
+/// Groups that are to be created.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewGroups {
+    pub profile: Profile,
+    /// The members of each.
+    pub groups: Vec<Vec<GroupMember>>,
+}
+
 /// Plans groups of `profile` on the disks of its class. The groups get their ids later.
 ///
-/// As few disks of a group as possible are on one server: never two, once there are k + m servers. At most m are in one
-/// rack, if there are enough racks.
+/// At most m disks of a group are in one rack, if there are enough racks. Within that, as few as possible are on one
+/// server.
 ///
 /// # Errors
 /// When there are fewer disks than a group has shards.
@@ -60,13 +69,9 @@ pub fn plan_groups(
             found: usable.len(),
         });
     }
-    let most = most_on_a_server(&by_node, width);
+    let most = Together::least(disks, profile, racks);
     if !weights.are_alike() || racks.are_named() {
-        let spread = Spread {
-            racks,
-            on_a_server: most,
-            in_a_rack: most_in_a_rack(&by_node, racks, most, profile),
-        };
+        let spread = Spread { racks, most };
         return Ok(plan_weighted(&usable, width, &spread, weights));
     }
     let mut groups = Vec::new();
@@ -79,7 +84,7 @@ pub fn plan_groups(
                     break;
                 }
                 let beside = chosen.iter().filter(|one| one.node == disk.node);
-                if beside.count() < most {
+                if beside.count() < most.on_server {
                     chosen.push(disk);
                 }
             }
@@ -92,8 +97,7 @@ pub fn plan_groups(
 /// How many disks of a group may be together.
 struct Spread<'r> {
     racks: &'r Racks,
-    on_a_server: usize,
-    in_a_rack: usize,
+    most: Together,
 }
 
 impl Spread<'_> {
@@ -102,7 +106,7 @@ impl Spread<'_> {
         let rack = |disk: &Disk| self.racks.of(disk.node);
         let on_server = chosen.iter().filter(|other| other.node == disk.node);
         let in_rack = chosen.iter().filter(|other| rack(other) == rack(disk));
-        on_server.count() < self.on_a_server && in_rack.count() < self.in_a_rack
+        on_server.count() < self.most.on_server && in_rack.count() < self.most.in_rack
     }
 }
 
@@ -148,31 +152,6 @@ fn plan_weighted(
         }
     }
     planned
-}
-
-/// How many disks of a group the fullest server has at least.
-fn most_on_a_server(by_node: &BTreeMap<NodeId, Vec<&Disk>>, width: usize) -> usize {
-    let fits = |most: &usize| {
-        let disks = by_node.values().map(|disks| disks.len().min(*most));
-        disks.sum::<usize>() >= width
-    };
-    (1..width).find(fits).unwrap_or(width)
-}
-
-/// How many disks of a group one rack may have: as many as may be lost, unless that takes more racks than there are.
-fn most_in_a_rack(
-    by_node: &BTreeMap<NodeId, Vec<&Disk>>,
-    racks: &Racks,
-    on_a_server: usize,
-    profile: Profile,
-) -> usize {
-    let usable = by_node.values();
-    let usable = usable.flat_map(|disks| disks.iter().take(on_a_server).copied());
-    let sizes = racks.sizes(usable);
-    match can_hold_group(&sizes, profile.data_shards(), profile.parity_shards()) {
-        true => profile.parity_shards(),
-        false => profile.total_shards(),
-    }
 }
 
 /// The groups of a plan that do not exist yet. A plan may contain the same members twice. If the existing groups come
@@ -235,7 +214,7 @@ fn shuffled_disks<'d>(by_node: &BTreeMap<NodeId, Vec<&'d Disk>>, round: u64) -> 
 }
 
 /// A fixed pseudo-random number for an id in a round (SplitMix64, Steele et al. 2014).
-fn shuffle_rank(round: u64, id: u64) -> u64 {
+pub(super) fn shuffle_rank(round: u64, id: u64) -> u64 {
     let mut z = id.wrapping_add((round + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -1,20 +1,23 @@
-//! Plans which slots move next: those of drained disks, and some from disks with many slots for their size to disks
-//! with few.
+//! Plans which slots move next.
 //!
-//! Balancing first spreads groups that have more disks on one server or in one rack than may be lost, as far as others
-//! can take them.
+//! | first to last | slots | to |
+//! | --- | --- | --- |
+//! | drain | all of a drained disk | the emptiest of the disks that are farthest from the group's others |
+//! | spread | those of groups with more disks in a rack or on a server than the cluster needs | the same |
+//! | balance | those of disks that hold more than their share | disks that hold less |
 //!
-//! The plan depends only on the group table, so a new leader continues it. A slot that is moving counts as arrived. No
-//! server ends up with more disks of a group than some server had before, and no rack with more than before, or than may
-//! be lost.
+//! The plan depends only on its inputs, so a new leader continues it. A slot that is moving counts as arrived. Each move
+//! makes a group less crowded, or the fuller of two disks emptier without crowding a group, so the moves come to an end.
 
-use crate::placement::disk_weights::{DiskLoad, DiskWeights};
-use crate::placement::group_planner::can_hold_group;
-use crate::placement::racks::{Rack, Racks};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use types::id::{DiskId, GroupId, NodeId};
-use types::placement::{Disk, Group, Slot};
-use types::profile::{DiskClass, Profile};
+use crate::placement::disk_weights::{DiskLoad, is_fallback};
+use crate::placement::group_planner::shuffle_rank;
+pub use crate::placement::slot_layout::SlotLayout;
+use crate::placement::spread::Together;
+use crate::placement::target_disks::{DiskTally, TargetChooser, TargetOrder};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
+use types::id::{DiskId, GroupId};
+use types::placement::{Group, Slot};
+use types::profile::DiskClass;
 
 /// Slots that move to one disk at the same time. It copies them one after the other, without waiting for the leader in
 /// between.
@@ -32,54 +35,56 @@ pub struct PlannedMove {
     pub to: DiskId,
 }
 
-/// Disks and groups as they are, and where slots should go.
-#[derive(Clone, Copy, Debug)]
-pub struct SlotLayout<'a> {
-    /// All admitted disks.
-    pub disks: &'a [Disk],
-    /// Disks that may get slots.
-    pub takers: &'a BTreeSet<DiskId>,
-    /// Disks that have to give up all slots.
-    pub drained: &'a BTreeSet<DiskId>,
-    /// Disks that should not have more slots for their size than others of their class.
-    pub balanced: &'a BTreeSet<DiskId>,
-    pub weights: &'a DiskWeights,
-    /// The racks of the servers.
-    pub racks: &'a Racks,
-    /// All groups, by id.
-    pub groups: &'a BTreeMap<GroupId, Group>,
+/// What a plan may do, and when it is content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MoveRules {
+    /// Whether a drain may put up to m disks of a group on a server that had fewer.
+    pub last_resort: bool,
+    /// Disks that are this close to their share are balanced.
+    pub tolerance_per_mille: u64,
 }
 
-/// The moves to begin now.
-pub fn plan_moves(layout: &SlotLayout<'_>) -> Vec<PlannedMove> {
-    let moving = layout.groups.values();
-    let moving = moving.filter(|group| group.moving.is_some()).count();
-    let most = MAX_MOVING_GROUPS.max(layout.disks.len());
-    let most = most.min(layout.groups.len().div_ceil(4));
-    let mut planner = MovePlanner::new(layout, MAX_INCOMING_PER_DISK);
-    let mut planned = Vec::new();
-    while moving + planned.len() < most
-        && let Some(next) = planner.next()
-    {
-        planner.note(next);
-        planned.push(next);
+impl MoveRules {
+    /// For what an operator asks for.
+    pub const EXACT: Self = Self {
+        last_resort: true,
+        tolerance_per_mille: 0,
+    };
+    /// For what the cluster does by itself. Ordinary uploads and deletions then move nothing.
+    pub const AUTOMATIC: Self = Self {
+        last_resort: true,
+        tolerance_per_mille: 15,
+    };
+}
+
+/// The moves to begin now. Groups are spread and disks balanced only if `layout.balanced` names disks.
+pub fn plan_moves(layout: &SlotLayout<'_>, rules: MoveRules) -> Vec<PlannedMove> {
+    let mut planner = MovePlanner::new(layout, rules, MAX_INCOMING_PER_DISK);
+    planner.drain();
+    if !layout.balanced.is_empty() {
+        planner.spread();
+        planner.balance(BalanceStep::AcrossTheShare);
+        // While slots move, some disks are busy. Others would take slots in their place, and pass them on later.
+        if planner.closed.is_empty() {
+            planner.balance(BalanceStep::BetweenAny);
+        }
     }
-    planned
+    planner.planned
 }
 
 /// A group that cannot give up its slot on a drained disk, because no other disk can take it.
-pub fn find_stuck_group(layout: &SlotLayout<'_>) -> Option<GroupId> {
-    let planner = MovePlanner::new(layout, usize::MAX);
-    let mut groups: Vec<&Group> = planner.drained().map(|(group, _)| group).collect();
-    groups.dedup_by_key(|group| group.id);
-    let stuck = groups.into_iter().find(|group| {
-        let mut after = Group::clone(group);
-        let drained = group
-            .slots()
-            .filter(|(_, of)| layout.drained.contains(&of.disk));
-        let mut slots = drained.map(|(slot, _)| slot);
-        !slots.all(|slot| {
-            let taker = planner.find_target_disk(&after, slot, DiskLoad::MOST);
+pub fn find_stuck_group(layout: &SlotLayout<'_>, rules: MoveRules) -> Option<GroupId> {
+    let planner = MovePlanner::new(layout, rules, usize::MAX);
+    let stuck = layout.groups.values().find(|group| {
+        let mut after = None;
+        let slots = group.slots();
+        let mut slots = slots.filter(|(_, member)| layout.drained.contains(&member.disk));
+        !slots.all(|(slot, _)| {
+            let after = after.get_or_insert_with(|| Group {
+                moving: None,
+                ..Group::clone(group)
+            });
+            let taker = planner.successor(after, slot);
             taker.is_some_and(|to| {
                 after.members[usize::from(slot.0)].disk = to;
                 true
@@ -104,31 +109,28 @@ pub enum BlockReason {
 /// could take slots otherwise.
 pub fn count_blocked_slots(
     layout: &SlotLayout<'_>,
+    rules: MoveRules,
     full: &BTreeSet<DiskId>,
     silent: &BTreeSet<DiskId>,
 ) -> BTreeMap<(DiskId, BlockReason), usize> {
+    let mut waiting = BTreeMap::new();
+    if layout.drained.is_empty() {
+        return waiting;
+    }
     let with = |others: &BTreeSet<DiskId>| layout.takers | others;
     let (full, silent) = (with(full), with(silent));
-    let planner = |takers| {
-        let layout = SlotLayout { takers, ..*layout };
-        MovePlanner::new(&layout, usize::MAX)
-    };
+    let planner = |takers| MovePlanner::new(&SlotLayout { takers, ..*layout }, rules, usize::MAX);
     let now = planner(layout.takers);
     let others = [
         (BlockReason::Full, planner(&full)),
         (BlockReason::Silent, planner(&silent)),
     ];
-    let mut waiting = BTreeMap::new();
-    for (group, slot) in now.drained().filter(|(group, _)| group.moving.is_none()) {
-        if now.find_target_disk(group, slot, DiskLoad::MOST).is_some() {
+    for (group, slot) in now.drained_slots() {
+        if group.moving.is_some() || now.successor(group, slot).is_some() {
             continue;
         }
         let mut others = others.iter();
-        let wait = others.find(|(_, planner)| {
-            planner
-                .find_target_disk(group, slot, DiskLoad::MOST)
-                .is_some()
-        });
+        let wait = others.find(|(_, planner)| planner.successor(group, slot).is_some());
         let wait = wait.map_or(BlockReason::NoDisk, |(wait, _)| *wait);
         *waiting.entry((disk_of(group, slot), wait)).or_default() += 1;
     }
@@ -136,291 +138,216 @@ pub fn count_blocked_slots(
 }
 
 type HeldSlot<'a> = (&'a Group, Slot);
-/// Disks, ordered by load.
-type DisksByLoad = BTreeSet<(DiskLoad, DiskId)>;
 
-/// Whether there are enough servers, or racks, for groups that can lose any one of them.
-#[derive(Clone, Copy)]
-struct Spreadable {
-    over_servers: bool,
-    over_racks: bool,
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BalanceStep {
+    /// From a disk above its share to one below, and neither overshoots. No byte moves twice.
+    AcrossTheShare,
+    /// From any disk to an emptier one. Racks or servers may keep some disks from their share.
+    BetweenAny,
 }
 
-/// Where a disk is.
+/// The load that all balanced disks of a class would have if they were even, and the loads that count as even.
 #[derive(Clone, Copy)]
-struct DiskSite<'r> {
-    disk: DiskId,
-    node: NodeId,
-    rack: Rack<'r>,
+struct Share {
+    low: DiskLoad,
+    even: DiskLoad,
+    high: DiskLoad,
 }
 
 struct MovePlanner<'a> {
     layout: SlotLayout<'a>,
-    disks: HashMap<DiskId, &'a Disk>,
+    rules: MoveRules,
+    chooser: TargetChooser<'a>,
     held: HashMap<DiskId, Vec<HeldSlot<'a>>>,
-    /// Slots of each disk. A moving slot counts for its target disk.
-    counts: HashMap<DiskId, usize>,
-    /// How many slots are moving to each disk.
-    incoming: HashMap<DiskId, usize>,
-    /// Disks of each class that may get more slots, by their load with one more.
-    takers: BTreeMap<DiskClass, DisksByLoad>,
-    /// Disks that may give up slots, by their load.
-    balanced: DisksByLoad,
+    /// Groups with a slot that moves, or is planned to.
     closed: BTreeSet<GroupId>,
-    /// Slots of groups of which too many disks are together.
-    crowded: Vec<HeldSlot<'a>>,
-    max_incoming: usize,
+    planned: Vec<PlannedMove>,
 }
 
 impl<'a> MovePlanner<'a> {
-    fn new(layout: &SlotLayout<'a>, most_coming: usize) -> Self {
-        let disks = layout.disks.iter().map(|disk| (disk.id, disk));
-        let mut planner = Self {
-            layout: *layout,
-            disks: disks.collect(),
-            held: HashMap::new(),
-            counts: HashMap::new(),
-            incoming: HashMap::new(),
-            takers: BTreeMap::new(),
-            balanced: DisksByLoad::new(),
-            closed: BTreeSet::new(),
-            crowded: Vec::new(),
-            max_incoming: most_coming,
-        };
+    fn new(layout: &SlotLayout<'a>, rules: MoveRules, max_incoming: usize) -> Self {
+        let mut held: HashMap<DiskId, Vec<HeldSlot<'a>>> = HashMap::new();
+        let mut closed = BTreeSet::new();
         for group in layout.groups.values() {
             for (slot, member) in group.slots() {
-                let held = planner.held.entry(member.disk).or_default();
-                held.push((group, slot));
-                *planner.counts.entry(member.disk).or_default() += 1;
+                held.entry(member.disk).or_default().push((group, slot));
             }
+            closed.extend(group.moving.map(|_| group.id));
         }
-        for disk in layout.disks {
-            planner.rank(disk.id);
+        Self {
+            layout: *layout,
+            rules,
+            chooser: TargetChooser::new(layout, TargetOrder::Emptiest, max_incoming),
+            held,
+            closed,
+            planned: Vec::new(),
         }
-        for group in layout.groups.values() {
-            if let Some(moving) = group.moving {
-                planner.note(PlannedMove {
-                    group: group.id,
-                    slot: moving.slot,
-                    to: moving.to,
-                });
-            }
-        }
-        if !layout.balanced.is_empty() {
-            planner.crowded = planner.crowded_slots();
-        }
-        planner
     }
 
-    /// The slots of groups of which more disks are together than may be lost, where others could take them.
-    fn crowded_slots(&self) -> Vec<HeldSlot<'a>> {
-        let mut spreadable: HashMap<Profile, Spreadable> = HashMap::new();
-        let mut crowded = Vec::new();
+    fn has_room(&self) -> bool {
+        let most = MAX_MOVING_GROUPS.max(self.layout.disks.len());
+        self.closed.len() < most.min(self.layout.groups.len().div_ceil(4))
+    }
+
+    fn may_move(&self, group: &Group) -> bool {
+        self.has_room() && !self.closed.contains(&group.id)
+    }
+
+    fn begin(&mut self, (group, slot): HeldSlot<'a>, to: DiskId) {
+        self.chooser.note(group, slot, to);
+        let group = group.id;
+        self.closed.insert(group);
+        self.planned.push(PlannedMove { group, slot, to });
+    }
+
+    fn held_by(&self, disk: DiskId) -> &[HeldSlot<'a>] {
+        self.held.get(&disk).map_or(&[], Vec::as_slice)
+    }
+
+    fn drained_slots(&self) -> Vec<HeldSlot<'a>> {
+        let drained = self.layout.drained.iter();
+        drained
+            .flat_map(|disk| self.held_by(*disk))
+            .copied()
+            .collect()
+    }
+
+    fn drain(&mut self) {
+        for (group, slot) in self.drained_slots() {
+            if self.may_move(group)
+                && let Some(to) = self.successor(group, slot)
+            {
+                self.begin((group, slot), to);
+            }
+        }
+    }
+
+    /// The disk that takes a slot of a drained disk.
+    fn successor(&self, group: &Group, slot: Slot) -> Option<DiskId> {
+        let vacancy = self.chooser.vacancy(group, slot);
+        let limit = match self.rules.last_resort {
+            true => vacancy.last_resort(),
+            false => vacancy.no_worse(),
+        };
+        self.chooser.find(&vacancy, limit, DiskLoad::MOST, |_| true)
+    }
+
+    fn spread(&mut self) {
         for group in self.layout.groups.values() {
-            let may = spreadable.entry(group.profile);
-            let may = *may.or_insert_with(|| self.spreadable(group.profile));
-            if !may.over_servers && !may.over_racks {
+            if !self.may_move(group) {
                 continue;
             }
-            let sites = group
-                .slots()
-                .map(|(slot, member)| (slot, self.site(member.disk)));
-            let sites: Vec<_> = sites.collect();
-            let all: Vec<DiskSite<'_>> = sites.iter().filter_map(|(_, site)| *site).collect();
-            let most = group.profile.parity_shards();
-            for (slot, site) in sites {
-                let (on_server, in_rack) = together(&all, site);
-                if may.over_servers && on_server > most || may.over_racks && in_rack > most {
-                    crowded.push((group, slot));
+            let mut goal = self.chooser.best(group.profile);
+            // A fallback group keeps away from one rack or server on purpose.
+            if is_fallback(group.profile) {
+                goal.on_server = goal.on_server.max(group.profile.parity_shards());
+            }
+            let mut crowded = self.chooser.crowded_slots(group, goal).into_iter();
+            let next = crowded.find_map(|slot| {
+                let vacancy = self.chooser.vacancy(group, slot);
+                // One number falls to the goal, and the other does not rise above it. Racks come first.
+                let mut limit = vacancy.now.at_least(goal);
+                match vacancy.now.in_rack > goal.in_rack {
+                    true => limit.in_rack = goal.in_rack,
+                    false => limit.on_server = goal.on_server,
                 }
+                let limit = limit.at_most(vacancy.last_resort());
+                let to = self.chooser.find(&vacancy, limit, DiskLoad::MOST, |_| true);
+                Some((slot, to?))
+            });
+            if let Some((slot, to)) = next {
+                self.begin((group, slot), to);
             }
         }
-        crowded
     }
 
-    fn spreadable(&self, profile: Profile) -> Spreadable {
-        let (data, parity) = (profile.data_shards(), profile.parity_shards());
-        let may_take =
-            |disk: &&Disk| disk.class == profile.class() && self.layout.takers.contains(&disk.id);
-        let fits = |racks: &Racks| {
-            let takers = self.layout.disks.iter().filter(may_take);
-            can_hold_group(&racks.sizes(takers), data, parity)
-        };
-        Spreadable {
-            // Without names, each server is a rack.
-            over_servers: fits(&Racks::default()),
-            over_racks: fits(self.layout.racks),
-        }
-    }
-
-    /// Where a disk is. `None`: it was not admitted.
-    fn site(&self, disk: DiskId) -> Option<DiskSite<'a>> {
-        let node = self.disks.get(&disk)?.node;
-        let rack = self.layout.racks.of(node);
-        Some(DiskSite { disk, node, rack })
-    }
-
-    /// The group's disks except the one in a slot, and how many of them are on its server and in its rack.
-    fn others(&self, group: &Group, slot: Slot) -> (Vec<DiskSite<'a>>, (usize, usize)) {
-        let others = group.slots().filter(|(other, _)| *other != slot);
-        let others = others.filter_map(|(_, member)| self.site(member.disk));
-        let others: Vec<_> = others.collect();
-        let beside = together(&others, self.site(disk_of(group, slot)));
-        (others, beside)
-    }
-
-    /// Counts a move as begun.
-    fn note(&mut self, planned: PlannedMove) {
-        let from = disk_of(&self.layout.groups[&planned.group], planned.slot);
-        for disk in [from, planned.to] {
-            self.unrank(disk);
-        }
-        *self.counts.entry(from).or_default() -= 1;
-        *self.counts.entry(planned.to).or_default() += 1;
-        *self.incoming.entry(planned.to).or_default() += 1;
-        for disk in [from, planned.to] {
-            self.rank(disk);
-        }
-        self.closed.insert(planned.group);
-    }
-
-    /// Puts a disk where its load belongs, if it may get or give up slots.
-    fn rank(&mut self, disk: DiskId) {
-        let (now, next) = self.loads(disk);
-        let coming = self.incoming.get(&disk).copied().unwrap_or(0);
-        if let Some(known) = self.disks.get(&disk)
-            && self.layout.takers.contains(&disk)
-            && coming < self.max_incoming
+    /// Takes slots from the fullest disks. A disk that can give none is not looked at again.
+    fn balance(&mut self, step: BalanceStep) {
+        let shares = self.shares();
+        let ranked = |disk: &DiskTally| (disk.load_with(0), disk.id);
+        let balanced = self.layout.balanced.iter();
+        let balanced = balanced.filter_map(|disk| self.chooser.disk(*disk));
+        let mut fullest: BinaryHeap<_> = balanced.map(ranked).collect();
+        while self.has_room()
+            && let Some((_, from)) = fullest.pop()
         {
-            let takers = self.takers.entry(known.class).or_default();
-            takers.insert((next, disk));
-        }
-        if self.layout.balanced.contains(&disk) {
-            self.balanced.insert((now, disk));
-        }
-    }
-
-    fn unrank(&mut self, disk: DiskId) {
-        let (now, next) = self.loads(disk);
-        for of_class in self.takers.values_mut() {
-            of_class.remove(&(next, disk));
-        }
-        self.balanced.remove(&(now, disk));
-    }
-
-    fn next(&mut self) -> Option<PlannedMove> {
-        self.next_drained()
-            .or_else(|| self.next_crowded())
-            .or_else(|| self.next_balanced())
-    }
-
-    fn is_open(&self, (group, _): &HeldSlot<'a>) -> bool {
-        !self.closed.contains(&group.id)
-    }
-
-    fn plan(&self, (group, slot): HeldSlot<'a>, below: DiskLoad) -> Option<PlannedMove> {
-        let to = self.find_target_disk(group, slot, below)?;
-        let group = group.id;
-        Some(PlannedMove { group, slot, to })
-    }
-
-    fn next_drained(&self) -> Option<PlannedMove> {
-        let mut drained = self.drained().filter(|held| self.is_open(held));
-        drained.find_map(|held| self.plan(held, DiskLoad::MOST))
-    }
-
-    /// A slot that finds no place is not looked at again in this plan.
-    fn next_crowded(&mut self) -> Option<PlannedMove> {
-        while let Some((group, slot)) = self.crowded.pop() {
-            if self.is_open(&(group, slot))
-                && let Some(to) = self.find_roomy_disk(group, slot)
-            {
-                let group = group.id;
-                return Some(PlannedMove { group, slot, to });
+            let source = self.chooser.disk(from).expect("it was found before");
+            if let Some((held, to)) = self.slot_to_give(source, shares[&source.class], step) {
+                self.begin(held, to);
+                fullest.extend(self.chooser.disk(from).map(ranked));
             }
         }
-        None
     }
 
-    fn next_balanced(&self) -> Option<PlannedMove> {
-        let mut fullest = self.balanced.iter().rev();
-        fullest.find_map(|(load, from)| {
-            // With one more slot, the target must still be less loaded than this disk is now. Otherwise slots would
-            // move for ever.
-            let mut held = self.held_by(*from).filter(|held| self.is_open(held));
-            held.find_map(|held| self.plan(held, *load))
-        })
+    fn shares(&self) -> BTreeMap<DiskClass, Share> {
+        let mut sums: BTreeMap<DiskClass, (u64, u64)> = BTreeMap::new();
+        let balanced = self.layout.balanced.iter();
+        for disk in balanced.filter_map(|disk| self.chooser.disk(*disk)) {
+            let (held, weight) = sums.entry(disk.class).or_default();
+            (*held, *weight) = (
+                held.saturating_add(disk.held),
+                weight.saturating_add(disk.weight),
+            );
+        }
+        let share = |(class, (held, weight))| {
+            let even = DiskLoad::new(held, weight);
+            let tolerance = self.rules.tolerance_per_mille;
+            let (low, high) = (
+                even.per_mille(1000 - tolerance),
+                even.per_mille(1000 + tolerance),
+            );
+            (class, Share { low, even, high })
+        };
+        sums.into_iter().map(share).collect()
     }
 
-    fn drained(&self) -> impl Iterator<Item = HeldSlot<'a>> {
-        let drained = self.layout.drained.iter();
-        drained.flat_map(|disk| self.held_by(*disk))
-    }
-
-    fn held_by(&self, disk: DiskId) -> impl Iterator<Item = HeldSlot<'a>> {
-        self.held.get(&disk).into_iter().flatten().copied()
-    }
-
-    /// The disk with the least load, counting one more slot, that can take a slot over and stays below `below`. Its
-    /// server may not have more of the group's other disks than the server that has the slot now. Its rack neither, if
-    /// that is more than may be lost.
-    fn find_target_disk(&self, group: &Group, slot: Slot, below: DiskLoad) -> Option<DiskId> {
-        let takers = self.takers.get(&group.profile.class())?;
-        if takers.first().is_none_or(|(least, _)| *least >= below) {
+    fn slot_to_give(
+        &self,
+        source: &DiskTally,
+        share: Share,
+        step: BalanceStep,
+    ) -> Option<(HeldSlot<'a>, DiskId)> {
+        let load = source.load_with(0);
+        let is_across = step == BalanceStep::AcrossTheShare;
+        if is_across && load <= share.even {
             return None;
         }
-        let (others, (on_server, in_rack)) = self.others(group, slot);
-        let in_rack = in_rack.max(group.profile.parity_shards() - 1);
-        self.find_disk(group, &others, below, (on_server, in_rack))
-    }
-
-    /// The same for a disk with so few others of the group beside it that they may be lost together.
-    fn find_roomy_disk(&self, group: &Group, slot: Slot) -> Option<DiskId> {
-        let may_be_beside = group.profile.parity_shards() - 1;
-        let (others, (on_server, in_rack)) = self.others(group, slot);
-        // One of both is too many. The other does not grow.
-        let most = match on_server > may_be_beside {
-            true => (may_be_beside, in_rack),
-            false => (on_server, may_be_beside),
+        // One of the two disks is beyond the tolerance.
+        let target_below = match (load > share.high, step) {
+            (false, _) => share.low,
+            (true, BalanceStep::AcrossTheShare) => share.even,
+            (true, BalanceStep::BetweenAny) => load,
         };
-        self.find_disk(group, &others, DiskLoad::MOST, most)
+        let usual_slot = DiskLoad::new(self.chooser.usual_slot, source.weight);
+        let below = load.min(target_below.plus(usual_slot));
+        if !self.chooser.has_taker_below(source.class, below) {
+            return None;
+        }
+        let (floor, ceiling) = match is_across && self.rules.tolerance_per_mille > 0 {
+            true => (share.low, load.min(share.high)),
+            false => (DiskLoad::NONE, load),
+        };
+        // The search begins anywhere, so that a new disk gets slots of old and young groups alike.
+        let held = self.held_by(source.id);
+        let start = shuffle_rank(source.held, source.id.get()).checked_rem(held.len() as u64)?;
+        let (before, after) = held.split_at(usize::try_from(start).ok()?);
+        after.iter().chain(before).find_map(|&(group, slot)| {
+            let size = self.layout.weights.slot_size(group);
+            let left = DiskLoad::new(source.held.saturating_sub(size), source.weight);
+            if !self.may_move(group) || is_fallback(group.profile) || left < floor {
+                return None;
+            }
+            let vacancy = self.chooser.vacancy(group, slot);
+            let limit = vacancy.no_worse().at_least(Together {
+                in_rack: 1,
+                on_server: vacancy.best.on_server.min(group.profile.parity_shards()),
+            });
+            let fits = |target: &DiskTally| target.load_with(size) < ceiling;
+            let to = self.chooser.find(&vacancy, limit, below, fits)?;
+            Some(((group, slot), to))
+        })
     }
-
-    /// The disk with the least load that has at most so many others of the group on its server and in its rack.
-    fn find_disk(
-        &self,
-        group: &Group,
-        others: &[DiskSite<'_>],
-        below: DiskLoad,
-        (most_on_server, most_in_rack): (usize, usize),
-    ) -> Option<DiskId> {
-        let takers = self.takers.get(&group.profile.class())?;
-        let mut few = takers.iter().take_while(|(load, _)| *load < below);
-        let found = few.find(|(_, disk)| {
-            let (on_server, in_rack) = together(others, self.site(*disk));
-            let is_member = others.iter().any(|other| other.disk == *disk);
-            !is_member && on_server <= most_on_server && in_rack <= most_in_rack
-        });
-        found.map(|(_, disk)| *disk)
-    }
-
-    /// A disk's load, and its load with one more slot.
-    fn loads(&self, disk: DiskId) -> (DiskLoad, DiskLoad) {
-        let count = self.counts.get(&disk).copied().unwrap_or(0);
-        let load = |count| self.layout.weights.load(disk, count);
-        (load(count), load(count + 1))
-    }
-}
-
-/// How many of these disks are on the server of a disk, and how many in its rack.
-fn together(disks: &[DiskSite<'_>], of: Option<DiskSite<'_>>) -> (usize, usize) {
-    let on_server = disks
-        .iter()
-        .filter(|disk| of.is_some_and(|of| disk.node == of.node));
-    let in_rack = disks
-        .iter()
-        .filter(|disk| of.is_some_and(|of| disk.rack == of.rack));
-    (on_server.count(), in_rack.count())
 }
 
 fn disk_of(group: &Group, slot: Slot) -> DiskId {

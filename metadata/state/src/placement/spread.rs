@@ -58,4 +58,13 @@ impl Together {
             on_server: self.on_server.max(other.on_server),
         }
     }
+
+    /// The smaller of each number.
+    #[must_use]
+    pub fn at_most(self, other: Self) -> Self {
+        Self {
+            in_rack: self.in_rack.min(other.in_rack),
+            on_server: self.on_server.min(other.on_server),
+        }
+    }
 }

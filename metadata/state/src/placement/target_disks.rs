@@ -8,8 +8,9 @@
 //! layout, every slot finds a target.
 
 use crate::placement::disk_weights::DiskLoad;
-use crate::placement::move_planner::SlotLayout;
+use crate::placement::slot_layout::SlotLayout;
 use crate::placement::spread::Together;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use types::id::{DiskId, GroupId};
 use types::placement::{Group, Slot};
@@ -59,7 +60,7 @@ pub(super) struct TargetChooser<'a> {
     takers: BTreeMap<DiskClass, BTreeSet<Rank>>,
     best: HashMap<Profile, Together>,
     /// What a slot counts on average.
-    usual_slot: u64,
+    pub(super) usual_slot: u64,
 }
 
 /// The loads that decide, and the disk's position.
@@ -70,10 +71,16 @@ pub(super) struct DiskTally {
     pub(super) weight: u64,
     /// What its slots count.
     pub(super) held: u64,
-    class: DiskClass,
+    pub(super) class: DiskClass,
     site: Site,
     incoming: usize,
     rank: Option<Rank>,
+}
+
+impl DiskTally {
+    pub(super) fn load_with(&self, more: u64) -> DiskLoad {
+        DiskLoad::new(self.held + more, self.weight)
+    }
 }
 
 #[derive(Default)]
@@ -204,6 +211,28 @@ impl<'a> TargetChooser<'a> {
         self.positions.get(&disk).map(|at| &self.disks[*at])
     }
 
+    /// The best that the cluster allows for a profile that has groups.
+    pub(super) fn best(&self, profile: Profile) -> Together {
+        self.best[&profile]
+    }
+
+    /// Whether [`Self::find`] has any disk to look at.
+    pub(super) fn has_taker_below(&self, class: DiskClass, below: DiskLoad) -> bool {
+        let first = self.takers.get(&class).and_then(BTreeSet::first);
+        first.is_some_and(|(loads, _)| loads[0] < below)
+    }
+
+    /// The slots with more of the group's disks beside them than `limit`, those of the fullest disks first.
+    pub(super) fn crowded_slots(&self, group: &Group, limit: Together) -> Vec<Slot> {
+        let disks = group.slots();
+        let disks = disks.filter_map(|(slot, member)| Some((slot, self.disk(member.disk)?)));
+        let mut disks: Vec<(Slot, &DiskTally)> = disks.collect();
+        let sites: Vec<Site> = disks.iter().map(|(_, disk)| disk.site).collect();
+        disks.retain(|(_, disk)| !together(&sites, disk.site).is_within(limit));
+        disks.sort_by_key(|(_, disk)| Reverse(disk.load_with(0)));
+        disks.into_iter().map(|(slot, _)| slot).collect()
+    }
+
     pub(super) fn vacancy(&self, group: &Group, slot: Slot) -> Vacancy {
         let site = |disk| self.disk(disk).map(|disk| disk.site);
         let from = group.members[usize::from(slot.0)].disk;
@@ -220,7 +249,7 @@ impl<'a> TargetChooser<'a> {
             on_server: 1,
         };
         let now = site(from).map_or(alone, |from| together(&others, from));
-        let (best, parity) = (self.best[&group.profile], group.profile.parity_shards());
+        let (best, parity) = (self.best(group.profile), group.profile.parity_shards());
         let overfills = |site: &Site| {
             let members = group.members.iter();
             let members = members.filter_map(|member| self.disk(member.disk));
@@ -302,7 +331,7 @@ impl<'a> TargetChooser<'a> {
             return;
         }
         let server = &self.servers[disk.site.server];
-        let load = DiskLoad::new(disk.held + self.usual_slot, disk.weight);
+        let load = disk.load_with(self.usual_slot);
         let loads = match self.order {
             TargetOrder::Emptiest => [load; 3],
             TargetOrder::LeastBusy => [
@@ -317,9 +346,9 @@ impl<'a> TargetChooser<'a> {
 }
 
 /// How many of a group's disks are beside one at this site, including itself.
-fn together(others: &[Site], site: Site) -> Together {
+fn together(group: &[Site], site: Site) -> Together {
     let (mut in_rack, mut on_server) = (1, 1);
-    for other in others {
+    for other in group.iter().filter(|other| other.disk != site.disk) {
         in_rack += usize::from(other.rack == site.rack);
         on_server += usize::from(other.server == site.server);
     }

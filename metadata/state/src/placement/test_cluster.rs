@@ -1,14 +1,16 @@
 //! A cluster for the tests of the planners.
 
 use crate::placement::disk_weights::DiskWeights;
-use crate::placement::group_planner;
-use crate::placement::move_planner::SlotLayout;
+use crate::placement::group_growth;
+use crate::placement::group_planner::{self, NewGroups};
+use crate::placement::move_planner::{MoveRules, PlannedMove, plan_moves};
 use crate::placement::racks::{Rack, Racks};
+use crate::placement::slot_layout::SlotLayout;
 use crate::placement::spread::Together;
 use std::collections::{BTreeMap, BTreeSet};
 use types::id::{DiskId, GroupId, NodeId};
-use types::placement::{Disk, Group};
-use types::profile::DiskClass;
+use types::placement::{Disk, Group, GroupMember, SlotMove};
+use types::profile::{DiskClass, Profile};
 
 /// Disk 305 is in server 3.
 #[derive(Clone, Default)]
@@ -51,12 +53,63 @@ impl TestCluster {
     pub(super) fn laid_out(mut self, profile: &str) -> Self {
         let profile = profile.parse().unwrap();
         let planned = group_planner::plan_groups(&self.disks, profile, &self.weights, &self.racks);
-        for members in planned.unwrap() {
+        self.add_groups(profile, planned.unwrap());
+        self
+    }
+
+    pub(super) fn add_groups(&mut self, profile: Profile, planned: Vec<Vec<GroupMember>>) {
+        for members in planned {
             let id = GroupId::new(self.groups.len() as u64 + 1);
             let group = group_planner::group(id, profile, members);
             self.groups.insert(id, group);
         }
-        self
+    }
+
+    /// Adds the groups that the cluster lacks. Returns how many.
+    pub(super) fn grow(&mut self, profile: &str) -> usize {
+        let before = self.groups.len();
+        let planned = group_growth::plan_growth(&self.layout(), profile.parse().unwrap());
+        if let Some(NewGroups { profile, groups }) = planned {
+            self.add_groups(profile, groups);
+        }
+        self.groups.len() - before
+    }
+
+    /// Carries out all plans until there is nothing left to move, and returns their moves. Half of the moving slots
+    /// arrive in each round.
+    pub(super) fn settle(&mut self, rules: MoveRules) -> Vec<PlannedMove> {
+        let (mut moved, mut arrived) = (Vec::new(), 0);
+        for _ in 0..10_000 {
+            for planned in plan_moves(&self.layout(), rules) {
+                let PlannedMove { group, slot, to } = planned;
+                let moving = &mut self.groups.get_mut(&group).unwrap().moving;
+                assert_eq!(moving.replace(SlotMove { slot, to }), None);
+                moved.push(planned);
+            }
+            let moving = &moved[arrived..];
+            if moving.is_empty() {
+                return moved;
+            }
+            for PlannedMove { group, slot, to } in
+                &moving[..moving.len().div_ceil(2).max(moving.len().min(16))]
+            {
+                let group = self.groups.get_mut(group).unwrap();
+                (group.members[usize::from(slot.0)].disk, group.moving) = (*to, None);
+                arrived += 1;
+            }
+        }
+        panic!("it goes on for ever");
+    }
+
+    /// What the slots of each taker add up to.
+    pub(super) fn held(&self, size: impl Fn(&Group) -> u64) -> BTreeMap<DiskId, u64> {
+        let mut held: BTreeMap<DiskId, u64> = self.takers.iter().map(|id| (*id, 0)).collect();
+        for group in self.groups.values() {
+            for member in &group.members {
+                *held.entry(member.disk).or_default() += size(group);
+            }
+        }
+        held
     }
 
     pub(super) fn drain(&mut self, disks: impl IntoIterator<Item = DiskId>) {

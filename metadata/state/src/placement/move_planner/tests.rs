@@ -1,8 +1,12 @@
 use super::*;
+use crate::placement::disk_weights::DiskWeights;
 use crate::placement::group_planner;
+use crate::placement::racks::Racks;
+use crate::placement::test_cluster::TestCluster;
 use proptest::prelude::*;
 use types::ByteCount;
-use types::placement::{GroupMember, GroupState, SlotMove};
+use types::id::NodeId;
+use types::placement::{Disk, GroupMember, GroupState, SlotMove};
 
 fn disk(node: u64, number: u64) -> Disk {
     Disk {
@@ -30,7 +34,7 @@ fn settle(layout: &SlotLayout<'_>) -> BTreeMap<GroupId, Group> {
             groups: &groups,
             ..*layout
         };
-        let planned = plan_moves(&now);
+        let planned = plan_moves(&now, MoveRules::EXACT);
         if planned.is_empty() {
             return groups;
         }
@@ -95,7 +99,7 @@ proptest! {
             racks: &Racks::default(),
             groups: &groups,
         };
-        prop_assume!(find_stuck_group(&layout).is_none());
+        prop_assume!(find_stuck_group(&layout, MoveRules::EXACT).is_none());
         let settled = settle(&layout);
         let counts = counts(&settled);
         prop_assert!(drained.iter().all(|disk| !counts.contains_key(disk)));
@@ -159,7 +163,7 @@ fn what_a_drain_waits_for_is_told() {
             racks: &Racks::default(),
             groups: &groups,
         };
-        let waiting = count_blocked_slots(&layout, full, silent).into_iter();
+        let waiting = count_blocked_slots(&layout, MoveRules::EXACT, full, silent).into_iter();
         let waiting = waiting.map(|((disk, wait), slots)| {
             assert_eq!((disk, slots), (disks[0].id, held));
             wait
@@ -194,7 +198,7 @@ fn a_slot_without_a_taker_is_found() {
             racks: &Racks::default(),
             groups: &groups,
         };
-        find_stuck_group(&layout).is_some()
+        find_stuck_group(&layout, MoveRules::EXACT).is_some()
     };
     assert!(is_stuck(&disks, 0));
     assert!(is_stuck(&more, 0));
@@ -211,15 +215,18 @@ fn what_is_on_its_way_counts() {
     let (drained, takers) = split(&disks, 1);
     let mut begun = BTreeSet::new();
     for _ in 0..3 {
-        let planned = plan_moves(&SlotLayout {
-            disks: &disks,
-            takers: &takers,
-            drained: &drained,
-            balanced: &BTreeSet::new(),
-            weights: &DiskWeights::default(),
-            racks: &Racks::default(),
-            groups: &groups,
-        });
+        let planned = plan_moves(
+            &SlotLayout {
+                disks: &disks,
+                takers: &takers,
+                drained: &drained,
+                balanced: &BTreeSet::new(),
+                weights: &DiskWeights::default(),
+                racks: &Racks::default(),
+                groups: &groups,
+            },
+            MoveRules::EXACT,
+        );
         for PlannedMove { group, slot, to } in planned {
             assert!(begun.insert(group));
             let group = groups.get_mut(&group).unwrap();
@@ -253,9 +260,9 @@ fn groups_are_spread() {
         .map(|number| disk(1 + number % 2, number))
         .collect();
     let later = [&crowded[..], &apart[2..]].concat();
-    for (disks, laid_out_on, racks) in [
-        (&apart, &apart, racks),
-        (&later, &crowded, Racks::default()),
+    for (disks, laid_out_on, racks, most) in [
+        (&apart, &apart, racks, 2),
+        (&later, &crowded, Racks::default(), 1),
     ] {
         let groups = laid_out(laid_out_on, "4+2");
         let before = groups.values().map(|group| together(group, &racks)).max();
@@ -271,9 +278,81 @@ fn groups_are_spread() {
             groups: &groups,
         });
         let after = settled.values().map(|group| together(group, &racks)).max();
-        assert_eq!(after, Some(2));
+        assert_eq!(after, Some(most));
+        // A server has one disk of a group at most, so one with many disks cannot fill them.
         let counts = counts(&settled);
-        let (least, most) = (counts.values().min(), counts.values().max());
+        let alone = apart[2..].iter().map(|disk| counts[&disk.id]);
+        let (least, most) = (alone.clone().min(), alone.max());
         assert!(most.unwrap() - least.unwrap() <= 2, "{counts:?}");
     }
+}
+
+/// With four to seven servers at 4+2, any server can leave. When another one joins, the groups spread again, and
+/// hardly more slots move than the new server gets.
+#[test]
+fn the_last_resort_is_taken_and_undone() {
+    for (servers, meanwhile, afterwards) in [(4, 2, 2), (5, 2, 2), (6, 2, 1), (7, 1, 1)] {
+        let mut cluster = TestCluster::new(&vec![2; servers], 0).laid_out("4+2");
+        cluster.drain(cluster.disks_of(1));
+        let strict = MoveRules {
+            last_resort: false,
+            ..MoveRules::EXACT
+        };
+        let is_stuck = |rules| find_stuck_group(&cluster.layout(), rules).is_some();
+        assert_eq!(
+            (is_stuck(strict), is_stuck(MoveRules::EXACT)),
+            (servers < 7, false)
+        );
+        cluster.settle(MoveRules::AUTOMATIC);
+        assert!(cluster.held(|_| 1).keys().eq(&cluster.takers));
+        assert_eq!(cluster.most_together().on_server, meanwhile, "{servers}");
+
+        cluster.add_disks(9, 2);
+        let moved = cluster.settle(MoveRules::AUTOMATIC).len();
+        assert_eq!(cluster.most_together().on_server, afterwards, "{servers}");
+        let share = 6 * cluster.groups.len() / servers;
+        assert!(
+            moved >= share * 9 / 10 && moved <= share * 12 / 10,
+            "{servers}: {moved} {share}"
+        );
+    }
+}
+
+/// Servers join one by one while the data grows with them. Each time at most 1.2 times the new server's share moves, and
+/// the disks end within 5 % of each other. Uploads alone move next to nothing.
+/// Method: 8+3 on disks of 20 TB, three quarters full. Uploads go to all groups alike, so later groups hold less.
+#[test]
+fn a_growing_cluster_moves_little_and_stays_even() {
+    const CAPACITY: u64 = 20_000_000_000_000;
+    const SERVERS: u64 = 20;
+    let mut cluster = TestCluster::new(&[10; 12], 0).laid_out("8+3");
+    let mut bytes: HashMap<GroupId, ByteCount> = HashMap::new();
+    for node in 13..=SERVERS {
+        let stored: u64 = bytes.values().map(|slot| 11 * slot.get()).sum();
+        let full = cluster.disks.len() as u64 * CAPACITY / 4 * 3;
+        let more = (full - stored) / 11 / cluster.groups.len() as u64;
+        for group in cluster.groups.keys() {
+            let slot = bytes.entry(*group).or_default();
+            *slot = ByteCount::new(slot.get() + more);
+        }
+        let capacity = ByteCount::new(CAPACITY);
+        cluster.weights = DiskWeights::default().with_slot_bytes(bytes.clone(), capacity);
+        let size = |group: GroupId| bytes.get(&group).map_or(0, |slot| slot.get());
+        let mut moves = cluster.settle(MoveRules::AUTOMATIC);
+
+        cluster.add_disks(node, 10);
+        cluster.grow("8+3");
+        moves.extend(cluster.settle(MoveRules::AUTOMATIC));
+        let moved: u64 = moves.iter().map(|planned| size(planned.group)).sum();
+        let least = full / node;
+        let held = cluster.held(|group| size(group.id));
+        let (emptiest, fullest) = (held.values().min().unwrap(), held.values().max().unwrap());
+        let (moved, apart) = (moved * 100 / least, (fullest - emptiest) * 1000 / emptiest);
+        assert!(
+            moved <= 120 && apart <= 50,
+            "{node}: {moved} %, {apart} per mille"
+        );
+    }
+    assert_eq!(cluster.most_together().on_server, 1);
+    assert!(11 * cluster.groups.len() >= 66 * cluster.disks.len());
 }

@@ -109,7 +109,6 @@ proptest! {
         let cluster = TestCluster::new(&servers, racks);
         prop_assume!(fits(&cluster));
         let mut cluster = cluster.laid_out("4+2");
-        prop_assume!(cluster.most_together().in_rack <= 2);
         let lost: Vec<DiskId> = lost.iter().map(|at| at.get(&cluster.disks).id).collect();
         cluster.drain(lost);
         prop_assert_eq!(take_over(&mut cluster).is_some(), fits(&cluster));
