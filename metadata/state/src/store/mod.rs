@@ -19,6 +19,7 @@
 //! again from the rows before any of them is served; while the rows are few, every start does so. A mismatch, an error
 //! or a panic of sled wipes the folder. This module never interprets a row, and nothing outside it sees sled.
 
+mod change_journal;
 mod digest;
 mod engine;
 mod error;
@@ -33,6 +34,7 @@ mod verification;
 mod write_buffer;
 
 use crate::store::txn::{Row, RowIter, Rows, Txn};
+use change_journal::ChangeJournal;
 use digest::RowsDigest;
 use error::at;
 use row_format::{
@@ -45,7 +47,7 @@ use std::io;
 use std::ops::Bound;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use verification::VerificationScan;
@@ -61,6 +63,7 @@ pub const SLICE_BYTES: usize = 64 << 10;
 /// How long a previous user of a store may take to release it.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
+pub use change_journal::JournalPosition;
 pub use engine::{Engine, StartEngine, WriteBatch};
 pub use error::{StoreError, describe};
 pub use memory_engine::InMemory;
@@ -89,6 +92,9 @@ pub struct Store {
     broken: AtomicBool,
     /// Why the rows are no longer trusted.
     condemned: OnceLock<String>,
+    journal: Mutex<ChangeJournal>,
+    rows_read: AtomicU64,
+    bytes_written: AtomicU64,
 }
 
 /// What the mark row holds.
@@ -205,7 +211,34 @@ impl Store {
             head: Mutex::new(head),
             broken: AtomicBool::new(false),
             condemned: OnceLock::new(),
+            journal: Mutex::default(),
+            rows_read: AtomicU64::new(0),
+            bytes_written: AtomicU64::new(0),
         }
+    }
+
+    /// Notes from now on which rows with these first bytes change. Returns the present position.
+    pub fn watch_tables(&self, tables: &[u8]) -> JournalPosition {
+        self.journal().watch(tables)
+    }
+
+    /// The keys of watched rows that have changed since then, perhaps repeated. `None` if they are forgotten.
+    pub fn changed_since(&self, position: JournalPosition) -> Option<Vec<Vec<u8>>> {
+        self.journal().since(position)
+    }
+
+    fn journal(&self) -> MutexGuard<'_, ChangeJournal> {
+        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How many rows were looked up or scanned since the store was opened.
+    pub fn rows_read(&self) -> u64 {
+        self.rows_read.load(Ordering::Relaxed)
+    }
+
+    /// How many bytes were committed since the store was opened.
+    pub fn bytes_written(&self) -> u64 {
+        self.bytes_written.load(Ordering::Relaxed)
     }
 
     /// What Raft stored with the last batch. `None` before the first.
@@ -236,7 +269,12 @@ impl Store {
     fn write(&self, changes: ChangeSet, mark: &[u8]) -> Result<(), StoreError> {
         let mut head = self.head();
         let (mut digest, mut examination) = (head.digest, head.examination.take());
+        let mut journal = self.journal();
+        changes.0.keys().for_each(|key| journal.note(key));
+        drop(journal);
         let mut batch = self.batch_of(changes, &mut digest, examination.as_mut())?;
+        self.bytes_written
+            .fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         batch.insert(MARK.to_vec(), add_frame(MARK, &[&digest.to_bytes(), mark]));
         self.engine.apply(batch)?;
         *head = StoreHead::new(mark, digest, examination);
@@ -320,6 +358,7 @@ impl Store {
     ) -> Result<(), E> {
         let mut head = self.head();
         *head = StoreHead::default();
+        self.journal().forget();
         let mut unmarked = WriteBatch::default();
         unmarked.remove(MARK.to_vec());
         self.engine.apply(unmarked)?;
@@ -470,6 +509,7 @@ impl Store {
 impl Rows for Store {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.check_trusted()?;
+        self.rows_read.fetch_add(1, Ordering::Relaxed);
         let result = self.read_row(key);
         self.record_failure(result)
     }
@@ -477,6 +517,7 @@ impl Rows for Store {
     fn scan(&self, from: Bound<Vec<u8>>, to: Bound<Vec<u8>>) -> RowIter<'_> {
         let stored = self.engine.scan(first(from), last(to));
         Box::new(stored.map(|row| {
+            self.rows_read.fetch_add(1, Ordering::Relaxed);
             let row = row.and_then(|(stored, value)| {
                 self.check_trusted()?;
                 let key = stored[1..].to_vec();
