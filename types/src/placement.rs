@@ -119,3 +119,45 @@ impl GroupTable {
             .map(|at| &self.groups[at])
     }
 }
+
+/// What has changed in the group table since a version that the receiver has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TableUpdate {
+    /// The sender does not remember that version.
+    Whole(GroupTable),
+    Changes {
+        /// The version afterwards.
+        version: u64,
+        /// All disks, if any has changed.
+        disks: Option<Vec<Disk>>,
+        /// The groups that are new or may have changed, sorted by id.
+        groups: Vec<Group>,
+    },
+}
+
+impl TableUpdate {
+    /// The new table. `known` has the version with which the update was asked for.
+    pub fn applied_to(self, known: &GroupTable) -> GroupTable {
+        match self {
+            Self::Whole(table) => table,
+            Self::Changes {
+                version,
+                disks,
+                groups: changed,
+            } => {
+                let mut groups = known.groups.clone();
+                for group in changed {
+                    match groups.binary_search_by_key(&group.id, |known| known.id) {
+                        Ok(at) => groups[at] = group,
+                        Err(at) => groups.insert(at, group),
+                    }
+                }
+                GroupTable {
+                    version,
+                    disks: disks.unwrap_or_else(|| known.disks.clone()),
+                    groups,
+                }
+            }
+        }
+    }
+}

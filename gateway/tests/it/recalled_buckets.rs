@@ -20,7 +20,7 @@ const UPKEEP: [&str; 6] = [
     "open_session",
     "renew_session",
     "open_lease",
-    "group_table",
+    "table_update",
     "issue_blobs",
     "feature_level",
 ];

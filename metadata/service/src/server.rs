@@ -32,7 +32,6 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::id::{BucketId, NodeId, SessionId};
-use types::placement::GroupTable;
 use types::profile::Profile;
 use types::wire::metadata::{CallRepetition, MetadataError};
 use types::wire::recovery::ServerBackups;
@@ -116,8 +115,7 @@ pub struct MetadataServer {
     pub(crate) applies_fences: AtomicBool,
     /// Blob ids that are reserved and not issued yet.
     pub(crate) blob_ids: Mutex<Range<u64>>,
-    pub(crate) table: Mutex<Option<Arc<GroupTable>>>,
-    pub(crate) placement: Mutex<Option<Arc<PlacementIndex>>>,
+    pub(crate) placement: Mutex<Arc<PlacementIndex>>,
     /// Held while the placement is read again.
     pub(crate) placement_reload: tokio::sync::Mutex<()>,
     /// Held while the tally is made, so that simultaneous requests read the rows only once.
@@ -162,7 +160,6 @@ impl MetadataServer {
             disclosed_keys: Mutex::default(),
             applies_fences: AtomicBool::new(false),
             blob_ids: Mutex::new(0..0),
-            table: Mutex::default(),
             placement: Mutex::default(),
             placement_reload: tokio::sync::Mutex::default(),
             tally: Arc::default(),

@@ -8,6 +8,7 @@ mod chunk_coverage;
 mod disk_replacement;
 pub(crate) mod disk_reports;
 pub(crate) mod disks_of_servers;
+mod following;
 pub(crate) mod health;
 mod placed_reads;
 pub(crate) mod placement_index;
@@ -15,6 +16,7 @@ pub(crate) mod repair_tally;
 mod repair_tasks;
 pub(crate) mod sealed_access;
 pub(crate) mod slot_moves;
+mod table_updates;
 pub(crate) mod unreadable_objects;
 
 use crate::server::MetadataServer;

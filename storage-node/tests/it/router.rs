@@ -39,6 +39,10 @@ impl Tables {
 
 impl Transport for &'static Tables {
     fn send(&self, call: Call) -> BoxFuture<'_, Result<Vec<u8>, MetadataError>> {
+        // As an older build.
+        if call.path == "/upkeep/news" {
+            return Box::pin(async { Err(MetadataError::NoSuchCall) });
+        }
         assert_eq!(call.path, "/upkeep/table");
         self.asked.fetch_add(1, Ordering::SeqCst);
         let table: Result<_, MetadataError> = Ok(Some(self.table.lock().unwrap().clone()));

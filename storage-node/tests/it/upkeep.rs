@@ -21,6 +21,7 @@ use types::shard::{ChunkDescription, ShardDigest};
 use types::wire::metadata::{MetadataError, MetadataFuture};
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::wire::upkeep::*;
+use types::wire::upkeep_news::{SlotSizes, UpkeepNews};
 use types::wire::{ShardStore, UpkeepService};
 use types::{BlobId, ByteCount, ChunkId, DiskId, GroupId, Profile, ShardKey, block};
 
@@ -138,6 +139,15 @@ impl UpkeepService for Service {
     fn table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>> {
         let table = self.known().table();
         ready((known < table.version).then_some(table))
+    }
+
+    /// As an older build.
+    fn news(&self, _: u64) -> MetadataFuture<'_, UpkeepNews> {
+        async { Err(MetadataError::NoSuchCall) }.boxed()
+    }
+
+    fn note_slot_sizes(&self, _: Vec<SlotSizes>) -> MetadataFuture<'_, u64> {
+        async { Err(MetadataError::NoSuchCall) }.boxed()
     }
 
     fn deletes(&self, disk: DiskId, after: Option<RunSlot>) -> MetadataFuture<'_, Vec<DeleteTask>> {

@@ -27,6 +27,7 @@ pub mod shard_store;
 pub mod shares;
 pub mod trail;
 pub mod upkeep;
+pub mod upkeep_news;
 pub mod usage;
 
 pub use accounts::{AccountService, account_calls};

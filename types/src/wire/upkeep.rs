@@ -7,6 +7,7 @@
 
 use super::recovery::RecoveryStatus;
 use super::service::service;
+use super::upkeep_news::{SlotSizes, UpkeepNews};
 use crate::id::{ChunkId, DiskId, GroupId};
 use crate::placement::{Disk, Epoch, GroupTable, Slot};
 use crate::profile::Profile;
@@ -169,6 +170,15 @@ service! {
         /// The group table, unless its version is still `known`.
         #[call(ReadOnly, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
         fn table(known: u64) -> Option<GroupTable>;
+        /// The changes of the group table since version `known`, and whether tasks wait. Servers of older builds do not
+        /// know the call: use [`UpkeepNews::since`].
+        #[call(ReadOnly, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
+        fn news(known: u64) -> UpkeepNews;
+        /// Reports the sizes of slots that have changed, for at most [`MAX_TASKS`] disks. To be repeated from time to
+        /// time, also without any. When the answer changes, the leader has forgotten all earlier reports. Servers of
+        /// older builds do not know the call.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_slot_sizes(disks))]
+        fn note_slot_sizes(disks: Vec<SlotSizes>) -> u64;
         /// The delete tasks of a disk after `after`, in order. At most [`MAX_TASKS`].
         #[call(ReadOnly, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
         fn deletes(disk: DiskId, after: Option<RunSlot>) -> Vec<DeleteTask>;

@@ -26,6 +26,7 @@ use types::wire::policies::{PolicyChange, PolicyHolder};
 use types::wire::roles::{AssumedRole, NewSession, SessionOrigin};
 use types::wire::trail::RefusedRequest;
 use types::wire::upkeep::RunSlot;
+use types::wire::upkeep_news::SlotSizes;
 use types::wire::usage::{QuotaChange, QuotaCheck, QuotaHolder};
 use types::wire::*;
 use types::*;
@@ -78,6 +79,7 @@ fn metadata_calls(line: &Line) {
     send(line.close_lease(SESSION, LeaseId::new(3)));
     send(line.issue_blobs(SESSION, BUCKET, 64));
     send(line.group_table(3));
+    send(line.table_update(3));
     send(line.create_bucket(stored("create-bucket")));
     send(line.delete_bucket(stored("delete-bucket")));
     send(line.bucket(name()));
@@ -214,6 +216,11 @@ fn usage_calls(line: &Line) {
 
 fn upkeep_calls(line: &Line) {
     send(line.table(3));
+    send(line.news(3));
+    send(line.note_slot_sizes(vec![SlotSizes {
+        disk: DISK,
+        slots: vec![(GroupId::new(1), ByteCount::new(5 << 30))],
+    }]));
     send(line.deletes(DISK, Some(at())));
     send(line.deleted(DISK, vec![at()]));
     send(line.repairs(DISK, Some(at())));

@@ -25,13 +25,16 @@ use std::fmt::Debug;
 use strongroom_types as types;
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind, ContentHeaders};
 use types::manifest::{BlobLocation, ChunkRun, LocatedExtent};
-use types::placement::{Disk, Group, GroupMember, GroupState, GroupTable, Slot, SlotMove};
+use types::placement::{
+    Disk, Group, GroupMember, GroupState, GroupTable, Slot, SlotMove, TableUpdate,
+};
 use types::profile::DiskClass;
 use types::secret::DataKey;
 use types::shard::{ChunkDescription, ShardDigest};
 use types::wire::metadata::*;
 use types::wire::shard_http;
 use types::wire::shard_store::{self, DiskReport, DiskState, PutShard, ReadShard};
+use types::wire::upkeep_news::{UpkeepNews, WaitingTasks};
 use types::*;
 
 /// Checks that a value is encoded as in its golden file, and that the file is decoded as the same value.
@@ -153,7 +156,17 @@ fn the_group_table() {
     golden("group-table", &table(group(GroupState::Open, None)));
     let (slot, to) = (Slot(0), DiskId::new(9));
     let moving = group(GroupState::Closed, Some(SlotMove { slot, to }));
-    golden("group-table-moving", &table(moving));
+    golden("group-table-moving", &table(moving.clone()));
+    let changes = TableUpdate::Changes {
+        version: 4,
+        disks: None,
+        groups: vec![moving.clone()],
+    };
+    let news = [changes, TableUpdate::Whole(table(moving))].map(|update| UpkeepNews {
+        table: Some(update),
+        waiting: WaitingTasks::ANY,
+    });
+    golden("upkeep-news", &news);
 }
 
 #[test]

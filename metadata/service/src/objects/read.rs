@@ -2,14 +2,14 @@
 
 use super::fence::FenceCheck;
 use crate::keyring::BucketKey;
-use crate::server::{MetadataServer, lock, report_damaged};
+use crate::server::{MetadataServer, report_damaged};
 use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::FoundManifestRow;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use metadata_state::queries::object_lookup;
 use metadata_state::queries::object_lookup::{FoundExtent, FoundObject};
-use metadata_state::tables::{DISKS, HeadRow, TableKey};
+use metadata_state::tables::{HeadRow, TableKey};
 use seal::wrap::ReferenceContext;
 use seal::{row, wrap};
 use serde::Deserialize;
@@ -22,7 +22,6 @@ use types::cluster_settings::Setting;
 use types::id::{BucketId, VersionId};
 use types::manifest::LocatedExtent;
 use types::name::{BucketName, ObjectKey};
-use types::placement::GroupTable;
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{
     Bucket, ListEntry, ListObjects, ListPage, LocatedObject, Lookup, MAX_LOOKUPS, MetadataError,
@@ -244,37 +243,6 @@ impl MetadataServer {
             all.retain(|bucket| bucket.dataset.is_none());
             all
         })
-    }
-
-    pub(crate) async fn group_table(
-        &self,
-        known: u64,
-    ) -> Result<Option<GroupTable>, MetadataError> {
-        let held = lock(&self.table).clone();
-        let held_version = held.as_ref().map(|table| table.version);
-        let (placement, disks) = self
-            .read_with_placement(move |store, placement| {
-                if Some(placement.version) == held_version {
-                    return Ok(None);
-                }
-                let disks = DISKS.scan(store, &[]).map(|row| row.map(|(_, disk)| disk));
-                disks.collect::<Result<_, _>>().map(Some)
-            })
-            .await?;
-        let table = match (disks, held) {
-            (Some(disks), _) => {
-                let table = Arc::new(GroupTable {
-                    version: placement.version,
-                    disks,
-                    groups: placement.groups.values().cloned().collect(),
-                });
-                *lock(&self.table) = Some(table.clone());
-                table
-            }
-            (None, Some(held)) => held,
-            (None, None) => unreachable!("no table is held under any version"),
-        };
-        Ok((table.version != known).then(|| GroupTable::clone(&table)))
     }
 }
 

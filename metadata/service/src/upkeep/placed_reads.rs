@@ -3,9 +3,11 @@
 use crate::server::{MetadataServer, lock};
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::GROUP_TABLE_VERSION;
 use std::sync::Arc;
 use types::wire::metadata::MetadataError;
+
+/// How often a read waits for the index to catch up, before commands have to wait for that.
+const MAX_CATCH_UPS: usize = 3;
 
 impl MetadataServer {
     /// Reads rows and the placement of the same moment, linearizably.
@@ -21,40 +23,45 @@ impl MetadataServer {
         &self,
         read: impl FnOnce(&Store, &PlacementIndex) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<(Arc<PlacementIndex>, T), MetadataError> {
-        let held = lock(&self.placement).clone();
-        let known = self
-            .read(move |store| match held {
-                Some(held) if held.version == version(store)? => {
-                    let value = read(store, &held)?;
-                    Ok(Ok((held, value)))
+        let (mut read, mut catch_ups) = (read, 0);
+        loop {
+            let held = lock(&self.placement).clone();
+            let mut placement = Arc::clone(&held);
+            let is_last = catch_ups == MAX_CATCH_UPS;
+            let attempt = self.read(move |store| {
+                while !placement.is_current(store)? {
+                    if !is_last {
+                        return Ok(Err(read));
+                    }
+                    let changes = placement.progress.read_changes(store)?;
+                    Arc::make_mut(&mut placement).apply(changes);
                 }
-                _ => Ok(Err(read)),
-            })
-            .await?;
-        let read = match known {
-            Ok(found) => return Ok(found),
-            Err(read) => read,
-        };
-        // One request reads all groups again, and the others wait for it, because no command can be applied meanwhile.
-        let _turn = self.placement_reload.lock().await;
-        let held = lock(&self.placement).clone();
-        let (placement, value) = self
-            .read(move |store| {
-                let version = version(store)?;
-                let held = held.filter(|held| held.version == version);
-                let placement = match held {
-                    Some(held) => held,
-                    None => Arc::new(PlacementIndex::read(store, version)?),
-                };
                 let value = read(store, &placement)?;
-                Ok((placement, value))
-            })
-            .await?;
-        *lock(&self.placement) = Some(Arc::clone(&placement));
-        Ok((placement, value))
+                Ok(Ok((placement, value)))
+            });
+            read = match attempt.await? {
+                Ok(found) => return Ok(found),
+                Err(read) => read,
+            };
+            self.update_placement(&held).await?;
+            catch_ups += 1;
+        }
     }
-}
 
-fn version(store: &Store) -> Result<u64, StoreError> {
-    Ok(GROUP_TABLE_VERSION.get(store, &())?.unwrap_or(0))
+    /// Replaces an outdated index. One request does it, and the others wait.
+    async fn update_placement(&self, outdated: &Arc<PlacementIndex>) -> Result<(), MetadataError> {
+        let _turn = self.placement_reload.lock().await;
+        if !Arc::ptr_eq(outdated, &lock(&self.placement)) {
+            return Ok(());
+        }
+        let mut placement = PlacementIndex::clone(outdated);
+        loop {
+            let progress = placement.progress;
+            placement.apply(self.read(move |store| progress.read_changes(store)).await?);
+            if placement.is_complete() {
+                *lock(&self.placement) = Arc::new(placement);
+                return Ok(());
+            }
+        }
+    }
 }

@@ -22,7 +22,7 @@ mod version;
 use crate::id::{BucketId, LeaseId, NodeId, SessionId, VersionId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
-use crate::placement::GroupTable;
+use crate::placement::{GroupTable, TableUpdate};
 use crate::wire::service::service;
 use crate::wire::trail::{BucketReport, BucketReportPage};
 use futures::future::BoxFuture;
@@ -94,6 +94,10 @@ service! {
         /// The group table, unless its version is still `known`.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]
         fn group_table(known: u64) -> Option<GroupTable>;
+        /// The changes of the group table since version `known`, if there are any. Servers of older builds answer
+        /// [`MetadataError::NoSuchCall`].
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]
+        fn table_update(known: u64) -> Option<TableUpdate>;
 
         /// Creates a bucket.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
