@@ -34,9 +34,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use types::placement::GroupTable;
+use types::placement::{Disk, GroupTable, TableUpdate};
 use types::shard::ChunkDescription;
 use types::wire::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
+use types::wire::upkeep_news::UpkeepNews;
 use types::wire::{ShardStore, UpkeepService};
 use types::{ClusterId, DiskId, NodeId, ShardKey};
 
@@ -104,10 +105,17 @@ impl StorageNodes {
 
     /// Learns from a newer table where disks are.
     pub fn update_table(&self, table: &GroupTable) {
+        self.update_disks(table.version, Some(&table.disks));
+    }
+
+    /// `disks` is `None` if they are as before.
+    fn update_disks(&self, version: u64, disks: Option<&[Disk]>) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        if table.version > known.version {
-            known.version = table.version;
-            known.disks = table.disks.iter().map(|d| (d.id, d.node)).collect();
+        if version > known.version {
+            known.version = version;
+            if let Some(disks) = disks {
+                known.disks = disks.iter().map(|d| (d.id, d.node)).collect();
+            }
         }
     }
 
@@ -152,9 +160,14 @@ impl StorageNodes {
             let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
             known.version
         };
-        match timeout(TABLE_TIMEOUT, self.upkeep.table(version)).await {
-            Ok(Ok(Some(table))) => self.update_table(&table),
-            Ok(Ok(None)) => {}
+        match timeout(TABLE_TIMEOUT, UpkeepNews::since(version, &*self.upkeep)).await {
+            Ok(Ok(news)) => match news.table {
+                Some(TableUpdate::Whole(table)) => self.update_table(&table),
+                Some(TableUpdate::Changes { version, disks, .. }) => {
+                    self.update_disks(version, disks.as_deref())
+                }
+                None => {}
+            },
             Ok(Err(error)) => tracing::debug!(%error, "the group table is asked for again later"),
             Err(_) => tracing::debug!("the group table is asked for again later"),
         }

@@ -1,6 +1,6 @@
 //! The group table as this gateway knows it, and which group takes the next chunks.
 //!
-//! The table is cached. A newer one is fetched when a storage server or the metadata service says that this one is old,
+//! The table is cached. Its changes are fetched when a storage server or the metadata service says that this one is old,
 //! and from time to time.
 
 use crate::lock::lock;
@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId};
-use types::placement::{Epoch, Group, GroupState, GroupTable};
+use types::placement::{Epoch, Group, GroupState, GroupTable, TableUpdate};
 use types::profile::{MAX_SHARDS, Profile};
 use types::wire::metadata::MetadataError;
 
@@ -80,9 +80,17 @@ impl PlacementCache {
         if known.version > seen {
             return Ok(known);
         }
-        let fetch = || self.metadata.group_table(known.version);
-        if let Some(newer) = self.metadata.call(fetch).await? {
-            *lock(&self.known) = Arc::new(IndexedTable::new(newer));
+        let changes = || self.metadata.table_update(known.version);
+        let whole = || self.metadata.group_table(known.version);
+        let update = match self.metadata.call(changes).await {
+            Err(MetadataError::NoSuchCall) => {
+                self.metadata.call(whole).await?.map(TableUpdate::Whole)
+            }
+            update => update?,
+        };
+        if let Some(update) = update {
+            let newer = IndexedTable::new(update.applied_to(&known));
+            *lock(&self.known) = Arc::new(newer);
         }
         *lock(&self.fetched) = Some(Instant::now());
         Ok(self.table())
@@ -177,18 +185,23 @@ impl PlacementCache {
             true => MAX_SCANNED_GROUPS,
             false => SAMPLED_GROUPS,
         };
-        let compared: Vec<&Group> = if open.len() <= most {
-            open.iter().copied().map(group).collect()
-        } else {
-            (0..SAMPLED_GROUPS)
-                .map(|_| group(open[random_below(random(), open.len())]))
-                .collect()
+        let mut choose_among = |sampled: usize| {
+            let compared: Vec<&Group> = if open.len() <= most {
+                open.iter().copied().map(group).collect()
+            } else {
+                (0..sampled)
+                    .map(|_| group(open[random_below(random(), open.len())]))
+                    .collect()
+            };
+            let candidates: Vec<GroupCandidate> = compared
+                .iter()
+                .map(|group| self.evaluate(group, &uses, tried))
+                .collect();
+            choose_candidate(&candidates, tolerable, random(), random())
+                .map(|at| compared[at].clone())
         };
-        let candidates: Vec<GroupCandidate> = compared
-            .iter()
-            .map(|group| self.evaluate(group, &uses, tried))
-            .collect();
-        choose_candidate(&candidates, tolerable, random(), random()).map(|at| compared[at].clone())
+        // While a rack is away, few groups of a large table may take chunks.
+        choose_among(SAMPLED_GROUPS).or_else(|| (open.len() > most).then(|| choose_among(most))?)
     }
 
     fn evaluate(

@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | every second | learn the group table; delete dead shards; rebuild missing ones | `deletions`, `repair` |
 //! | every second | copy slots that move to this server's disks; clear those that have moved away | `moves`, `group_table_copy` |
-//! | when a disk begins to serve, and every hour | compare its shards with the metadata; report missing ones, delete orphans | `reconcile` |
+//! | when a disk begins to serve, and every week | compare its shards with the metadata, and every hour the new ones; report missing ones, delete orphans | `reconcile` |
 //! | over a week | read and verify every shard; report damaged ones | `scrub` |
 //!
 //! The work comes from the metadata service ([`UpkeepService`]) and is done where the disks are. It needs no keys
@@ -18,6 +18,7 @@ mod recent_rate;
 mod reconcile;
 mod repair;
 mod scrub;
+mod task_hints;
 mod verify;
 mod wall_clock;
 
@@ -34,11 +35,13 @@ use scrub::DiskScrubTasks;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
+use task_hints::TaskHints;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use types::placement::GroupTable;
 use types::shard::ChunkDescription;
 use types::wire::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
+use types::wire::upkeep_news::UpkeepNews;
 use types::wire::{ShardStore, UpkeepService};
 use types::{ByteCount, DiskId, ShardKey};
 
@@ -57,7 +60,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Intervals and limits of background work.
 #[derive(Clone, Debug)]
 pub struct UpkeepConfig {
-    /// How often each disk is compared with the metadata.
+    /// How often the new shards of each disk are compared with the metadata.
     pub reconcile_interval: Duration,
     /// Every shard is read and verified once in this time. `None`: only when an operator asks for it.
     pub scrub_period: Option<Duration>,
@@ -114,6 +117,7 @@ pub struct UpkeepWorker {
     upkeep: Arc<dyn UpkeepService>,
     rebuilder: ShardRebuilder,
     table: RwLock<Arc<GroupTable>>,
+    hints: TaskHints,
     copied_table: Mutex<Arc<GroupTable>>,
     counters: UpkeepCounters,
     config: UpkeepConfig,
@@ -196,6 +200,7 @@ impl UpkeepWorker {
             upkeep,
             rebuilder: ShardRebuilder::new(peers, config.rebuild_memory),
             table: RwLock::default(),
+            hints: TaskHints::default(),
             copied_table: Mutex::default(),
             counters: UpkeepCounters::default(),
             config,
@@ -254,8 +259,11 @@ impl UpkeepWorker {
     /// Fetches the newest group table, also for the storage server.
     async fn refresh_table(&self) -> Arc<GroupTable> {
         let known = self.table();
-        match self.upkeep.table(known.version).await {
-            Ok(Some(newer)) => {
+        let news = UpkeepNews::since(known.version, &*self.upkeep).await;
+        let news = news.inspect(|news| self.hints.note(news.waiting));
+        match news.map(|news| news.table) {
+            Ok(Some(update)) => {
+                let newer = update.applied_to(&known);
                 self.node.update_group_table(&newer);
                 let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
                 // Another task may have fetched a newer one meanwhile.
