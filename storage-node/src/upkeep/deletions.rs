@@ -11,6 +11,9 @@ impl UpkeepWorker {
     pub(super) async fn run_deletions(&self) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
+            if !self.hints.deletes.is_time_to_ask() {
+                continue;
+            }
             for disk in self.serving_disks().await {
                 self.while_serving(disk, self.run_delete_tasks(disk)).await;
             }

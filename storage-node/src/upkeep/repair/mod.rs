@@ -37,6 +37,10 @@ impl UpkeepWorker {
             tokio::time::sleep(wait).await;
             let table = self.refresh_table().await;
             self.report_suspects().await;
+            if !self.hints.repairs.is_time_to_ask() {
+                wait = POLL_INTERVAL;
+                continue;
+            }
             let repairs = self.serving_disks().await;
             let repairs = repairs
                 .into_iter()
