@@ -74,6 +74,7 @@ pub use metadata_state::command::request_digest::{self, RequestDigest};
 pub use metadata_state::command::{Command, Proposal};
 pub use metadata_state::placement::{
     disk_weights, fallback_profile, group_planner, move_planner, racks, replacement_planner,
+    shared_servers,
 };
 pub use metadata_state::queries::{
     blob_pieces, copies, copy_source, datasets, deletion_plan, expiry, listing, manifest,

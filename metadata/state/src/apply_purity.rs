@@ -21,11 +21,12 @@ const IMPURE: [&str; 14] = [
     "f32",
 ];
 /// Tables of the cluster half. They may live on other servers than a namespace one day.
-const CLUSTER_TABLES: [&str; 35] = [
+const CLUSTER_TABLES: [&str; 36] = [
     "ACCESS_KEYS",
     "APPROVALS",
     "ATTACHED_POLICIES",
     "BALANCING",
+    "BALANCING_STOPPED",
     "CERTIFICATES",
     "DESTRUCTIONS",
     "CERTIFICATE_TRUST",

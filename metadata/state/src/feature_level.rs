@@ -37,6 +37,7 @@
 //!         what a revoked operator has asked for no longer counts
 //!         two operators approve an access key also for a user who has one, unless that key asks for it
 //!         tokens of sessions are sealed under keys of their own, which outlive a destruction
+//!         the layout follows the cluster by itself, unless an operator stops that; drains have a last resort
 //!         copies are recorded; what a destruction has deleted is named only in sealed rows
 //!         certificates of auditors are registered
 //!         a commit may name the state that its bucket must have
@@ -137,6 +138,8 @@ pub const OWN_KEYS: u32 = 8;
 pub const TOKEN_KEYS: u32 = 8;
 /// A commit may name the state that its bucket must have.
 pub const BUCKET_FENCES: u32 = types::wire::metadata::BucketFence::FEATURE_LEVEL;
+/// The layout follows the cluster by itself, and drains have a last resort.
+pub const AUTOMATIC_LAYOUT: u32 = 8;
 /// Copies are recorded.
 pub const COPY_RECORDS: u32 = 8;
 /// What a destruction has deleted is named only in sealed rows.

@@ -18,7 +18,7 @@ pub(crate) struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Lay out the groups over all admitted disks, once; later disks get their share by `rebalance`
+    /// Lay out the groups over all admitted disks, once; later disks get their share by themselves
     Create {
         /// How they are coded [default: the profile of `init`, or the closest one that fits the servers]
         #[arg(long, value_name = "K+M")]

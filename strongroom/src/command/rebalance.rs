@@ -18,9 +18,9 @@ pub(crate) struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Move slots from disks that have many for their size to disks with few, until all have their share
+    /// Move slots now from disks that hold much for their size to emptier ones, until all have their share
     Start,
-    /// Stop moving; slots that are on their way stay where they were
+    /// Stop moving, also what the cluster moves by itself, until `start`; drains and healing go on
     Stop,
     /// Show the slots of each disk, how many are moving, and what the others wait for
     Status,
@@ -75,6 +75,7 @@ fn slots_text(slots: &SlotDistribution) -> String {
     }
     let aim = match slots.balancing {
         true => "; disks are being balanced",
+        false if slots.stopped => "; rebalancing is stopped until: strongroom rebalance start",
         false => "",
     };
     let moving = slots.moving;
@@ -110,6 +111,7 @@ mod tests {
                 disk: DiskId::new(2),
                 why: "27 slots wait: disk1 is almost full".to_owned(),
             }],
+            ..SlotDistribution::default()
         };
         let expected = "DISK  SERVER  SLOTS  STATE      SIZE\n\
                         1     7       100    read-only  60.0 GiB\n\

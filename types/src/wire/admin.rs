@@ -309,6 +309,15 @@ pub struct SlotDistribution {
     /// Why some slots do not move although they should.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<SlotMoveBlocker>,
+    /// Whether an operator has stopped the cluster from spreading groups and balancing disks by itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
+    /// The profiles that have groups, without fallback profiles. Empty from older builds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub profiles: Vec<Profile>,
+    /// The racks without which all data can be read and uploads go on, if all other disks serve.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dispensable_racks: Vec<String>,
 }
 
 /// Why slots do not move from a disk, or to it.

@@ -1,6 +1,6 @@
 //! Compares messages about servers and joining with their golden files.
 
-use super::{golden, key, name, types};
+use super::{golden, key, name, profile, types};
 use std::collections::BTreeMap;
 use types::label_catalogue::LabelKind;
 use types::wire::admin::{
@@ -203,7 +203,7 @@ fn messages_about_rows_stay_the_same() {
         disks: vec![of_disk],
         moving: 3,
         balancing: true,
-        waiting: Vec::new(),
+        ..SlotDistribution::default()
     };
     golden("slots", &slots);
     let object = UnreadableObject {
@@ -230,6 +230,13 @@ fn messages_about_rows_stay_the_same() {
         ..slots
     };
     golden("slots-waiting", &slots);
+    let slots = SlotDistribution {
+        stopped: true,
+        profiles: vec![profile()],
+        dispensable_racks: vec!["a".to_owned()],
+        ..slots
+    };
+    golden("slots-stopped", &slots);
     let since = WallTime(1_700_000_000_000);
     golden("held", &Some(DeletionHold { since, entry: 41 }));
 }

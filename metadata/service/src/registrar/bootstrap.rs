@@ -8,9 +8,8 @@ use metadata_state::command::{
 };
 use metadata_state::feature_level;
 use metadata_state::placement::fallback_profile;
-use metadata_state::placement::fallback_profile::FallbackLayout;
 use metadata_state::placement::group_planner;
-use metadata_state::placement::group_planner::PlanError;
+use metadata_state::placement::group_planner::{NewGroups, PlanError};
 use metadata_state::placement::racks::Racks;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
@@ -153,7 +152,7 @@ impl MetadataServer {
             let planned = group_planner::plan_groups(&disks, profile, &weights, &racks)?;
             self.lay_out(profile, planned).await?;
         }
-        self.announce_groups(profile).await?;
+        self.announce_groups().await?;
         self.create_fallback(profile).await?;
         Ok(())
     }
@@ -178,7 +177,7 @@ impl MetadataServer {
         Ok(used.or(fitting).unwrap_or(wanted))
     }
 
-    /// Creates groups of a fallback profile, if the existing groups need them and there are none.
+    /// Creates groups of a fallback profile, if the existing groups need them.
     pub(crate) async fn complete_groups(&self) -> Result<(), MetadataError> {
         match self.profile_in_use().await? {
             Some(profile) => self.create_fallback(profile).await,
@@ -193,17 +192,25 @@ impl MetadataServer {
             return Ok(());
         }
         let disks = self.usable_disks().await?;
-        let groups = self.groups_of(profile).await?;
+        let groups = self.all_groups().await?;
         let racks = self.read(Racks::read).await?;
-        let Some(FallbackLayout { profile, groups }) =
-            fallback_profile::plan_fallback(&disks, &groups, profile, &racks)
-        else {
-            return Ok(());
-        };
-        if !self.is_laid_out(profile).await? {
-            self.lay_out(profile, groups).await?;
+        match fallback_profile::plan_fallback(&disks, &groups, profile, &racks) {
+            Some(new) => self.add_groups(new).await,
+            None => Ok(()),
         }
-        self.announce_groups(profile).await
+    }
+
+    /// Adds groups while gateways are writing. Commits learn of a group before any gateway can, or they would be refused.
+    pub(crate) async fn add_groups(&self, new: NewGroups) -> Result<(), MetadataError> {
+        for part in new.groups.chunks(groups_per_command(new.profile)) {
+            let groups = self.number_groups(new.profile, part).await?;
+            self.announce(groups.iter().map(summary).collect()).await?;
+            // Earlier builds lay out a fallback profile again unless it is marked.
+            let completes = Some(new.profile);
+            self.propose_cluster_change(ClusterCommand::CreateGroups { groups, completes })
+                .await?;
+        }
+        Ok(())
     }
 
     /// Every admitted disk that is not drained, and whose server was not removed.
@@ -223,32 +230,35 @@ impl MetadataServer {
     }
 
     /// Creates the missing groups of the plan. The last command marks the plan as complete. Disks that are admitted
-    /// later do not change the layout: slots move to them instead.
+    /// later get their slots by moves, and by the groups that the leader adds.
     async fn lay_out(
         &self,
         profile: Profile,
         planned: Vec<Vec<GroupMember>>,
     ) -> Result<(), MetadataError> {
-        let existing = self.groups_of(profile).await?;
+        let mut existing = self.all_groups().await?;
+        existing.retain(|group| group.profile == profile);
         let missing = group_planner::missing_groups(planned, &existing);
         let mut parts = missing.chunks(groups_per_command(profile)).peekable();
         loop {
             let part = parts.next().unwrap_or_default();
             let last = parts.peek().is_none();
+            let groups = self.number_groups(profile, part).await?;
             let completes = last.then_some(profile);
-            self.make_groups(profile, part, completes).await?;
+            self.propose_cluster_change(ClusterCommand::CreateGroups { groups, completes })
+                .await?;
             if last {
                 return Ok(());
             }
         }
     }
 
-    async fn make_groups(
+    /// Reserves ids for planned groups.
+    async fn number_groups(
         &self,
         profile: Profile,
         planned: &[Vec<GroupMember>],
-        completes: Option<Profile>,
-    ) -> Result<(), MetadataError> {
+    ) -> Result<Vec<Group>, MetadataError> {
         let count = u32::try_from(planned.len()).expect("a command makes few groups");
         let reserve = Command::Cluster(ClusterCommand::ReserveGroupIds { count });
         let first = match self.propose(reserve).await? {
@@ -257,31 +267,26 @@ impl MetadataServer {
         };
         let groups = (first..)
             .zip(planned)
-            .map(|(id, members)| group_planner::group(GroupId::new(id), profile, members.clone()))
-            .collect();
-        let create = Command::Cluster(ClusterCommand::CreateGroups { groups, completes });
-        self.propose(create).await.map(drop)
+            .map(|(id, members)| group_planner::group(GroupId::new(id), profile, members.clone()));
+        Ok(groups.collect())
     }
 
-    /// Announces the profile's groups to the namespace.
-    async fn announce_groups(&self, profile: Profile) -> Result<(), MetadataError> {
-        let groups = self.groups_of(profile).await?;
-        let unknown = self
-            .read(move |store| {
-                let mut unknown = Vec::new();
-                for group in groups {
-                    if !GROUP_EPOCHS.contains(store, &group.id)? {
-                        unknown.push(GroupSummary {
-                            group: group.id,
-                            epoch: group.epoch,
-                            profile: group.profile,
-                        });
-                    }
+    /// Announces the groups that the namespace does not know.
+    async fn announce_groups(&self) -> Result<(), MetadataError> {
+        let unknown = self.read_placed(|store, placement| {
+            let mut unknown = Vec::new();
+            for group in placement.groups.values() {
+                if !GROUP_EPOCHS.contains(store, &group.id)? {
+                    unknown.push(summary(group));
                 }
-                Ok(unknown)
-            })
-            .await?;
-        for part in unknown.chunks(GROUPS_PER_COMMAND) {
+            }
+            Ok(unknown)
+        });
+        self.announce(unknown.await?).await
+    }
+
+    async fn announce(&self, groups: Vec<GroupSummary>) -> Result<(), MetadataError> {
+        for part in groups.chunks(GROUPS_PER_COMMAND) {
             let groups = part.to_vec();
             let learn = Command::Namespace(NamespaceCommand::LearnGroups { groups });
             self.propose(learn).await?;
@@ -289,18 +294,16 @@ impl MetadataServer {
         Ok(())
     }
 
-    async fn groups_of(&self, profile: Profile) -> Result<Vec<Group>, MetadataError> {
-        self.read(move |store| {
-            let groups = GROUPS
-                .scan(store, &[])
-                .map(|row| row.map(|(_, group)| group));
-            let groups: Result<Vec<Group>, StoreError> = groups.collect();
-            Ok(groups?
-                .into_iter()
-                .filter(|group| group.profile == profile)
-                .collect())
-        })
-        .await
+    async fn all_groups(&self) -> Result<Vec<Group>, MetadataError> {
+        Ok(self.group_table(0).await?.unwrap_or_default().groups)
+    }
+}
+
+fn summary(group: &Group) -> GroupSummary {
+    GroupSummary {
+        group: group.id,
+        epoch: group.epoch,
+        profile: group.profile,
     }
 }
 

@@ -7,7 +7,7 @@ use strongroom_metadata::tables::{BLOBS, BlobRowLocation, REPAIRS, SHARD_DELETIO
 use strongroom_metadata::{
     Command, Keyring, MetadataServer, Refusal, Reply, ServerConfig, feature_level,
 };
-use types::id::GroupId;
+use types::id::{DiskId, GroupId};
 use types::placement::{Disk, Epoch, Group, Slot};
 use types::profile::{DiskClass, Profile};
 use types::wire::MetadataService;
@@ -78,26 +78,30 @@ fn a_run_may_be_coded_otherwise_than_its_blob() {
     }
 }
 
-async fn server(servers: &[u32], raised: bool) -> std::sync::Arc<MetadataServer> {
+/// A service with so many disks on each server, and no groups.
+pub(crate) async fn server(servers: &[u32], level: u32) -> std::sync::Arc<MetadataServer> {
     let machine = Machine::new();
     // Its cluster time has moved before, so it does not get a level by itself.
     machine.tick(1000);
-    if raised {
-        let level = feature_level::KNOWN;
-        machine.apply(Command::Raise(RaiseLevel { level }));
-    }
+    machine.apply(Command::Raise(RaiseLevel { level }));
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
     let config = ServerConfig::new(profile());
     let server = MetadataServer::start(MemoryLog(machine, Outage::default()), keys, config);
     for disks in servers {
-        let node = server.admit_node().await.unwrap();
-        for _ in 0..*disks {
-            let id = server.reserve_disk_id().await.unwrap();
-            let class = DiskClass::Flash;
-            server.admit_disk(Disk { id, node, class }).await.unwrap();
-        }
+        add_server(&server, *disks).await;
     }
     server
+}
+
+pub(crate) async fn add_server(server: &MetadataServer, disks: u32) -> Vec<DiskId> {
+    let (node, class) = (server.admit_node().await.unwrap(), DiskClass::Flash);
+    let mut ids = Vec::new();
+    for _ in 0..disks {
+        let id = server.reserve_disk_id().await.unwrap();
+        server.admit_disk(Disk { id, node, class }).await.unwrap();
+        ids.push(id);
+    }
+    ids
 }
 
 async fn profiles(server: &MetadataServer) -> Vec<String> {
@@ -119,7 +123,7 @@ async fn groups_are_made_for_when_a_server_is_away() {
         (&[1, 1, 1], &["2+1", "1+1"]),
     ];
     for (servers, expected) in cases {
-        let server = server(servers, true).await;
+        let server = server(servers, feature_level::KNOWN).await;
         let chosen = server.fitting_profile().await.unwrap();
         assert_eq!(chosen.to_string(), expected[0], "{servers:?}");
         server.create_groups(chosen).await.unwrap();
@@ -131,7 +135,7 @@ async fn groups_are_made_for_when_a_server_is_away() {
         server.shutdown().await;
     }
 
-    let server = server(&[2, 2, 2], false).await;
+    let server = server(&[2, 2, 2], feature_level::FIRST).await;
     server.create_groups(profile()).await.unwrap();
     assert_eq!(profiles(&server).await, ["4+2"]);
     server.raise_level().await.unwrap();

@@ -16,6 +16,8 @@ use types::wire::{MetadataService, UpkeepService};
 use types::{ByteCount, ShardKey};
 
 const ROUND: Duration = Duration::from_millis(1100);
+/// For so long a new leader waits for the sizes of slots.
+const SIZES_WITHIN: Duration = Duration::from_secs(15);
 
 impl Gateway {
     pub(crate) async fn add_disk(&self) -> DiskId {
@@ -222,6 +224,7 @@ async fn disks_are_lost_while_slots_move() {
 async fn disks_are_balanced() {
     let gateway = gateway().await;
     tokio::time::sleep(ROUND).await;
+    tokio::time::sleep(SIZES_WITHIN).await;
     gateway.add_disk().await;
     gateway.add_disk().await;
     gateway.server.balance(true).await.unwrap();
@@ -299,6 +302,7 @@ async fn a_move_compares() {
 async fn disks_are_balanced_by_size() {
     let gateway = gateway().await;
     tokio::time::sleep(ROUND).await;
+    tokio::time::sleep(SIZES_WITHIN).await;
     for _ in 0..3 {
         gateway.add_disk().await;
     }

@@ -117,6 +117,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         ClusterCommand::DrainDisk { disk, drain } => slot_moves::drain(txn, *disk, *drain),
         ClusterCommand::RemoveDisk { disk } => slot_moves::remove(txn, *disk),
         ClusterCommand::Balance { on } => slot_moves::balance(txn, *on),
+        ClusterCommand::StopBalancing => slot_moves::stop_balancing(txn),
         ClusterCommand::BeginMoves { moves } => {
             slot_moves::apply_moves(txn, moves, slot_moves::begin)
         }

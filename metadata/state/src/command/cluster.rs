@@ -137,6 +137,8 @@ pub enum ClusterCommand {
         /// Whether slots should move.
         on: bool,
     },
+    /// Stops that, and also what the cluster would spread and balance by itself, until the next start. Needs level 8.
+    StopBalancing,
     /// Closes groups in which a slot is about to move to another disk.
     BeginMoves {
         /// The moves, at most [`crate::apply::MAX_MOVES`]. Those whose group has changed are skipped.

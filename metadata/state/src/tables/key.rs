@@ -225,6 +225,14 @@ impl TableKey for Profile {
     }
 }
 
+impl ReadKey for Profile {
+    fn read(bytes: &mut &[u8]) -> Option<Self> {
+        let [code, data, parity, high, low, class] = bytes.split_off(..6)?.try_into().ok()?;
+        let (code, class) = (code.try_into().ok()?, class.try_into().ok()?);
+        Self::from_parts(code, data, parity, u16::from_be_bytes([high, low]), class).ok()
+    }
+}
+
 /// A bucket's name contains no zero byte. Here a zero byte ends it.
 impl TableKey for BucketName {
     fn write(&self, out: &mut Vec<u8>) {

@@ -144,6 +144,8 @@ pub const INCARNATION: Table<(), u8> = Table::new(0x0e, "incarnation");
 pub const DRAINS: Table<DiskId, DrainRow> = Table::new(0x0f, "drains");
 /// Present if slots move from disks with many to disks with few.
 pub const BALANCING: Table<(), ()> = Table::new(0x10, "balance");
+/// Present if an operator has stopped the cluster from spreading groups and balancing disks by itself.
+pub const BALANCING_STOPPED: Table<(), ()> = Table::new(0x3b, "balancing stopped");
 
 /// Present since a restore. Of the servers with an id below this, only those with a row in [`NODES`] are admitted. A
 /// server that joined after the backup was made has none.

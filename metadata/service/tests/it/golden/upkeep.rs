@@ -73,6 +73,10 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
             Command::Cluster(ClusterCommand::Balance { on: true }),
         ),
         (
+            "stop balancing",
+            Command::Cluster(ClusterCommand::StopBalancing),
+        ),
+        (
             "begin moves",
             Command::Cluster(ClusterCommand::BeginMoves {
                 moves: vec![begin_move],
@@ -147,6 +151,7 @@ pub(super) fn rows(golden: &mut Samples) {
         golden.check_row(name, &DRAINS, &DiskId::new(3), &DrainRow { removed });
     }
     golden.check_row("balance", &BALANCING, &(), &());
+    golden.check_row("balancing stopped", &BALANCING_STOPPED, &(), &());
     let moving = Group {
         admission: GroupState::Closed,
         moving: Some(SlotMove {

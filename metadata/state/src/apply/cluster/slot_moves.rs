@@ -6,13 +6,14 @@
 //!
 //! The namespace half and the target disk make the move safe in between (`docs/design/placement.md`, "Moving a slot").
 
-use crate::apply::ApplyResult;
 use crate::apply::cluster::{may_hold_slots, raise_table_version};
+use crate::apply::{ApplyResult, level_checks};
 use crate::command::{BeginMove, EndMove};
+use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use crate::tables::{BALANCING, DISKS, DRAINS, DrainRow, GROUPS, REPLACEMENTS};
+use crate::tables::{BALANCING, BALANCING_STOPPED, DISKS, DRAINS, DrainRow, GROUPS, REPLACEMENTS};
 use types::id::DiskId;
 use types::placement::{Epoch, Group, GroupMember, GroupState, SlotMove};
 
@@ -61,10 +62,19 @@ pub(crate) fn any_group(txn: &Txn<'_>, is: impl Fn(&Group) -> bool) -> Result<bo
 
 pub(in crate::apply) fn balance(txn: &mut Txn<'_>, on: bool) -> ApplyResult {
     match on {
-        true => BALANCING.put(txn, &(), &()),
+        true => {
+            BALANCING.put(txn, &(), &());
+            BALANCING_STOPPED.delete(txn, &());
+        }
         false => BALANCING.delete(txn, &()),
     }
     Ok(Reply::Done)
+}
+
+pub(in crate::apply) fn stop_balancing(txn: &mut Txn<'_>) -> ApplyResult {
+    level_checks::require_cluster_level(txn, feature_level::AUTOMATIC_LAYOUT)?;
+    BALANCING_STOPPED.put(txn, &(), &());
+    balance(txn, false)
 }
 
 /// Carries out those changes that are still possible, under one new version of the group table.
