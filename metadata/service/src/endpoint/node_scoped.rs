@@ -9,6 +9,7 @@ use std::sync::Arc;
 use types::placement::Disk;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::DiskCapacityReport;
+use types::wire::upkeep_news::SlotSizes;
 use types::{DiskId, NodeId};
 
 /// The upkeep service for one server's disks.
@@ -35,6 +36,16 @@ impl NodeScoped {
         let disks = notes.iter().map(|note| note.disk).collect();
         let mut nodes = self.server.nodes_of(disks).await?.into_iter();
         notes.retain(|_| nodes.next() == Some(Some(self.node)));
+        Ok(())
+    }
+
+    /// Drops reports on other disks, as `own_reports` does.
+    async fn own_slot_sizes(&self, sizes: &mut Vec<SlotSizes>) -> Result<(), MetadataError> {
+        if !sizes.is_empty() {
+            let disks = sizes.iter().map(|sizes| sizes.disk).collect();
+            let mut nodes = self.server.nodes_of(disks).await?.into_iter();
+            sizes.retain(|_| nodes.next() == Some(Some(self.node)));
+        }
         Ok(())
     }
 

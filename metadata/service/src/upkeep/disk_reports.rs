@@ -1,6 +1,7 @@
 //! What the leader has heard from disks, and which of them may therefore take slots.
 
 use crate::upkeep::disks_of_servers::disks_of_removed_servers;
+use crate::upkeep::following::{LayoutMemory, LayoutRules};
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::placement::disk_weights::DiskWeights;
 use metadata_state::placement::move_planner;
@@ -34,6 +35,7 @@ const DYING_AFTER: Duration = Duration::from_secs(600);
 pub(crate) struct DiskReports {
     /// When each disk last asked for slots, and how many it had room for.
     pub(super) heard: HashMap<DiskId, (Instant, u32)>,
+    pub(super) layout: LayoutMemory,
     pub(super) capacities: HashMap<DiskId, ByteCount>,
     /// Disks that refuse writes: when that was last reported, and for how long it had lasted then.
     pub(super) failing: HashMap<DiskId, (Instant, Duration)>,
@@ -52,6 +54,9 @@ pub(super) struct MoveGoals {
     /// Disks that operators drain, or that are dying.
     pub(super) drained: BTreeSet<DiskId>,
     pub(super) balance: bool,
+    pub(super) rules: LayoutRules,
+    /// Groups with a move that the cluster has begun by itself, to spread them or to balance disks.
+    pub(super) automatic: BTreeSet<GroupId>,
 }
 
 impl MoveGoals {
@@ -62,6 +67,7 @@ impl MoveGoals {
             disks: disks.collect::<Result<_, _>>()?,
             racks: Racks::read(store)?,
             balance: BALANCING.contains(store, &())?,
+            rules: LayoutRules::read(store)?,
             ..Self::default()
         };
         for disk in &wanted.disks {
@@ -81,7 +87,26 @@ impl MoveGoals {
     /// Whether a moving slot should still go to its target.
     pub(super) fn has(&self, group: &Group, moving: SlotMove) -> bool {
         let from = group.members[usize::from(moving.slot.0)].disk;
-        self.takers.contains(&moving.to) && (self.balance || self.drained.contains(&from))
+        let is_asked_for = self.balance || self.drained.contains(&from);
+        self.takers.contains(&moving.to) && (is_asked_for || self.automatic.contains(&group.id))
+    }
+
+    pub(super) fn layout<'a>(
+        &'a self,
+        placement: &'a PlacementIndex,
+        takers: &'a BTreeSet<DiskId>,
+        balanced: &'a BTreeSet<DiskId>,
+        weights: &'a DiskWeights,
+    ) -> SlotLayout<'a> {
+        SlotLayout {
+            disks: &self.disks,
+            takers,
+            drained: &self.drained,
+            balanced,
+            weights,
+            racks: &self.racks,
+            groups: &placement.groups,
+        }
     }
 }
 
@@ -135,16 +160,10 @@ impl DiskReports {
             full,
             silent,
         } = self.takers(&wanted.takers);
-        let layout = SlotLayout {
-            disks: &wanted.disks,
-            takers: &ready,
-            drained: &wanted.drained,
-            balanced: &BTreeSet::new(),
-            weights: &DiskWeights::default(),
-            racks: &wanted.racks,
-            groups: &placement.groups,
-        };
-        let drains = move_planner::count_blocked_slots(&layout, &full, &silent).into_iter();
+        let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
+        let layout = wanted.layout(placement, &ready, &nobody, &weights);
+        let rules = wanted.rules.for_operators();
+        let drains = move_planner::count_blocked_slots(&layout, rules, &full, &silent).into_iter();
         let drains = drains.map(|((disk, wait), slots)| {
             let why = match wait {
                 BlockReason::Full => format!(

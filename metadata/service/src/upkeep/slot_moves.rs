@@ -24,7 +24,8 @@ use metadata_state::command::{
 use metadata_state::feature_level;
 use metadata_state::placement::disk_weights::DiskWeights;
 use metadata_state::placement::move_planner;
-use metadata_state::placement::move_planner::{PlannedMove, SlotLayout};
+use metadata_state::placement::move_planner::{MoveRules, PlannedMove};
+use metadata_state::placement::rack_outage::dispensable_racks;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BALANCING, DRAINS, GROUP_EPOCHS, GroupEpochRow};
@@ -74,11 +75,13 @@ fn read_wanted(
     store: &Store,
     placement: &PlacementIndex,
     dying: &BTreeSet<DiskId>,
+    looks: bool,
 ) -> Result<Option<(MoveGoals, Vec<MovingGroup>)>, StoreError> {
     let mut drains = DRAINS.scan(store, &[]);
     let idle = drains.all(|row| row.is_ok_and(|(_, drain)| drain.removed))
         && !BALANCING.contains(store, &())?
         && placement.moving.is_empty()
+        && (!looks || feature_level::of_cluster(store)? < feature_level::AUTOMATIC_LAYOUT)
         && (dying.is_empty() || feature_level::of_cluster(store)? < feature_level::SLOT_MOVES);
     if idle {
         return Ok(None);
@@ -93,12 +96,15 @@ impl MetadataServer {
     /// Continues the moves under way, ends those that are complete or no longer wanted, and begins new ones.
     async fn move_round(&self, leads_since: Instant) -> Result<(), MetadataError> {
         let dying = lock(&self.disk_reports).dying();
-        let read =
-            move |store: &Store, placement: &PlacementIndex| read_wanted(store, placement, &dying);
+        let looks = lock(&self.disk_reports).layout.takes_a_look();
+        let read = move |store: &Store, placement: &PlacementIndex| {
+            read_wanted(store, placement, &dying, looks)
+        };
         let (placement, wanted) = self.read_with_placement(read).await?;
-        let Some((wanted, moving)) = wanted else {
+        let Some((mut wanted, moving)) = wanted else {
             return Ok(());
         };
+        self.follow_cluster(&placement, &mut wanted).await;
         let (mut open, mut ends) = (Vec::new(), Vec::new());
         {
             let mut movers = lock(&self.disk_reports);
@@ -148,19 +154,9 @@ impl MetadataServer {
             full,
             silent,
         } = lock(&self.disk_reports).takers(&wanted.takers);
-        let balanced = match wanted.balance {
-            true => &ready | &full,
-            false => BTreeSet::new(),
+        let Some(planned) = self.plan_moves(placement, wanted, &ready, &full) else {
+            return Ok(());
         };
-        let planned = move_planner::plan_moves(&SlotLayout {
-            disks: &wanted.disks,
-            takers: &ready,
-            drained: &wanted.drained,
-            balanced: &balanced,
-            weights: &self.weights(&wanted.disks),
-            racks: &wanted.racks,
-            groups: &placement.groups,
-        });
         let begin = |planned: &PlannedMove| BeginMove {
             group: planned.group,
             slot: planned.slot,
@@ -316,19 +312,17 @@ impl MetadataServer {
             wanted.takers = &wanted.takers - &lock(&self.disk_reports).dying();
             wanted.drained.insert(disk);
             wanted.takers.remove(&disk);
-            let stuck = move_planner::find_stuck_group(&SlotLayout {
-                disks: &wanted.disks,
-                takers: &wanted.takers,
-                drained: &wanted.drained,
-                balanced: &BTreeSet::new(),
-                weights: &DiskWeights::default(),
-                racks: &wanted.racks,
-                groups: &placement.groups,
-            });
-            if stuck.is_some() {
-                let text = format!(
-                    "the other disks cannot take all slots of {disk}: add a disk, on a server that its groups do not use"
-                );
+            let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
+            let layout = wanted.layout(&placement, &wanted.takers, &nobody, &weights);
+            let stuck = |rules| move_planner::find_stuck_group(&layout, rules);
+            if stuck(wanted.rules.for_operators()).is_some() {
+                let remedy = match stuck(MoveRules::EXACT) {
+                    Some(_) => "add a disk, on a server and in a rack that its groups do not use",
+                    None => {
+                        "add a disk, or let servers take several shards of a chunk with: strongroom metadata raise"
+                    }
+                };
+                let text = format!("the other disks cannot take all slots of {disk}: {remedy}");
                 return Err(MetadataError::DisksUnchanged(text));
             }
         }
@@ -359,14 +353,18 @@ impl MetadataServer {
     }
 
     /// Begins to move slots from disks with many for their size to disks with few, until all are equally loaded. Or
-    /// stops it.
+    /// stops it, and what the cluster would do by itself, until it is begun again.
     ///
     /// # Errors
     /// When the feature level is too low, or the service does not answer.
     pub async fn balance(&self, on: bool) -> Result<(), MetadataError> {
         self.require_slot_moves().await?;
-        self.propose_cluster_change(ClusterCommand::Balance { on })
-            .await
+        let level = self.read(feature_level::of_cluster).await?;
+        let command = match !on && level >= feature_level::AUTOMATIC_LAYOUT {
+            true => ClusterCommand::StopBalancing,
+            false => ClusterCommand::Balance { on },
+        };
+        self.propose_cluster_change(command).await
     }
 
     /// How many slots each disk has.
@@ -381,6 +379,9 @@ impl MetadataServer {
             Ok((MoveGoals::read(store, &dying)?, drains))
         };
         let (placement, (wanted, drains)) = self.read_with_placement(read).await?;
+        let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
+        let dispensable_racks =
+            dispensable_racks(&wanted.layout(&placement, &nobody, &nobody, &weights));
         let movers = lock(&self.disk_reports);
         let of_disk = |disk: &Disk| DiskSlots {
             disk: disk.id,
@@ -395,6 +396,9 @@ impl MetadataServer {
             moving: placement.moving.len() as u64,
             balancing: wanted.balance,
             waiting: movers.waiting(&wanted, &placement),
+            stopped: wanted.rules.stopped,
+            profiles: wanted.rules.profiles,
+            dispensable_racks,
         })
     }
 
