@@ -9,7 +9,8 @@ use crate::checksum::{CHECKSUM, checksum};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    DISKS, DRAINS, DrainRow, GROUP_TABLE_VERSION, GROUPS, NODES, NodeRow, REPLACEMENTS,
+    DISKS, DRAINS, DrainRow, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS, GroupEpochRow, NODES,
+    NodeRow, REPLACEMENTS,
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -130,9 +131,17 @@ fn admit(txn: &mut Txn<'_>, wall: WallTime, noted: &ArchivedGroupTable) -> Resul
     Ok(())
 }
 
-/// Applies a later group. A group that is missing in the backup holds no data that the backup knows.
+/// Applies a later group. One that the backup lacks holds no data that the backup knows. It is added all the same, since
+/// disks look for orphans only in the groups of the table.
 fn apply_later_group(txn: &mut Txn<'_>, later: &Group) -> Result<(), StoreError> {
     let Some(mut group) = GROUPS.get(txn, &later.id)? else {
+        let seen = GroupEpochRow {
+            epoch: later.epoch,
+            profile: later.profile,
+            changed: later.members.iter().map(|member| member.joined).collect(),
+        };
+        GROUP_EPOCHS.put(txn, &later.id, &seen);
+        GROUPS.put(txn, &later.id, later);
         return Ok(());
     };
     for (member, later) in group.members.iter_mut().zip(&later.members) {
@@ -153,9 +162,28 @@ fn apply_later_group(txn: &mut Txn<'_>, later: &Group) -> Result<(), StoreError>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::{InMemory, Store};
     use types::id::GroupId;
     use types::placement::{Disk, Epoch, GroupMember};
     use types::profile::DiskClass;
+
+    /// A group that was added after the backup is there after a restore, and commits know it.
+    #[test]
+    fn a_later_group_is_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open_with(&InMemory, folder.path()).unwrap();
+        let member = |disk| GroupMember {
+            disk: DiskId::new(disk),
+            joined: Epoch(1),
+        };
+        let (id, profile) = (GroupId::new(2), "1+1".parse().unwrap());
+        let group = crate::placement::group_planner::group(id, profile, vec![member(7), member(8)]);
+        let mut txn = store.begin();
+        apply_later_group(&mut txn, &group).unwrap();
+        assert_eq!(GROUPS.get(&txn, &id).unwrap(), Some(group));
+        let seen = GROUP_EPOCHS.get(&txn, &id).unwrap().unwrap();
+        assert_eq!((seen.profile, seen.changed), (profile, vec![Epoch(1); 2]));
+    }
 
     /// The encoding stays the same, and decodes again. A changed byte is noticed.
     #[test]
