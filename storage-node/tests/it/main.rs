@@ -22,6 +22,7 @@ mod power_delete;
 mod read_batches;
 mod read_only;
 mod reclaim;
+mod reconcile;
 mod router;
 mod scrub;
 mod scrubs;

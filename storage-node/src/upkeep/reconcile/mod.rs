@@ -1,20 +1,38 @@
 //! Compares each slot of a disk with the metadata.
 //!
-//! This happens when a disk begins to serve, because it may have missed writes and deletes; every hour; and
-//! when an operator runs `strongroom check`, which may only ask for a report.
+//! | when | which shards |
+//! | --- | --- |
+//! | a disk begins to serve, because it may have missed writes and deletes | all |
+//! | once in each period of the scrub | all |
+//! | an operator runs `strongroom check`, which may only ask for a report | all |
+//! | every hour | those that may have been written since the last comparison (`progress`) |
+//!
+//! The comparison also counts the bytes in each slot. The metadata leader balances the disks by them.
 
 pub(crate) mod compare;
 pub(crate) mod orphans;
+mod progress;
+mod slot_sizes;
 
 use super::{RETRY_INTERVAL, UpkeepWorker};
+use crate::lock;
 use crate::node::Node;
 use crate::upkeep::reconcile::compare::{InventoryDifference, compare_inventory};
+use progress::{DiskProgress, first_unsettled};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::Instant;
 use types::placement::{Group, Slot};
 use types::wire::metadata::MetadataError;
 use types::wire::shard_store::{DiskReport, ReadError};
 use types::{ChunkId, DiskId, Epoch, ShardKey};
+
+/// How often all shards are compared if the scrub has no period.
+const WHOLE_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// The disks that were compared: how far, and when all their shards last were.
+type ComparedDisks = Mutex<BTreeMap<DiskId, (Arc<DiskProgress>, Instant)>>;
 
 /// What happens to orphans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +60,12 @@ pub struct ReconcileReport {
     pub removed: u64,
 }
 
+impl ReconcileReport {
+    fn differences(&self) -> usize {
+        self.missing.len() + self.orphans.len() + self.never_issued.len()
+    }
+}
+
 /// Why a disk was not compared.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileError {
@@ -56,11 +80,20 @@ pub enum ReconcileError {
 impl UpkeepWorker {
     /// Compares each disk when it begins to serve, and regularly. This includes read-only disks.
     pub(super) async fn run_reconciliation(&self) {
+        let compared = ComparedDisks::default();
+        tokio::select! {
+            biased;
+            () = self.compare_disks(&compared) => {}
+            () = self.report_slot_sizes(&compared) => {}
+        }
+    }
+
+    async fn compare_disks(&self, compared: &ComparedDisks) {
         let mut changes = self.node.changes();
         loop {
             changes.borrow_and_update();
             for disk in self.disks_where(DiskReport::is_readable).await {
-                let work = self.reconcile_if_due(disk);
+                let work = self.reconcile_if_due(disk, compared);
                 let looked = self.while_disk(DiskReport::is_readable, disk, work);
                 if let Some(Err(error)) = looked.await {
                     tracing::debug!(%disk, %error, "the disk is compared with the metadata again later");
@@ -77,12 +110,18 @@ impl UpkeepWorker {
     }
 
     /// Compares a disk with the metadata, if that is due.
-    async fn reconcile_if_due(&self, disk: DiskId) -> Result<(), ReconcileError> {
+    async fn reconcile_if_due(
+        &self,
+        disk: DiskId,
+        compared: &ComparedDisks,
+    ) -> Result<(), ReconcileError> {
         let serving = self.node.readable_disk(disk)?;
         let due = serving
             .shared()
             .reconciliation
             .is_due(self.config.reconcile_interval);
+        // The disk has begun to serve, or an operator has asked.
+        let is_requested = serving.shared().reconciliation.is_due(Duration::MAX);
         let handling = match serving.shared().check_writable() {
             Ok(()) => OrphanHandling::Remove,
             // A read-only disk accepts no deletes.
@@ -94,7 +133,12 @@ impl UpkeepWorker {
         let mut all_noted = false;
         // Without room for more suspects, the findings would be lost.
         if due && !self.node.suspects().is_full() {
-            let findings = self.find_differences(disk, handling).await?;
+            let period = self.config.scrub_period.unwrap_or(WHOLE_INTERVAL);
+            let known = lock(compared).get(&disk).cloned();
+            let known = known.filter(|(_, whole_at)| !is_requested && whole_at.elapsed() < period);
+            let (known, whole_at) = known.unwrap_or_else(|| (Arc::default(), Instant::now()));
+            let (findings, progress) = self.find_differences(disk, handling, &known).await?;
+            lock(compared).insert(disk, (Arc::new(progress), whole_at));
             all_noted = self.queue_repairs(disk, &findings.missing);
         }
         let Some(open_disk) = opened.upgrade() else {
@@ -119,19 +163,22 @@ impl UpkeepWorker {
         disk: DiskId,
         handling: OrphanHandling,
     ) -> Result<ReconcileReport, ReconcileError> {
-        let findings = self.find_differences(disk, handling).await?;
+        let (findings, _) = self
+            .find_differences(disk, handling, &DiskProgress::default())
+            .await?;
         if handling == OrphanHandling::Remove {
             self.queue_repairs(disk, &findings.missing);
         }
         Ok(findings)
     }
 
-    /// Like `reconcile`, but does not queue the missing shards for repair.
+    /// Like `reconcile`, but begins where `known` says, and does not queue the missing shards for repair.
     async fn find_differences(
         &self,
         disk: DiskId,
         handling: OrphanHandling,
-    ) -> Result<ReconcileReport, ReconcileError> {
+        known: &DiskProgress,
+    ) -> Result<(ReconcileReport, DiskProgress), ReconcileError> {
         let collector = self.collectors.of(disk);
         let turn = match handling {
             OrphanHandling::Remove => Some(collector.turn.lock().await),
@@ -142,11 +189,17 @@ impl UpkeepWorker {
         }
         let table = self.refresh_table().await;
         let mut findings = ReconcileReport::default();
-        let mut epochs = BTreeMap::new();
+        let (mut epochs, mut progress) = (BTreeMap::new(), DiskProgress::default());
         for group in &table.groups {
             for (slot, member) in (0..).map(Slot).zip(&group.members) {
                 if member.disk == disk {
-                    let epoch = self.reconcile_slot(disk, group, slot, &mut findings);
+                    let epoch = self.reconcile_slot(
+                        disk,
+                        (group, slot),
+                        known,
+                        &mut progress,
+                        &mut findings,
+                    );
                     epochs.entry(group.id).or_insert(epoch.await?);
                 }
             }
@@ -163,13 +216,13 @@ impl UpkeepWorker {
             removed,
             ..
         } = &findings;
-        if missing.len() + orphans.len() + strays.len() > 0 {
+        if findings.differences() > 0 {
             tracing::warn!(
                 %disk, held, missing = missing.len(), orphans = orphans.len(), removed,
                 strays = strays.len(), "the disk was compared with the metadata"
             );
         }
-        Ok(findings)
+        Ok((findings, progress))
     }
 
     /// Compares one slot. Returns the epoch of the first answer. Deletes of orphans name it, so they are
@@ -177,30 +230,31 @@ impl UpkeepWorker {
     async fn reconcile_slot(
         &self,
         disk: DiskId,
-        group: &Group,
-        slot: Slot,
+        (group, slot): (&Group, Slot),
+        known: &DiskProgress,
+        progress: &mut DiskProgress,
         findings: &mut ReconcileReport,
     ) -> Result<Epoch, ReconcileError> {
         let node: &Node = &self.node;
         let unavailable = || ReadError::DiskUnavailable { disk };
-        let held = node.inventory(disk, group.id, slot);
-        let held: Vec<ChunkId> = held
-            .map_err(|_| unavailable())?
-            .into_iter()
-            .map(|shard| shard.chunk)
-            .collect();
-        findings.held += held.len() as u64;
+        let inventory = node.inventory(disk, group.id, slot);
+        let inventory = inventory.map_err(|_| unavailable())?;
+        findings.held += inventory.len() as u64;
+        let begin = known.start(group, slot, &inventory);
+        let held = inventory.iter().map(|shard| shard.chunk);
+        let held: Vec<ChunkId> = held.filter(|chunk| *chunk >= begin).collect();
+        let differences_before = findings.differences();
         let key = |chunk| ShardKey {
             group: group.id,
             chunk,
             index: slot.0,
         };
-        let mut from = Some(ChunkId::new(0));
-        let mut epoch = None;
+        let mut from = Some(begin);
+        let mut first_answer = None;
         while let Some(start) = from {
             let covered = self.upkeep.covered(group.id, start).await?;
             from = covered.up_to.map(|upper| upper.plus(1));
-            epoch.get_or_insert(covered.epoch);
+            first_answer.get_or_insert((covered.epoch, first_unsettled(&covered, begin)));
             let compared = async { compare_inventory(&held, start, &covered, slot, group.profile) };
             let difference = node.throttle().run_piece(compared).await;
             let InventoryDifference {
@@ -221,6 +275,15 @@ impl UpkeepWorker {
             findings.never_issued.extend(strays.into_iter().map(key));
             findings.orphans.extend(orphans.into_iter().map(key));
         }
-        Ok(epoch.unwrap_or_default())
+        let (epoch, unsettled) = first_answer.expect("the loop has asked once");
+        // What was found is looked at again, until it is mended.
+        let agrees = findings.differences() == differences_before;
+        progress.note(
+            group,
+            slot,
+            &inventory,
+            if agrees { unsettled } else { begin },
+        );
+        Ok(epoch)
     }
 }
