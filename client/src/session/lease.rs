@@ -94,6 +94,16 @@ impl Lease {
 }
 
 impl LeaseStates {
+    /// Retires leases whose time is over. Otherwise an idle gateway would keep them for good, and disks would compare
+    /// all later chunks with the metadata every hour.
+    pub(super) fn retire_expired(&mut self) {
+        let is_over = |lease: &mut Arc<Lease>| Instant::now() >= lease.takes_until;
+        while let Some(lease) = self.open.take_if(is_over) {
+            self.retired.push(lease);
+            self.open = self.next.take();
+        }
+    }
+
     pub(super) fn take(&mut self, most: u32) -> Option<ChunkIds> {
         loop {
             let open = self.open.as_ref()?;

@@ -62,7 +62,8 @@ impl LeasePool {
         session: &Session,
     ) -> Result<(), MetadataError> {
         let wanted = {
-            let all = lock(&self.all);
+            let mut all = lock(&self.all);
+            all.retire_expired();
             all.next.is_none() && all.open.as_ref().is_some_and(|lease| lease.is_low())
         };
         if wanted {
