@@ -23,7 +23,7 @@ use futures::future::join_all;
 use metadata_state::command::{Command, Proposal};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
-use metadata_state::store::{StoreError, VerificationStep};
+use metadata_state::store::{SLICE_BYTES, StoreError, VerificationStep};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -32,6 +32,29 @@ use tokio::time::Instant;
 use types::NodeId;
 use types::wire::admin::{AuditFinding, AuditReport, ServerAudit};
 use types::wire::metadata::WallTime;
+
+/// Rows of up to so many slices, 1 MiB, are verified before every audit.
+const FEW_SLICES: u64 = 16;
+/// All rows are verified at least once in so many audits: a week.
+const MAX_AUDITS_UNVERIFIED: u32 = 7 * 24;
+
+/// When a server last verified its stored rows.
+#[derive(Default)]
+struct LastExamination {
+    slices: u64,
+    /// The bytes that the store had written then.
+    written: u64,
+    audits_since: u32,
+}
+
+impl LastExamination {
+    /// Rows are verified again once as many bytes were written as they have. So the cost follows the changes.
+    fn is_outdated(&self, written: u64) -> bool {
+        self.slices <= FEW_SLICES
+            || written - self.written >= self.slices * SLICE_BYTES as u64
+            || self.audits_since >= MAX_AUDITS_UNVERIFIED
+    }
+}
 
 /// Runs audits while a server runs.
 pub(crate) struct Auditor {
@@ -46,9 +69,18 @@ pub(crate) struct Auditor {
 impl Auditor {
     /// Repeats audits: of its own stored rows, and of all servers while it leads.
     pub(crate) async fn run(self: Arc<Self>, every: Duration) {
+        let mut last = LastExamination::default();
         loop {
             tokio::time::sleep(every).await;
-            self.examine().await;
+            let written = self.audits.store.bytes_written();
+            last.audits_since += 1;
+            if last.is_outdated(written) {
+                last = LastExamination {
+                    slices: self.examine().await,
+                    written,
+                    audits_since: 0,
+                };
+            }
             if self.raft.is_leader() {
                 match self.audit().await {
                     Ok(report) => tracing::debug!(?report, "the rows were audited"),
@@ -58,8 +90,10 @@ impl Auditor {
         }
     }
 
-    /// Verifies all stored rows while entries are applied, and condemns them if they are wrong.
-    pub(crate) async fn examine(&self) {
+    /// Verifies all stored rows while entries are applied, and condemns them if they are wrong. Returns how many slices
+    /// the rows have, or 0 if they were not found right.
+    pub(crate) async fn examine(&self) -> u64 {
+        let mut slices = 0;
         let store = &self.audits.store;
         let mut rests = Throttle::new(&self.gate.served);
         {
@@ -73,24 +107,26 @@ impl Auditor {
                 store.verify_next_slice()
             };
             match examined {
-                Ok(VerificationStep::Slice) => {}
+                Ok(VerificationStep::Slice) => slices += 1,
                 Ok(VerificationStep::Equal) => {
                     *self.audits.examined_at() = Some(Instant::now());
-                    return;
+                    return slices;
                 }
                 // The rows were loaded from a snapshot meanwhile, which was verified.
-                Ok(VerificationStep::Replaced) | Err(StoreError::Closed) => return,
+                Ok(VerificationStep::Replaced) | Err(StoreError::Closed) => break,
                 Ok(VerificationStep::Differs) => {
-                    return self.audits.condemn("its stored rows are not what it wrote");
+                    self.audits.condemn("its stored rows are not what it wrote");
+                    break;
                 }
                 Err(error) => {
-                    return self
-                        .audits
+                    self.audits
                         .condemn(&format!("its stored rows cannot be read: {error}"));
+                    break;
                 }
             }
             rests.pause().await;
         }
+        0
     }
 
     /// Has the engine load the rows that are verified next, while nothing waits for it.
@@ -250,5 +286,29 @@ mod tests {
             majority_digest(&digests(&[(1, 7)]), &BTreeSet::from([1])),
             Some([7; 32])
         );
+    }
+
+    /// Many rows are verified again after a week, or after they may all have been rewritten. A few are verified always.
+    #[test]
+    fn an_idle_server_verifies_its_rows_once_a_week() {
+        let gibibyte = (1 << 30) / SLICE_BYTES as u64;
+        for (slices, written, audits_since, expected) in [
+            (0, 0, 1, true),
+            (FEW_SLICES, 0, 1, true),
+            (gibibyte, 100 << 20, 167, false),
+            (gibibyte, 100 << 20, 168, true),
+            (gibibyte, 1 << 30, 1, true),
+        ] {
+            let last = LastExamination {
+                slices,
+                written: 7,
+                audits_since,
+            };
+            assert_eq!(
+                last.is_outdated(7 + written),
+                expected,
+                "{slices} {written}"
+            );
+        }
     }
 }
