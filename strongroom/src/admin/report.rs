@@ -13,6 +13,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join, join4};
 use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusReporter};
 use metadata::raft::RaftNode;
+use metadata::shared_servers::SharedServers;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use storage_node::upkeep::UpkeepWorker;
@@ -20,6 +21,7 @@ use tokio::time::timeout;
 use types::placement::GroupTable;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::upkeep::ClusterHealth;
+use types::wire::upkeep_news::UpkeepNews;
 use types::wire::{ShardStore, UpkeepService, UsageService};
 use types::{ClusterId, HostAddress, NodeId, Profile};
 
@@ -64,6 +66,8 @@ pub(crate) struct DiskSources {
     /// The upkeep of the disks, where it runs in this process.
     pub(crate) keeper: Option<Arc<UpkeepWorker>>,
     pub(crate) upkeep: Arc<dyn UpkeepService>,
+    /// The group table of the last request, so that the next one fetches only its changes.
+    pub(crate) known_table: Mutex<Arc<GroupTable>>,
     /// Set if the metrics describe the whole cluster. Those of a storage server describe its own disks: otherwise each
     /// of many would ask all others.
     pub(crate) usages: Option<Arc<dyn UsageService>>,
@@ -95,6 +99,7 @@ impl Report {
             upkeep: UpkeepStatus::default(),
             encryption: self.encryption.map(str::to_owned),
             refused: None,
+            shared_servers: None,
             withheld_events: self.withheld(),
             trial: self.trial,
         };
@@ -111,6 +116,7 @@ impl Report {
         let (health, table) = join(sources.health(all_disks), table).await;
         let table = table.ok().and_then(Result::ok);
         let set = health.as_ref().and_then(|health| health.profile);
+        status.shared_servers = table.as_ref().and_then(SharedServers::of);
         status.profile = set.unwrap_or(self.known_profile(table.as_ref()));
         status.refused = self.upload_refusal(table.as_ref(), set, all_disks);
         status.health = health;
@@ -223,7 +229,18 @@ fn ensure_member(node: &RaftNode) -> Result<()> {
 
 impl DiskSources {
     async fn table(&self) -> Result<GroupTable> {
-        Ok(self.upkeep.table(0).await?.unwrap_or_default())
+        let held = || {
+            self.known_table
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+        };
+        let known = Arc::clone(&held());
+        let Some(update) = UpkeepNews::since(known.version, &*self.upkeep).await?.table else {
+            return Ok(GroupTable::clone(&known));
+        };
+        let table = update.applied_to(&known);
+        *held() = Arc::new(table.clone());
+        Ok(table)
     }
 
     /// How safe the data is with these disks. None if the metadata servers do not answer.
@@ -363,6 +380,10 @@ mod tests {
             let Some(health) = &self.0 else {
                 return std::future::pending().boxed();
             };
+            // As an older build.
+            if call.path.ends_with("news") {
+                return std::future::ready(Err(MetadataError::NoSuchCall)).boxed();
+            }
             let answer = match call.path.ends_with("health") {
                 true => codec::encode(&Ok::<_, MetadataError>(health)),
                 false => codec::encode(&Ok::<Option<GroupTable>, MetadataError>(None)),
@@ -408,6 +429,7 @@ mod tests {
             metadata: None,
             metadata_servers: Box::new(BTreeMap::new),
             disks: Some(DiskSources {
+                known_table: Mutex::default(),
                 listed: Arc::new(OneDisk(disk)),
                 all: None,
                 keeper: None,

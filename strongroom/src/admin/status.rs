@@ -34,6 +34,9 @@ pub(crate) struct ClusterStatus {
     /// Why uploads are refused. None if they are accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) refused: Option<String>,
+    /// None if no group has several shards on one of several servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shared_servers: Option<metadata::shared_servers::SharedServers>,
     /// The events that may not be sent to their targets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) withheld_events: Vec<WithheldAt>,
@@ -290,6 +293,9 @@ impl fmt::Display for ClusterStatus {
                 writeln!(f, "uploads  REFUSED: {why}")?;
             }
         }
+        if let Some(shared) = &self.shared_servers {
+            writeln!(f, "layout   {shared}")?;
+        }
         for withheld in &self.withheld_events {
             writeln!(f, "events   {withheld}")?;
         }
@@ -369,6 +375,7 @@ mod tests {
             upkeep: UpkeepStatus::default(),
             encryption: None,
             refused: None,
+            shared_servers: None,
             withheld_events: Vec::new(),
             trial: false,
         };

@@ -326,6 +326,7 @@ impl RunningGateway {
         let nodes = Arc::new(nodes);
         let drain = DrainSignal::default();
         let mut disks = DiskSources {
+            known_table: Mutex::default(),
             listed: Arc::clone(&nodes) as _,
             all: None,
             keeper: None,

@@ -270,6 +270,7 @@ impl RunningStorageServer {
             metadata: None,
             metadata_servers: process.metadata_servers(&servers),
             disks: Some(DiskSources {
+                known_table: Mutex::default(),
                 listed: Arc::clone(&own),
                 all: Some(Arc::clone(&storage.operations.all_disks)),
                 keeper: Some(Arc::clone(&storage.keeper)),
