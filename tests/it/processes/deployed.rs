@@ -53,6 +53,8 @@ fn a_file_makes_a_cluster_and_changes_it() {
         hall.run(&["deploy", "check", &file])
             .contains("3 servers, without a mistake")
     );
+    let targets = hall.run(&["deploy", "targets", &file]);
+    assert!(targets.contains("- \"b.hall.test:9101\"\n"), "{targets}");
     let plan = hall.run(&["deploy", "plan", &file]);
     assert!(
         plan.contains("b: ") && plan.contains("--advertise b.hall.test:9100"),
@@ -105,6 +107,9 @@ fn a_file_makes_a_cluster_and_changes_it() {
         r#""storage""#,
         "leaving = true",
     );
+    let too_few = hall.describe(&[&*a, &leaving, &c].concat());
+    let refused = hall.refused(&["deploy", "plan", &too_few]);
+    assert!(refused.contains("cannot take the data from b"), "{refused}");
     let d = machine(&hall, "d", address(&hosts, "d"), r#""storage""#, "");
     let c = machine(&hall, "c", address(&hosts, "c"), r#""storage""#, "");
     let file = hall.describe(&[&*a, &leaving, &c, &d, "[settings]\nbackup_keep = 9\n"].concat());

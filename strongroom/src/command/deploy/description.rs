@@ -2,6 +2,7 @@
 //!
 //! Reading it needs neither the cluster nor the network, and finds every mistake at once.
 
+use super::disk_folders;
 use super::steps::quoted;
 use super::toml_reader::{Lined, Mistake, TomlReader};
 use crate::certificates::s3_certificate::CertificateFiles;
@@ -24,7 +25,7 @@ pub(in crate::command) const ROLES: [ServerRole; 3] = [
 /// A cluster as its operator wants it.
 #[derive(Debug)]
 pub(in crate::command) struct ClusterDescription {
-    /// The profile of a new cluster.
+    /// The profile of new buckets.
     pub(in crate::command) profile: Profile,
     /// Only the settings that the file names.
     pub(super) settings: SettingValues,
@@ -291,9 +292,10 @@ fn read_machine(
         }
     };
     let roles = read_roles(reader, line, name, table);
-    let disks = reader.strings(table, "disks");
-    let drain = reader.strings(table, "drain");
-    check_disks(reader, line, name, &roles, &disks, &drain);
+    let disks = disk_folders::read(reader, table, "disks");
+    let drain = disk_folders::read(reader, table, "drain");
+    check_storage_role(reader, line, name, &roles, &disks);
+    disk_folders::check(reader, name, &disks, &drain);
     let names = reader.strings(table, "names");
     for wrong in names.iter().filter(|name| {
         name.value.parse::<IpAddr>().is_err()
@@ -355,49 +357,22 @@ fn read_roles(
     roles
 }
 
-fn check_disks(
+fn check_storage_role(
     reader: &mut TomlReader<'_>,
     line: usize,
     name: &str,
     roles: &BTreeSet<ServerRole>,
     disks: &[Lined<String>],
-    drain: &[Lined<String>],
 ) {
-    let is_storage = roles.contains(&ServerRole::Storage);
-    if is_storage && disks.is_empty() {
-        reader.mistake(line, format!("{name} is a storage server and has no disks"));
-    }
-    let mut seen = BTreeSet::new();
-    for disk in disks {
-        if !is_storage {
-            reader.mistake(
-                disk.line,
-                format!("{name} has disks, but not the role storage"),
-            );
+    match (roles.contains(&ServerRole::Storage), disks.first()) {
+        (true, None) => {
+            reader.mistake(line, format!("{name} is a storage server and has no disks"))
         }
-        if !disk.value.starts_with('/') {
-            let text = format!("{:?} must be a whole path, from / on", disk.value);
-            reader.mistake(disk.line, text);
-        }
-        if disk.value.contains([',', '"', '\\', '\'', '|', '&', '\n']) {
-            let text = format!(
-                "{:?} has a character that folders of disks cannot have here",
-                disk.value
-            );
-            reader.mistake(disk.line, text);
-        }
-        if !seen.insert(disk.value.trim_end_matches('/')) {
-            reader.mistake(disk.line, format!("{name} has {} twice", disk.value));
-        }
-    }
-    for disk in drain {
-        if !disks.iter().any(|known| known.value == disk.value) {
-            let text = format!(
-                "{} is to be drained, but is not in disks of {name}",
-                disk.value
-            );
-            reader.mistake(disk.line, text);
-        }
+        (false, Some(disk)) => reader.mistake(
+            disk.line,
+            format!("{name} has disks, but not the role storage"),
+        ),
+        _ => {}
     }
 }
 
@@ -443,6 +418,17 @@ fn check_together(reader: &mut TomlReader<'_>, machines: &[Lined<Machine>]) {
             let text = format!(
                 "{} has the same host as {other}; give one of them both roles",
                 value.name
+            );
+            reader.mistake(*line, text);
+        }
+    }
+    let mut racks: BTreeMap<String, &str> = BTreeMap::new();
+    for Lined { line, value } in machines {
+        let Some(rack) = &value.rack else { continue };
+        let first = *racks.entry(rack.trim().to_lowercase()).or_insert(rack);
+        if first != rack {
+            let text = format!(
+                "the racks {first:?} and {rack:?} differ only in case or spaces, and would count as two; write one rack the same way everywhere"
             );
             reader.mistake(*line, text);
         }
@@ -554,6 +540,15 @@ leaving = \"no\"
             let lines: Vec<usize> = mistakes.iter().map(|mistake| mistake.line).collect();
             let expected = [1, 1, 2, 4, 5, 6, 7, 8, 8, 10, 10, 10, 12, 13, 14];
             assert_eq!(lines, expected, "{mistakes:#?}");
+        }
+    }
+
+    #[test]
+    fn racks_that_differ_only_in_case_are_a_mistake() {
+        for (rack, mistakes) in [("a", 0), ("b", 0), ("A", 1), ("a ", 1)] {
+            let text = format!("{WELL}rack = \"{rack}\"\n");
+            let found = ClusterDescription::parse(&text, Path::new(".")).err();
+            assert_eq!(found.unwrap_or_default().len(), mistakes, "{rack:?}");
         }
     }
 

@@ -9,6 +9,8 @@
 //! `restore` brings the cluster of a file back from a backup of its metadata.
 
 pub(super) mod description;
+mod disk_folders;
+mod layout_check;
 pub(super) mod perform;
 mod plan;
 mod remote;
@@ -16,6 +18,7 @@ mod restore;
 mod settings;
 mod state;
 mod steps;
+mod targets;
 mod toml_reader;
 
 use super::client::cluster::Cluster;
@@ -55,6 +58,11 @@ enum Action {
         /// Minutes after which a cluster that is not whole counts as failed
         #[arg(long, value_name = "MINUTES", default_value_t = 10)]
         minutes: u64,
+    },
+    /// Print the servers' addresses as a file of targets for Prometheus
+    Targets {
+        /// The file that describes the cluster, in TOML
+        file: PathBuf,
     },
     /// Restore the metadata from a backup, over SSH, after all metadata servers were lost or stopped
     Restore(Box<restore::Options>),
@@ -114,6 +122,10 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 false => write_line("the cluster is whole"),
             }
         }
+        Action::Targets { file } => match target.json {
+            true => write_json(&targets::as_json(&read(&file)?)),
+            false => write_line(&targets::as_yaml(&read(&file)?)),
+        },
         Action::Restore(options) => restore::run(&read(&options.file)?, &options, target),
     }
 }
@@ -141,7 +153,14 @@ fn recovery_warnings(target: &Cluster, replaces_ring_key: bool) -> Result<Vec<St
 fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan::Plan)> {
     let wanted = read(file)?;
     let state = state::read(target, &wanted).context("asking the cluster what there is")?;
-    let plan = plan::plan(&wanted, state.as_ref());
+    let mut plan = plan::plan(&wanted, state.as_ref());
+    if let Some(state) = &state {
+        let disks = layout_check::FutureDisks::new(&wanted, state);
+        disks.check_drains()?;
+        let (step, notes) = disks.plan_profile()?;
+        plan.steps.extend(step);
+        plan.notes.extend(notes);
+    }
     Ok((wanted, plan))
 }
 

@@ -15,8 +15,9 @@ use tokio_rustls::TlsConnector;
 use types::cluster_settings::SettingsReport;
 use types::wire::admin::ServerRole;
 use types::wire::metadata::MetadataError;
+use types::wire::shard_store::DiskState;
 use types::wire::{AdminService, Approvals};
-use types::{DiskId, HostAddress, NodeId};
+use types::{DiskId, HostAddress, NodeId, Profile};
 
 /// How long a gateway may take to show its certificate.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,6 +29,12 @@ pub(super) struct ClusterState {
     /// The metadata servers that are members.
     pub(super) members: BTreeSet<NodeId>,
     pub(super) disks: Vec<KnownDisk>,
+    /// Of the disks that serve.
+    pub(super) space: BTreeMap<DiskId, DiskSpace>,
+    /// The profiles that have groups.
+    pub(super) profiles: Vec<Profile>,
+    /// The profile that the status shows. `None` if no server tells it.
+    pub(super) profile: Option<Profile>,
     /// `None`: there is no cluster yet.
     pub(super) settings: Option<SettingsReport>,
     /// The admin addresses in the operator's profile.
@@ -54,6 +61,13 @@ pub(super) struct KnownDisk {
     pub(super) folder: Option<String>,
     pub(super) slots: u64,
     pub(super) draining: bool,
+}
+
+/// In bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DiskSpace {
+    pub(super) used: u64,
+    pub(super) free: u64,
 }
 
 impl ClusterState {
@@ -91,11 +105,29 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         };
         Ok((all, members, slots, settings))
     })?;
-    let folders = folders(target);
+    let status = target.status().ok();
+    let reports = || status.iter().flat_map(|status| &status.disks);
+    let folders = reports().filter_map(|disk| Some((disk.disk, disk.folder.clone()?)));
+    let folders: BTreeMap<DiskId, String> = folders.collect();
+    let serving = reports().filter(|disk| disk.state == DiskState::Serving);
+    let space = serving.map(|disk| {
+        let (used, free) = (disk.used.get(), disk.free.get());
+        (disk.disk, DiskSpace { used, free })
+    });
+    let answered = status.as_ref().filter(|status| status.health.is_some());
+    let profile = answered.map(|status| status.profile);
+    let has_groups = slots.disks.iter().any(|disk| disk.slots > 0);
     let mut state = ClusterState {
         members: members.iter().map(|member| member.node).collect(),
         admin: target.connection_file()?.admin,
         settings: Some(settings),
+        space: space.collect(),
+        profile,
+        // Servers of earlier builds do not name their profiles.
+        profiles: match slots.profiles.is_empty() && has_groups {
+            true => Vec::from_iter(profile),
+            false => slots.profiles,
+        },
         ..ClusterState::default()
     };
     for server in servers.into_iter().filter(|server| !server.removed) {
@@ -121,16 +153,6 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         }
     }
     Ok(Some(state))
-}
-
-/// The folder of each disk whose server answers.
-fn folders(target: &Cluster) -> BTreeMap<DiskId, String> {
-    let status = target.status();
-    let disks = status.map(|status| status.disks).unwrap_or_default();
-    let disks = disks.into_iter();
-    disks
-        .filter_map(|disk| Some((disk.disk, disk.folder?)))
-        .collect()
 }
 
 fn look_at_gateway(machine: &Machine, state: &mut ClusterState) -> Result<()> {
