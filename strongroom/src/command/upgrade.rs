@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Metadata servers come first, their leader last of them, then storage servers, then gateways. The program must be
-//! installed before. The feature level is only raised on request, since no server can go back afterwards.
+//! installed before. The storage servers of a rack restart together if reads and uploads go on without that rack.
+//! The feature level is only raised on request, since no server can go back afterwards.
 
 use super::client::cluster::Cluster;
 use super::deploy::description::{CommandTemplates, ROLES, fill, ports};
@@ -41,6 +42,9 @@ pub(crate) struct Options {
     /// Raise the feature level at the end. You cannot roll back afterwards
     #[arg(long)]
     raise: bool,
+    /// Restart the storage servers one at a time, also where a whole rack may be away
+    #[arg(long)]
+    one_by_one: bool,
     /// Only show the order of the restarts
     #[arg(long)]
     dry_run: bool,
@@ -56,6 +60,8 @@ struct Restart {
     address: HostAddress,
     /// Where operators reach the process, if that is known.
     admin: Option<HostAddress>,
+    /// The rack of a storage server, as the cluster knows it.
+    rack: Option<String>,
     shell: String,
     command: String,
 }
@@ -80,15 +86,28 @@ pub(crate) fn run(options: Options) -> Result<()> {
     };
     let leader = members.iter().find(|member| member.leader);
     let leader = leader.and_then(|leader| leader.address.parse().ok());
+    note_racks(&mut restarts, &servers);
     put_in_order(&mut restarts, leader.as_ref());
+    // The answer may change on the way: slots move, and metadata servers of earlier builds name no rack.
+    let dispensable_racks = || match options.one_by_one {
+        true => Ok(Vec::new()),
+        false => cluster.ask(async |servers: &RemoteMetadata| {
+            let slots = AdminService::slots(servers).await;
+            Ok(slots
+                .context("asking which racks may be away")?
+                .dispensable_racks)
+        }),
+    };
     if options.dry_run {
-        for restart in &restarts {
-            write_line(&format!(
-                "{}: {} {}",
-                restart.name(),
-                restart.shell,
-                restart.command
-            ))?;
+        let (racks, mut left) = (dispensable_racks()?, &restarts[..]);
+        while !left.is_empty() {
+            let batch = next_batch(left, || Ok(racks.clone()))?;
+            for restart in batch {
+                let (name, shell, command) =
+                    (restart.name_in(batch), &restart.shell, &restart.command);
+                write_line(&format!("{name}: {shell} {command}"))?;
+            }
+            left = &left[batch.len()..];
         }
         return Ok(());
     }
@@ -96,20 +115,25 @@ pub(crate) fn run(options: Options) -> Result<()> {
     if let Some(doubt) = health::doubt(cluster) {
         bail!("nothing was restarted, because the cluster is not whole: {doubt}");
     }
-    for (done, restart) in restarts.iter().enumerate() {
-        if !cluster.json {
-            write_line(&format!(
-                "{}/{} {}",
-                done + 1,
-                restarts.len(),
-                restart.name()
-            ))?;
+    let mut done = 0;
+    while done < restarts.len() {
+        let batch = next_batch(&restarts[done..], dispensable_racks)?;
+        for restart in batch {
+            done += 1;
+            if !cluster.json {
+                write_line(&format!(
+                    "{done}/{} {}",
+                    restarts.len(),
+                    restart.name_in(batch)
+                ))?;
+            }
         }
-        let restarted = restart.run(cluster, timeout);
+        let restarted = restart_together(batch, cluster, timeout);
         let restarted = restarted.and_then(|()| health::wait(cluster, timeout));
         restarted.with_context(|| {
-            let (name, left) = (restart.name(), restarts.len() - done - 1);
-            format!("the upgrade stopped at {name}; {left} servers after it were not restarted")
+            let names: Vec<String> = batch.iter().map(Restart::name).collect();
+            let (names, left) = (names.join(", "), restarts.len() - done);
+            format!("the upgrade stopped at {names}; {left} servers after it were not restarted")
         })?;
     }
     let levels = cluster.ask(async |servers: &RemoteMetadata| {
@@ -162,6 +186,7 @@ fn restarts_of_file(file: &Path, command: Option<&str>) -> Result<Vec<Restart>> 
                 role,
                 address: machine.recorded(role),
                 admin: Some(machine.at(ports(role).admin)),
+                rack: None,
                 shell,
                 command: filled(command),
             });
@@ -203,6 +228,7 @@ fn restarts_of_cluster(
             role,
             admin: is_gateway.then(|| address.clone()),
             address,
+            rack: None,
             shell: "sh -c".to_owned(),
             command: fill(command, &host, &host, role),
         });
@@ -210,17 +236,59 @@ fn restarts_of_cluster(
     Ok(restarts)
 }
 
-/// By role. The leader comes after the other metadata servers, so that leadership moves once.
+fn note_racks(restarts: &mut [Restart], servers: &[ServerInfo]) {
+    let is_storage =
+        |server: &&ServerInfo| server.role == Some(ServerRole::Storage) && !server.removed;
+    for server in servers.iter().filter(is_storage) {
+        let address: Option<HostAddress> = server.address.as_deref().and_then(|at| at.parse().ok());
+        let mut all = restarts.iter_mut();
+        if let Some(restart) = all.find(|restart| Some(&restart.address) == address.as_ref()) {
+            restart.rack.clone_from(&server.rack);
+        }
+    }
+}
+
+/// The next servers, which restart together: all of a rack that may be away, or else one.
+fn next_batch(
+    left: &[Restart],
+    dispensable_racks: impl FnOnce() -> Result<Vec<String>>,
+) -> Result<&[Restart]> {
+    let of_rack = left.iter().take_while(|next| next.rack == left[0].rack);
+    let count = of_rack.count();
+    Ok(match &left[0].rack {
+        Some(rack) if count > 1 && dispensable_racks()?.contains(rack) => &left[..count],
+        _ => &left[..1],
+    })
+}
+
+/// Waits for every restart, also if one fails.
+fn restart_together(batch: &[Restart], cluster: &Cluster, timeout: Duration) -> Result<()> {
+    std::thread::scope(|scope| {
+        let spawn = |restart| scope.spawn(move || Restart::run(restart, cluster, timeout));
+        let threads: Vec<_> = batch.iter().map(spawn).collect();
+        let mut threads = threads.into_iter();
+        threads.try_for_each(|thread| thread.join().expect("a restart does not panic"))
+    })
+}
+
+/// By role, and storage servers by rack. The leader comes after the other metadata servers, so that leadership moves once.
 fn put_in_order(restarts: &mut [Restart], leader: Option<&HostAddress>) {
     restarts.sort_by_key(|restart| {
         let leads = restart.role == ServerRole::Metadata && Some(&restart.address) == leader;
-        (restart.role, leads)
+        (restart.role, leads, restart.rack.clone())
     });
 }
 
 impl Restart {
     fn name(&self) -> String {
         format!("{} server at {}", ca::Role::from(self.role), self.address)
+    }
+
+    fn name_in(&self, batch: &[Self]) -> String {
+        match self.rack.as_ref().filter(|_| batch.len() > 1) {
+            Some(rack) => format!("{}, with all of rack {rack}", self.name()),
+            None => self.name(),
+        }
     }
 
     /// Restarts the server, and waits until another process answers.
@@ -280,6 +348,37 @@ mod tests {
             label: None,
             rack: None,
         }
+    }
+
+    /// Only storage servers restart together, and only those of one rack that may be away.
+    #[test]
+    fn a_rack_that_may_be_away_restarts_together() {
+        use ServerRole::{Metadata, Storage};
+        let places = [
+            (Metadata, Some("a")),
+            (Metadata, Some("a")),
+            (Storage, Some("a")),
+            (Storage, Some("b")),
+            (Storage, None),
+            (Storage, Some("a")),
+            (Storage, Some("b")),
+            (Storage, None),
+        ];
+        let placed = |(node, (role, rack)): (u64, (_, Option<&str>))| ServerInfo {
+            rack: rack.map(str::to_owned),
+            ..server(node, role, Some(&format!("s{node}:1")))
+        };
+        let servers: Vec<_> = (1..).zip(places).map(placed).collect();
+        let mut restarts = restarts_of_cluster(&servers, &BTreeMap::new(), "{host}").unwrap();
+        note_racks(&mut restarts, &servers);
+        put_in_order(&mut restarts, None);
+        let (mut left, mut batches) = (&restarts[..], Vec::new());
+        while !left.is_empty() {
+            let batch = next_batch(left, || Ok(vec!["a".to_owned()])).unwrap();
+            batches.push(batch.iter().map(|it| &*it.command).collect::<String>());
+            left = &left[batch.len()..];
+        }
+        assert_eq!(batches, ["s1", "s2", "s5", "s8", "s3s6", "s4", "s7"]);
     }
 
     /// Metadata servers are restarted first, their leader last of them, and gateways at the end.
