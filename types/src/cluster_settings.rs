@@ -47,6 +47,7 @@ settings! {
     BACKUP_HOURS: "backup_hours", 8, RangeOrNever(1, 8760), Some(Number(24)), Lower, "hours between two backups of the metadata";
     BACKUP_KEEP: "backup_keep", 8, Range(1, 100_000), Some(Number(7)), Higher, "how many scheduled backups are kept";
     PROFILE: "profile", 8, Coding, None, Neither, "how new buckets are coded";
+    HEAL_AFTER: "heal_after_seconds", 8, RangeOrNever(1, YEAR_SECONDS), Some(Number(900)), Neither, "how long a disk may be away before others rebuild it";
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

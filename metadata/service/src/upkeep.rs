@@ -9,6 +9,7 @@ mod disk_replacement;
 pub(crate) mod disk_reports;
 pub(crate) mod disks_of_servers;
 mod following;
+pub(crate) mod healing;
 pub(crate) mod health;
 mod placed_reads;
 pub(crate) mod placement_index;

@@ -21,7 +21,8 @@ const IMPURE: [&str; 14] = [
     "f32",
 ];
 /// Tables of the cluster half. They may live on other servers than a namespace one day.
-const CLUSTER_TABLES: [&str; 36] = [
+const CLUSTER_TABLES: [&str; 39] = [
+    "ABSENCES",
     "ACCESS_KEYS",
     "APPROVALS",
     "ATTACHED_POLICIES",
@@ -43,10 +44,12 @@ const CLUSTER_TABLES: [&str; 36] = [
     "KEKS",
     "LABEL_NAMES",
     "LAYOUTS",
+    "MAINTENANCE",
     "NODES",
     "POLICIES",
     "READMISSION",
     "RECOVERY",
+    "REPAIR_PACE",
     "REPLACEMENTS",
     "RING_KEY",
     "ROLES",

@@ -10,6 +10,7 @@
 
 mod arguments;
 mod cluster;
+mod healing;
 mod lifecycle;
 mod namespace;
 mod policies;
@@ -28,6 +29,7 @@ pub use cluster::{
     DeleteTarget, DestructionCommand, EndMove, MemberSwap, NamedKeyCommand, RecoveryCommand,
     RingCommand,
 };
+pub use healing::HealingCommand;
 pub use lifecycle::{Expire, ExpiredKind, ExpiredVersion};
 pub use namespace::{
     Commit, CopiedManifest, CopyObject, CopyPart, Delete, GroupSummary, MakeBucket,

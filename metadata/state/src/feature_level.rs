@@ -43,6 +43,7 @@
 //!         a commit may name the state that its bucket must have
 //!         the cluster may have settings (`types::cluster_settings` has the level of each)
 //!         tenants, users and roles may have weights and ceilings
+//!         disks that stay away are healed; there may be maintenance; moves and repairs may be paused and limited
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -146,6 +147,8 @@ pub const COPY_RECORDS: u32 = 8;
 pub const SEALED_TARGETS: u32 = 8;
 /// Tenants, users and roles may have weights and ceilings.
 pub const SHARES: u32 = 8;
+/// Disks that stay away are healed, and operators may hold that back.
+pub const HEALING: u32 = 8;
 
 /// The level of the cluster half.
 ///

@@ -3,7 +3,8 @@
 //! | when | what | where |
 //! | --- | --- | --- |
 //! | every second | learn the group table; delete dead shards; rebuild missing ones | `deletions`, `repair` |
-//! | every second | copy slots that move to this server's disks; clear those that have moved away | `moves`, `group_table_copy` |
+//! | every second | copy slots that move to this server's disks; clear those that have moved away | `moves`, `leftovers`, `group_table_copy` |
+//! | every few seconds | report the progress of both; learn whether they are paused or limited | `pace` |
 //! | when a disk begins to serve, and every week | compare its shards with the metadata, and every hour the new ones; report missing ones, delete orphans | `reconcile` |
 //! | over a week | read and verify every shard; report damaged ones | `scrub` |
 //!
@@ -13,7 +14,9 @@
 
 mod deletions;
 mod group_table_copy;
+mod leftovers;
 mod moves;
+mod pace;
 mod recent_rate;
 mod reconcile;
 mod repair;
@@ -30,6 +33,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use metrics::{Counter, counter};
+use pace::RepairPacer;
 use recent_rate::RecentRate;
 use scrub::DiskScrubTasks;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -116,6 +120,7 @@ pub struct UpkeepWorker {
     node: Arc<Node>,
     upkeep: Arc<dyn UpkeepService>,
     rebuilder: ShardRebuilder,
+    pacer: RepairPacer,
     table: RwLock<Arc<GroupTable>>,
     hints: TaskHints,
     copied_table: Mutex<Arc<GroupTable>>,
@@ -199,6 +204,7 @@ impl UpkeepWorker {
             node,
             upkeep,
             rebuilder: ShardRebuilder::new(peers, config.rebuild_memory),
+            pacer: RepairPacer::default(),
             table: RwLock::default(),
             hints: TaskHints::default(),
             copied_table: Mutex::default(),
@@ -223,6 +229,7 @@ impl UpkeepWorker {
             spawn(|worker| Box::pin(async move { worker.run_repairs().await })),
             spawn(|worker| Box::pin(async move { worker.run_moves().await })),
             spawn(|worker| Box::pin(async move { worker.report_capacities().await })),
+            spawn(|worker| Box::pin(async move { worker.report_progress().await })),
             spawn(|worker| Box::pin(async move { worker.copy_tables().await })),
             spawn(|worker| Box::pin(async move { worker.run_reconciliation().await })),
             // Ends by itself, after it has saved its bookmarks.

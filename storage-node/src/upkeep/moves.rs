@@ -1,27 +1,24 @@
-//! Moves slots between disks. A disk copies the slots that it takes over, and deletes what it has in slots that
-//! others have taken over.
+//! Copies the slots that a disk takes over.
 //!
 //! ```text
-//! take over   fetch the tasks -> copy or rebuild each run of the slot, verified and durable -> report
-//! clean up    another disk holds the slot, and the copy of the group table says so (`group_table_copy`)
-//!             -> delete shards that the other disk has, and shards that nobody needs
+//! fetch the tasks -> copy or rebuild each run of the slot, verified and durable -> report
 //! ```
 //!
-//! One disk does these in turn, each with the newest table. So a slot that comes back to a disk is not cleaned up
-//! while it is copied. See `docs/design/placement.md`, Moving a slot.
+//! One disk does this in turn with cleaning up the slots that it has given away (`leftovers`), each with the newest
+//! table. So a slot that comes back to a disk is not cleaned up while it is copied. See `docs/design/placement.md`,
+//! Moving a slot.
 
+use super::pace::CONCURRENT_SHARDS;
 use super::{POLL_INTERVAL, UpkeepWorker};
 use crate::lock;
-use crate::upkeep::reconcile::compare::contains;
 use futures::StreamExt;
-use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::placement::{Group, GroupTable, Slot};
+use types::placement::GroupTable;
 use types::wire::ShardStore;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{ChunkCoverage, CoveredRun, MAX_TASKS, MoveTask, RepairTask, RunSlot};
@@ -29,10 +26,8 @@ use types::{ChunkId, DiskId, Epoch, GroupId, ShardKey};
 
 /// How often each disk asks for slots, even if there are none: disks that do not ask get none.
 const TASK_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between clean-ups.
+/// Time between clean-ups, and how long one may keep slots waiting that move to the disk.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(10);
-/// Shards that are deleted in one piece of work.
-const DELETES_PER_PIECE: usize = 100;
 /// For a disk without slots, one slot is estimated as this part of its data.
 const ASSUMED_SLOTS: u64 = 100;
 
@@ -102,7 +97,9 @@ impl UpkeepWorker {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 self.copy_slots(disk, &tasks, &mut progress).await;
                 if cleared.elapsed() >= CLEANUP_INTERVAL {
-                    self.delete_moved_slots(disk).await;
+                    let end = Instant::now() + CLEANUP_INTERVAL;
+                    let goes_on = || Instant::now() < end || lock(&tasks).is_empty();
+                    self.clean_up_leftovers(disk, &goes_on).await;
                     cleared = Instant::now();
                 }
             }
@@ -153,7 +150,9 @@ impl UpkeepWorker {
             let same = |task: &MoveTask| (task.group, task.epoch) == (*group, progress.epoch);
             now.iter().any(same)
         });
-        for task in now {
+        self.pacer
+            .retain_moves(disk, |group| progress.contains_key(&group));
+        for task in now.iter().copied() {
             let group = table.group(task.group);
             if group.is_none_or(|group| group.epoch != task.epoch) {
                 continue;
@@ -174,7 +173,15 @@ impl UpkeepWorker {
                     })
                 }
             };
-            let is_wanted = || lock(tasks).contains(&task);
+            // The most urgent task comes first. If a new one is ahead, this one continues afterwards.
+            let is_wanted = || {
+                let tasks = lock(tasks);
+                let mut ahead = tasks.iter().take_while(|other| **other != task);
+                tasks.contains(&task) && ahead.all(|other| now.contains(other))
+            };
+            if self.pacer.is_paused() {
+                return;
+            }
             if self
                 .copy_slot(disk, task, &table, progress, is_wanted)
                 .await
@@ -206,23 +213,26 @@ impl UpkeepWorker {
                     return false;
                 };
                 from = covered.up_to.map(|upper| upper.plus(1));
-                for run in covered.runs.iter().filter(|run| !run.condemned) {
-                    let first = run.chunks.first;
-                    let lacks = run.missing.contains(&task.slot);
-                    let known = match lacks {
-                        true => progress.checked_missing.contains(&first),
-                        false => first < progress.copied_before,
+                let mut runs = covered.runs;
+                runs.retain(|run| {
+                    let known = match run.missing.contains(&task.slot) {
+                        true => progress.checked_missing.contains(&run.chunks.first),
+                        false => run.chunks.first < progress.copied_before,
                     };
-                    if known {
-                        continue;
-                    }
-                    if !is_wanted() || !self.copy_run(disk, task, run, table).await {
-                        return false;
-                    }
+                    !known && !run.condemned
+                });
+                let copies = runs.into_iter().map(async |run| {
+                    let is_copied = is_wanted() && self.copy_run(disk, task, &run, table).await;
+                    is_copied.then_some(run)
+                });
+                // Runs of small objects have one shard each. The results come in order.
+                let mut copies = futures::stream::iter(copies).buffered(CONCURRENT_SHARDS);
+                while let Some(copied) = copies.next().await {
+                    let Some(run) = copied else { return false };
                     whole = false;
-                    match lacks {
-                        true => drop(progress.checked_missing.insert(first)),
-                        false => progress.copied_before = first.plus(1),
+                    match run.missing.contains(&task.slot) {
+                        true => drop(progress.checked_missing.insert(run.chunks.first)),
+                        false => progress.copied_before = run.chunks.first.plus(1),
                     }
                 }
             }
@@ -277,7 +287,7 @@ impl UpkeepWorker {
     }
 
     /// What the chunks of a group belong to. `None` if the group's epoch has changed.
-    async fn covered_in(
+    pub(super) async fn covered_in(
         &self,
         group: GroupId,
         epoch: Epoch,
@@ -290,118 +300,5 @@ impl UpkeepWorker {
                 None
             }
         }
-    }
-
-    /// Deletes what a disk has in slots that others have taken over.
-    async fn delete_moved_slots(&self, disk: DiskId) {
-        let (table, copied) = (self.table(), self.copied_table());
-        let slots = self.node.slots(disk).unwrap_or_default();
-        for (group, slot, _) in slots {
-            let Some(group) = table.group(group) else {
-                continue;
-            };
-            // After a restore, the table may name a disk that has given the slot away since the backup. Such
-            // a disk joined before the restore.
-            let joined = group
-                .members
-                .get(usize::from(slot.0))
-                .map(|member| member.joined);
-            let is_new = joined.is_some_and(|at| at.incarnation() == group.epoch.incarnation());
-            let is_noted = copied.group(group.id) == Some(group);
-            if is_new && is_noted && !group.is_assigned_to(slot, disk) {
-                self.delete_leftovers(disk, group, slot).await;
-            }
-        }
-    }
-
-    async fn delete_leftovers(&self, disk: DiskId, group: &Group, slot: Slot) {
-        let Ok(held) = self.node.inventory(disk, group.id, slot) else {
-            return;
-        };
-        let mut held = held.into_iter().map(|shard| shard.chunk).peekable();
-        while let Some(start) = held.peek().copied() {
-            let Some(covered) = self.covered_in(group.id, group.epoch, start).await else {
-                return;
-            };
-            let mut unneeded = Vec::new();
-            while let Some(chunk) =
-                held.next_if(|chunk| covered.up_to.is_none_or(|to| *chunk <= to))
-            {
-                if !is_needed(&covered, slot, chunk) {
-                    unneeded.push(chunk);
-                }
-            }
-            for some in unneeded.chunks(DELETES_PER_PIECE) {
-                let removals = some.iter().map(|chunk| {
-                    let node = &self.node;
-                    node.delete_leftover(disk, group.id, slot, *chunk..=*chunk, group.epoch)
-                });
-                for removed in self.node.throttle().run_piece(join_all(removals)).await {
-                    self.count_deletion(disk, removed);
-                }
-            }
-        }
-    }
-}
-
-/// Whether anybody may still need a shard that was left behind in a slot of another disk. A leased chunk may
-/// still be committed, and then be rebuilt from this shard. While deletes are held back, nobody knows where
-/// shards have moved.
-fn is_needed(covered: &ChunkCoverage, slot: Slot, chunk: ChunkId) -> bool {
-    // Runs are sorted.
-    let at = covered.runs.partition_point(|run| run.chunks.last < chunk);
-    let run = covered
-        .runs
-        .get(at)
-        .filter(|run| contains(&run.chunks, chunk));
-    let needed = match run {
-        Some(run) => !run.condemned && run.missing.contains(&slot),
-        None => {
-            chunk >= covered.unissued || covered.leased.iter().any(|lease| contains(lease, chunk))
-        }
-    };
-    needed || covered.deletions_held()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use types::wire::upkeep::ChunkRange;
-
-    /// A shard that was left behind is deleted when the slot's new disk has it, or nobody needs it.
-    #[test]
-    fn what_is_left_is_needed_until_the_other_disk_has_it() {
-        let range = |first, last| ChunkRange {
-            first: ChunkId::new(first),
-            last: ChunkId::new(last),
-        };
-        let run = |first, last, condemned, missing| CoveredRun {
-            chunks: range(first, last),
-            last_segments: 1,
-            condemned,
-            missing,
-        };
-        let mut covered = ChunkCoverage {
-            epoch: Epoch(1),
-            runs: vec![
-                run(1, 2, false, vec![]),
-                run(4, 5, false, vec![Slot(0), Slot(2)]),
-                run(6, 6, true, vec![Slot(2)]),
-                run(20, 21, false, vec![]),
-            ],
-            up_to: None,
-            leased: vec![range(20, 29)],
-            unissued: ChunkId::new(40),
-        };
-        let needed = |covered: &ChunkCoverage, slot| {
-            let chunks = 1..=41_u64;
-            let needed = chunks.filter(|n| is_needed(covered, Slot(slot), ChunkId::new(*n)));
-            needed.collect::<Vec<_>>()
-        };
-        let leased: Vec<u64> = (22..=29).chain([40, 41]).collect();
-        assert_eq!(needed(&covered, 1), leased);
-        assert_eq!(needed(&covered, 2), [&[4, 5], &leased[..]].concat());
-        covered.leased = vec![range(0, u64::MAX)];
-        assert_eq!(needed(&covered, 1).len(), 41);
     }
 }

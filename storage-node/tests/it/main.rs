@@ -8,6 +8,7 @@ mod forged;
 mod formats;
 mod full;
 mod heal;
+mod healing;
 mod many_callers;
 mod matrix;
 mod metered;

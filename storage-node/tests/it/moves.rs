@@ -15,11 +15,11 @@ use types::wire::shard_store::{ReadError, ReadShard};
 use types::wire::upkeep::{MoveTask, SealedAccess};
 use types::{ByteOffset, DiskId, block};
 
-const SLOT: u8 = 2;
+pub(crate) const SLOT: u8 = 2;
 
 impl World {
     /// Starts to move the slot: the group is closed, and this disk should take over.
-    fn begin_move(&self, to: DiskId) -> MoveTask {
+    pub(crate) fn begin_move(&self, to: DiskId) -> MoveTask {
         let mut known = self.service.known();
         let mut table = known.table();
         let group = &mut table.groups[0];
@@ -39,7 +39,7 @@ impl World {
     }
 
     /// Ends the move: the disk has the slot now.
-    fn end_move(&self, to: DiskId) {
+    pub(crate) fn end_move(&self, to: DiskId) {
         let mut known = self.service.known();
         let mut table = known.table();
         let group = &mut table.groups[0];
@@ -54,7 +54,7 @@ impl World {
     }
 
     /// The chunks whose shards in the slot are on a disk.
-    fn held(&self, disk: DiskId) -> BTreeSet<u64> {
+    pub(crate) fn held(&self, disk: DiskId) -> BTreeSet<u64> {
         let held = self.node.inventory(disk, GROUP, Slot(SLOT)).unwrap();
         held.into_iter().map(|shard| shard.chunk.get()).collect()
     }
@@ -70,7 +70,7 @@ impl World {
         self.node.read(request).await
     }
 
-    async fn until_held(&self, disk: DiskId, expected: &[u64]) {
+    pub(crate) async fn until_held(&self, disk: DiskId, expected: &[u64]) {
         let expected = BTreeSet::from_iter(expected.iter().copied());
         for _ in 0..600 {
             if self.held(disk) == expected {

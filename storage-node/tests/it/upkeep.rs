@@ -18,6 +18,7 @@ use strongroom_storage_node::upkeep::{
 use strongroom_storage_node::{DiskDevice, Node, Stamp, VolumeLimits, WatchConfig, stamp};
 use types::placement::{Disk, Epoch, Group, GroupMember, GroupState, GroupTable, Slot};
 use types::shard::{ChunkDescription, ShardDigest};
+use types::wire::healing::{DiskProgress, RepairOrders};
 use types::wire::metadata::{MetadataError, MetadataFuture};
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::wire::upkeep::*;
@@ -58,6 +59,8 @@ pub(crate) struct Known {
     pub(crate) moved: Vec<(DiskId, MoveTask)>,
     /// The last capacity reports.
     pub(crate) notes: Vec<DiskCapacityReport>,
+    pub(crate) progress: Vec<DiskProgress>,
+    pub(crate) orders: RepairOrders,
     /// The group table, if it has changed.
     pub(crate) table: Option<GroupTable>,
     deaf: bool,
@@ -217,6 +220,12 @@ impl UpkeepService for Service {
         ready(())
     }
 
+    fn note_progress(&self, disks: Vec<DiskProgress>) -> MetadataFuture<'_, RepairOrders> {
+        let mut known = self.known();
+        known.progress = disks;
+        ready(known.orders.clone())
+    }
+
     fn report_bad(&self, disk: DiskId, shards: Vec<ShardKey>) -> MetadataFuture<'_, ()> {
         let mut known = self.known();
         if known.deaf {
@@ -365,7 +374,11 @@ impl World {
     }
 
     /// A worker that reads other disks through `peers`.
-    fn worker_over(&self, peers: Arc<dyn ShardStore>, rebuilding: ByteCount) -> Arc<UpkeepWorker> {
+    pub(crate) fn worker_over(
+        &self,
+        peers: Arc<dyn ShardStore>,
+        rebuilding: ByteCount,
+    ) -> Arc<UpkeepWorker> {
         let config = UpkeepConfig {
             scrub_period: None,
             rebuild_memory: rebuilding,
@@ -858,7 +871,7 @@ impl ShardStore for Counting {
 #[tokio::test(start_paused = true)]
 async fn rebuilding_takes_no_more_memory_than_given() {
     // One shard of 1 MiB takes five: itself and four others.
-    for (rebuilding, least, most) in [(1, 3, 5), (12, 7, 10), (256, 20, 30)] {
+    for (rebuilding, least, most) in [(1, 3, 5), (12, 7, 10), (256, 100, 120)] {
         let world = World::new().await;
         let mut lost = 0;
         for chunk in 0..30 {

@@ -213,6 +213,7 @@ mod tests {
             waiting: 0,
             profile: None,
             recovery: None,
+            healing: None,
         });
         gathered.uploads(true);
         let text = gathered.into_text();

@@ -37,6 +37,9 @@ pub(crate) struct MetadataArgs {
     /// Seconds after which deleted data leaves the disks, while the cluster runs [default: 600]
     #[arg(long, value_name = "SECONDS", env = "STRONGROOM_RECLAIM_AFTER_SECONDS")]
     pub(crate) reclaim_after_seconds: Option<u64>,
+    /// Seconds for which a disk may be away before other disks rebuild it, while the cluster runs [default: 900]
+    #[arg(long, value_name = "SECONDS", env = "STRONGROOM_HEAL_AFTER_SECONDS")]
+    pub(crate) heal_after_seconds: Option<u64>,
     /// Days before the certificate expires when it is renewed; 0: never [default: 30]
     #[arg(long, value_name = "DAYS", env = "STRONGROOM_RENEW_BEFORE_DAYS")]
     pub(crate) renew_before_days: Option<u32>,
@@ -134,6 +137,7 @@ impl MetadataArgs {
             profile,
             abandoned_after_seconds,
             reclaim_after_seconds,
+            heal_after_seconds,
             renew_before_days,
             backups,
             backup_hours,

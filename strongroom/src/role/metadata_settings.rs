@@ -57,6 +57,11 @@ impl MetadataSettings {
         if let Some(days @ ..MIN_AUDIT_DAYS) = keys.audit_days {
             bail!("audit_days is {days}; it must be at least {MIN_AUDIT_DAYS}");
         }
+        ensure!(
+            keys.heal_after_seconds != Some(0),
+            "heal_after_seconds is 0; it must be at least 1. To turn healing off: strongroom settings set \
+             heal_after_seconds never"
+        );
         // A server that makes no backups by its file may have 0 here. It must keep some once the cluster asks for them.
         let has_backups = keys.backup_hours > Some(0) || keys.backup_s3.is_some();
         ensure!(
@@ -203,12 +208,12 @@ mod tests {
     #[test]
     fn keys_are_values_of_settings() {
         let text = "audit = true\naudit_days = 90\nreclaim_after_seconds = 0\nabandoned_after_seconds = 5\n\
-                    backup_hours = 0\nbackup_keep = 3\nprofile = '2+1'";
+                    backup_hours = 0\nbackup_keep = 3\nprofile = '2+1'\nheal_after_seconds = 7";
         let keys: MetadataArgs = toml::from_str(text).unwrap();
         let values = keys.setting_values().unwrap();
         let shown = |setting: &Setting| values.get(*setting).unwrap().to_string();
         let shown: Vec<_> = Setting::ALL.iter().map(shown).collect();
-        assert_eq!(shown, ["true", "90", "0", "5", "never", "3", "2+1"]);
+        assert_eq!(shown, ["true", "90", "0", "5", "never", "3", "2+1", "7"]);
     }
 
     /// Every size has a default. A size that is out of bounds is refused by the name of its key.

@@ -9,6 +9,7 @@
 
 use super::accounts::AccessKeyInfo;
 use super::certificates::{CertificateInfo, CertificateRole};
+use super::healing::{HealingStatus, MaintenanceScope};
 use super::metadata::WallTime;
 use super::service::service;
 use crate::id::{BucketId, DiskId, NodeId};
@@ -467,6 +468,18 @@ service! {
         /// How the slots are distributed over the disks.
         #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
         fn slots() -> SlotDistribution;
+        /// What healing, moves and repairs do now, or why they wait.
+        #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
+        fn healing_status() -> HealingStatus;
+        /// Declares a maintenance that ends after so many seconds of cluster time, or ends it now.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn set_maintenance(scope: MaintenanceScope, seconds: Option<u64>) -> ();
+        /// Pauses healing, moves and repairs, or lets them go on.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn pause_repairs(paused: bool) -> ();
+        /// Sets or removes the most bytes that healing, moves and repairs write to one disk in a second.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn limit_repairs(limit: Option<ByteCount>) -> ();
         /// The registered certificates of operators and monitors, including withdrawn ones.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
         fn operators() -> Vec<CertificateInfo>;

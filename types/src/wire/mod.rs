@@ -12,6 +12,7 @@ pub mod certificates;
 pub mod copies;
 pub mod destruction;
 pub mod downtime;
+pub mod healing;
 pub mod labels;
 pub mod metadata;
 pub mod named_keys;

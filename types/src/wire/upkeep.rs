@@ -5,6 +5,7 @@
 //! it was decided, and is refused if the group has changed since (docs/design/placement.md, "Epochs and fencing").
 //! Nothing here contains names of objects or keys.
 
+use super::healing::{DiskProgress, HealingStatus, RepairOrders};
 use super::recovery::RecoveryStatus;
 use super::service::service;
 use super::upkeep_news::{SlotSizes, UpkeepNews};
@@ -152,6 +153,9 @@ pub struct ClusterHealth {
     /// The profile of new buckets, if the cluster has that setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<crate::Profile>,
+    /// `None` while no disk is away, nothing is moved or repaired, and operators have set nothing; and from older builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub healing: Option<HealingStatus>,
 }
 
 /// The remaining repairs of one disk.
@@ -192,7 +196,7 @@ service! {
         /// Reports completed repairs. If a report is refused, the task is handed out again.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
         fn repaired(disk: DiskId, done: Vec<CompletedRepair>) -> ();
-        /// The slots that a disk should take over, if it has `room` for that many more. The disk then calls
+        /// The slots that a disk should take over, the most urgent first, if it has `room` for that many more. It then calls
         /// [`Self::covered`] to get their runs; runs that are committed later are recorded as missing on it. A disk
         /// must call this from time to time. Otherwise it gets no slots, and its unfinished moves are withdrawn.
         // Not `ReadOnly`: the leader remembers this, `moved` and `note_disks` in memory.
@@ -208,6 +212,10 @@ service! {
         /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_reports(notes))]
         fn note_disks(notes: Vec<DiskCapacityReport>) -> ();
+        /// Reports what moves and repairs do on a node's disks, and returns how they should go on. To be repeated from
+        /// time to time. At most [`MAX_TASKS`] reports. Servers of older builds do not know the call.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_progress(disks))]
+        fn note_progress(disks: Vec<DiskProgress>) -> RepairOrders;
         /// Reports shards that are missing or damaged on a disk, so that their runs become repair tasks. Shards of
         /// deleted runs and of slots that the disk does not have are ignored. At most [`MAX_TASKS`].
         ///

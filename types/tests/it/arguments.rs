@@ -228,6 +228,7 @@ fn upkeep_calls(line: &Line) {
     send(line.moves(DISK, 16));
     send(line.moved(DISK, stored("move-task")));
     send(line.note_disks(stored("disk-notes")));
+    send(line.note_progress(stored("disk-progress")));
     let (disk, shards) = stored("bad-shards");
     send(line.report_bad(disk, shards));
     send(line.covered(GroupId::new(1), ChunkId::new(64)));
@@ -251,6 +252,13 @@ fn member_calls(line: &Line) {
     send(line.revoke_server(NODE));
     send(line.let_in(vec![NODE]));
     send(line.set_rack(NODE, Some("a".into())));
+    send(line.healing_status());
+    send(line.set_maintenance(
+        types::wire::healing::MaintenanceScope::Server(NODE),
+        Some(3600),
+    ));
+    send(line.pause_repairs(true));
+    send(line.limit_repairs(Some(types::ByteCount::new(200 << 20))));
     send(line.unreadable(Some(NODE), Some((BUCKET, key()))));
     send(line.adopt_disk(DISK, NODE));
     send(line.create_token(ServerRole::Storage, 3600));

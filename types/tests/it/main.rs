@@ -5,6 +5,7 @@ mod calls;
 mod datasets;
 mod decoder;
 mod encryption;
+mod healing;
 mod label_catalogue;
 mod members;
 mod object_lock;

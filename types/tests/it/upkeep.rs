@@ -85,6 +85,7 @@ fn coverage_and_health() {
         waiting: 6,
         recovery: None,
         profile: None,
+        healing: None,
     };
     golden("health", &health);
 }

@@ -7,6 +7,7 @@
 use crate::server::MetadataServer;
 use std::sync::Arc;
 use types::placement::Disk;
+use types::wire::healing::DiskProgress;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::DiskCapacityReport;
 use types::wire::upkeep_news::SlotSizes;
@@ -31,11 +32,23 @@ impl NodeScoped {
         self.check_owner(disk.id, Some(disk.node))
     }
 
-    /// Drops reports on other disks without an error, since a removed storage server may go on until it restarts.
     async fn own_reports(&self, notes: &mut Vec<DiskCapacityReport>) -> Result<(), MetadataError> {
-        let disks = notes.iter().map(|note| note.disk).collect();
+        self.keep_own(notes, |note| note.disk).await
+    }
+
+    async fn own_progress(&self, disks: &mut Vec<DiskProgress>) -> Result<(), MetadataError> {
+        self.keep_own(disks, |report| report.disk).await
+    }
+
+    /// Drops reports on other disks without an error, since a removed storage server may go on until it restarts.
+    async fn keep_own<T>(
+        &self,
+        reports: &mut Vec<T>,
+        disk: fn(&T) -> DiskId,
+    ) -> Result<(), MetadataError> {
+        let disks = reports.iter().map(disk).collect();
         let mut nodes = self.server.nodes_of(disks).await?.into_iter();
-        notes.retain(|_| nodes.next() == Some(Some(self.node)));
+        reports.retain(|_| nodes.next() == Some(Some(self.node)));
         Ok(())
     }
 

@@ -12,8 +12,9 @@ use types::wire::admin::{
     ServerInfo, ServerRole, SlotDistribution, UnreadablePage,
 };
 use types::wire::certificates::CertificateInfo;
+use types::wire::healing::{HealingStatus, MaintenanceScope};
 use types::wire::metadata::MetadataError;
-use types::{BucketId, DiskId, Label, NodeId, ObjectKey, Profile};
+use types::{BucketId, ByteCount, DiskId, Label, NodeId, ObjectKey, Profile};
 
 types::admin_calls!(answered by Registrar);
 
@@ -105,6 +106,26 @@ impl Registrar {
 
     async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
         self.server.slots().await
+    }
+
+    async fn healing_status(&self) -> Result<HealingStatus, MetadataError> {
+        self.server.healing_status().await
+    }
+
+    async fn set_maintenance(
+        &self,
+        scope: MaintenanceScope,
+        seconds: Option<u64>,
+    ) -> Result<(), MetadataError> {
+        self.server.set_maintenance(scope, seconds).await
+    }
+
+    async fn pause_repairs(&self, paused: bool) -> Result<(), MetadataError> {
+        self.server.pause_repairs(paused).await
+    }
+
+    async fn limit_repairs(&self, limit: Option<ByteCount>) -> Result<(), MetadataError> {
+        self.server.limit_repairs(limit).await
     }
 
     async fn operators(&self) -> Result<Vec<CertificateInfo>, MetadataError> {

@@ -3,8 +3,12 @@
 //! The server that gets the request does the work, however long it takes. If it is interrupted, the request is
 //! repeated. Nothing is remembered in between: the rows say what is left to do. If two servers do it at once, they only
 //! do some steps twice.
+//!
+//! All disks together rebuild a large disk much sooner than its successor alone. So the request may leave the slots to
+//! healing. The leader then ends the replacement, and the successor gets only the slots that healing cannot move.
 
-use crate::server::{MetadataServer, run_to_completion, unexpected_reply};
+use super::healing::Succession;
+use crate::server::{MetadataServer, lock, run_to_completion, unexpected_reply};
 use metadata_state::apply::MAX_SWAPS;
 use metadata_state::command::{ClusterCommand, Command, MemberSwap, NamespaceCommand};
 use metadata_state::placement::replacement_planner;
@@ -13,6 +17,7 @@ use metadata_state::reply::{Refusal, Reply};
 use metadata_state::tables::{GROUP_EPOCHS, GroupEpochRow, REPLACEMENTS};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tokio::sync::OwnedMutexGuard;
 use types::id::{ChunkId, DiskId, GroupId};
 use types::placement::{Disk, Group};
 use types::wire::metadata::MetadataError;
@@ -27,13 +32,40 @@ impl MetadataServer {
     pub(crate) async fn replace_disk(&self, lost: DiskId, new: Disk) -> Result<(), MetadataError> {
         self.cluster(ClusterCommand::BeginReplacement { lost, new })
             .await?;
-        let turn = Arc::clone(&self.replacing).lock_owned().await;
-        let server = self.shared();
-        run_to_completion(async move {
-            let _turn = turn;
-            server.move_slots_to_successor(lost).await
-        })
-        .await
+        let succession = self.succession(lost).await?;
+        if succession != Succession::HealAndBalance {
+            let turn = Arc::clone(&self.replacing).lock_owned().await;
+            run_to_completion(self.shared().swap_all(lost, turn)).await?;
+        }
+        match succession {
+            Succession::Swap => Ok(()),
+            _ => self.balance(true).await,
+        }
+    }
+
+    /// Ends a replacement in the background, unless one is being ended.
+    pub(super) fn finish_replacement_soon(&self, lost: DiskId) {
+        if let Ok(turn) = Arc::clone(&self.replacing).try_lock_owned() {
+            let server = self.shared();
+            // It ends at its next step once this server stops or no longer leads.
+            tokio::spawn(async move {
+                if let Err(error) = server.swap_all(lost, turn).await {
+                    tracing::debug!(%lost, %error, "the replacement of the disk is ended later");
+                }
+            });
+        }
+    }
+
+    /// Healing leaves the disk alone meanwhile. Its moves would make the steps begin again.
+    async fn swap_all(
+        self: Arc<Self>,
+        lost: DiskId,
+        _turn: OwnedMutexGuard<()>,
+    ) -> Result<(), MetadataError> {
+        lock(&self.disk_reports).healing.swapping.insert(lost);
+        let swapped = self.move_slots_to_successor(lost).await;
+        lock(&self.disk_reports).healing.swapping.remove(&lost);
+        swapped
     }
 
     /// The disk that replaces a lost one, or has replaced it.

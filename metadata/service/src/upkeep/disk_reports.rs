@@ -2,6 +2,7 @@
 
 use crate::upkeep::disks_of_servers::disks_of_removed_servers;
 use crate::upkeep::following::{LayoutMemory, LayoutRules};
+use crate::upkeep::healing::HealingMemory;
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::placement::disk_weights::DiskWeights;
 use metadata_state::placement::move_planner;
@@ -42,6 +43,7 @@ pub(crate) struct DiskReports {
     /// Groups whose moving slot is completely copied to the target disk.
     pub(super) arrived: HashMap<GroupId, (DiskId, MoveTask)>,
     pub(super) leads_since: Option<Instant>,
+    pub(super) healing: HealingMemory,
 }
 
 /// Which disks should get or give up slots.
@@ -137,8 +139,10 @@ impl DiskReports {
                 .get(disk)
                 .filter(|(at, _)| at.elapsed() < HEARD_WITHIN)
         };
+        // Nothing waits for a disk that was healed.
+        let all = all.difference(&self.healing.healed);
         let (heard_of, silent): (BTreeSet<DiskId>, _) =
-            all.iter().partition(|disk| heard(*disk).is_some());
+            all.partition(|disk| heard(*disk).is_some());
         let (ready, full) = heard_of
             .iter()
             .partition(|disk| heard(*disk).is_some_and(|(_, room)| *room >= MIN_ROOM));

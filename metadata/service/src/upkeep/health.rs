@@ -22,7 +22,7 @@ impl MetadataServer {
         let recovery = self.recovery().await?;
         let is_set = self.settings.cluster().get(Setting::PROFILE).is_some();
         let profile = is_set.then(|| self.settings.profile());
-        self.read_placed(move |store, placement| {
+        let health = self.read_placed(move |store, placement| {
             let mut away = BTreeSet::from_iter(away);
             // The caller may not know these yet.
             away.extend(disks_of_removed_servers(store)?);
@@ -31,8 +31,10 @@ impl MetadataServer {
                 profile,
                 ..tally.health(placement, &away)
             })
-        })
-        .await
+        });
+        let mut health = health.await?;
+        health.healing = self.healing_status_with(&health.repairs).await?;
+        Ok(health)
     }
 
     /// Makes the latest records count at once.

@@ -96,6 +96,10 @@ impl PlacementIndex {
         self.slots.get(&disk).map_or(&[], Vec::as_slice)
     }
 
+    pub(crate) fn disks_with_slots(&self) -> impl Iterator<Item = DiskId> {
+        self.slots.keys().copied()
+    }
+
     /// Whether a disk has a slot.
     pub(crate) fn holds(&self, disk: DiskId, group: GroupId, slot: Slot) -> bool {
         let group = self.groups.get(&group);

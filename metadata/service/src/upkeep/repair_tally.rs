@@ -46,6 +46,11 @@ impl RepairTally {
         self.repairs.contains_key(&(group, slot))
     }
 
+    /// Whether a group has a living run.
+    pub(super) fn is_used(&self, group: GroupId) -> bool {
+        self.used.contains(&group)
+    }
+
     pub(super) fn is_fresh(&self) -> bool {
         self.counted.elapsed() < KEPT.max(self.took * KEPT_FACTOR)
     }
@@ -79,6 +84,7 @@ impl RepairTally {
             waiting: self.waiting,
             recovery: None,
             profile: None,
+            healing: None,
         }
     }
 

@@ -11,7 +11,7 @@
 //! `docs/design/placement.md`, "Moving a slot", gives the reasons for the order.
 //!
 //! A disk that refuses writes for ten minutes is dying. Its slots move away as if it were drained, while it can still
-//! be read.
+//! be read. The slots of a disk that stays away move first (`healing/`).
 
 use super::placement_index::PlacementIndex;
 use crate::server::{MetadataServer, lock, unexpected_reply};
@@ -95,6 +95,7 @@ fn read_wanted(
 impl MetadataServer {
     /// Continues the moves under way, ends those that are complete or no longer wanted, and begins new ones.
     async fn move_round(&self, leads_since: Instant) -> Result<(), MetadataError> {
+        let healing = self.healing_round().await?;
         let dying = lock(&self.disk_reports).dying();
         let looks = lock(&self.disk_reports).layout.takes_a_look();
         let read = move |store: &Store, placement: &PlacementIndex| {
@@ -117,7 +118,8 @@ impl MetadataServer {
                 match closing_epoch(group, moving.slot, seen.as_ref()) {
                     None => open.push(self.close_slot(group, moving.slot, seen.as_ref())),
                     Some(epoch) => {
-                        let waits = wanted.has(group, moving)
+                        let waits = healing.goes_on(*id, wanted.has(group, moving))
+                            && wanted.takers.contains(&moving.to)
                             && movers.may_still_take(moving.to, leads_since);
                         let taken = waits && movers.has_arrived(group, moving);
                         if taken || !waits {
@@ -141,7 +143,10 @@ impl MetadataServer {
             self.propose_cluster_change(ClusterCommand::EndMoves { moves })
                 .await?;
         }
-        self.begin_moves(&placement, &wanted).await
+        match healing.holds_others {
+            true => Ok(()),
+            false => self.begin_moves(&placement, &wanted).await,
+        }
     }
 
     async fn begin_moves(
@@ -157,6 +162,21 @@ impl MetadataServer {
         let Some(planned) = self.plan_moves(placement, wanted, &ready, &full) else {
             return Ok(());
         };
+        self.propose_moves(placement, &planned).await?;
+        let all_heard = silent.is_empty();
+        if wanted.balance && planned.is_empty() && placement.moving.is_empty() && all_heard {
+            tracing::info!("the disks have as many slots for their size as they can have");
+            self.propose_cluster_change(ClusterCommand::Balance { on: false })
+                .await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn propose_moves(
+        &self,
+        placement: &PlacementIndex,
+        planned: &[PlannedMove],
+    ) -> Result<(), MetadataError> {
         let begin = |planned: &PlannedMove| BeginMove {
             group: planned.group,
             slot: planned.slot,
@@ -166,12 +186,6 @@ impl MetadataServer {
         for moves in planned.chunks(MAX_MOVES) {
             let moves = moves.iter().map(begin).collect();
             self.propose_cluster_change(ClusterCommand::BeginMoves { moves })
-                .await?;
-        }
-        let all_heard = silent.is_empty();
-        if wanted.balance && planned.is_empty() && placement.moving.is_empty() && all_heard {
-            tracing::info!("the disks have as many slots for their size as they can have");
-            self.propose_cluster_change(ClusterCommand::Balance { on: false })
                 .await?;
         }
         Ok(())
@@ -258,7 +272,7 @@ impl MetadataServer {
         lock(&self.disk_reports)
             .heard
             .insert(disk, (Instant::now(), room));
-        self.read_placed(move |store, placement| {
+        let tasks = self.read_placed(move |store, placement| {
             let mut tasks = Vec::new();
             for group in placement.moving.iter().map(|id| &placement.groups[id]) {
                 let moving = group.moving.filter(|moving| moving.to == disk);
@@ -275,8 +289,11 @@ impl MetadataServer {
                 }
             }
             Ok(tasks)
-        })
-        .await
+        });
+        let mut tasks = tasks.await?;
+        let reports = lock(&self.disk_reports);
+        tasks.sort_by_key(|task| reports.healing.urgency(task.group));
+        Ok(tasks)
     }
 
     /// Records that a disk has copied a slot completely. It gets the slot in the next round.
@@ -335,13 +352,17 @@ impl MetadataServer {
         Ok(())
     }
 
-    /// Forgets a drained disk that has no slot left.
+    /// Forgets a drained or healed disk that has no slot left.
     ///
     /// # Errors
     /// When it has slots, or is not drained, or the service does not answer.
     pub async fn remove_disk(&self, disk: DiskId) -> Result<(), MetadataError> {
         self.require_slot_moves().await?;
         self.refuse_while_held().await?;
+        if self.is_healed(disk).await? {
+            self.propose_cluster_change(ClusterCommand::DrainDisk { disk, drain: true })
+                .await?;
+        }
         let remove = Command::Cluster(ClusterCommand::RemoveDisk { disk });
         match self.propose_raw(remove).await? {
             Reply::Refused(Refusal::DiskInUse) => {

@@ -142,7 +142,7 @@ impl OverMemoryLog for strongroom_metadata::MetadataServer {
 
 /// When the log stops answering: after this many more proposals. It does not apply what it does not answer.
 #[derive(Default)]
-pub(crate) struct Outage(Mutex<Option<usize>>, AtomicBool, SetClock);
+pub(crate) struct Outage(Mutex<Option<usize>>, AtomicBool, SetClock, AtomicBool);
 
 /// By how much the wall clock is wrong, and by how much it will be once the other servers' clocks have confirmed it.
 #[derive(Default)]
@@ -158,6 +158,11 @@ impl Outage {
 
     pub(crate) fn ends(&self) {
         *self.0.lock().unwrap() = None;
+    }
+
+    /// Whether this server believes that another one leads.
+    pub(crate) fn follow(&self, follows: bool) {
+        self.3.store(follows, Ordering::Relaxed);
     }
 
     /// Whether the clocks of other servers contradict this one's.
@@ -208,7 +213,7 @@ impl ReplicatedLog for MemoryLog {
     }
 
     fn leads(&self) -> bool {
-        true
+        !self.1.3.load(Ordering::Relaxed)
     }
 
     fn wall_is_confirmed(&self) -> BoxFuture<'_, bool> {

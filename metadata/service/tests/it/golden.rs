@@ -11,6 +11,7 @@ mod cluster_settings;
 mod datasets;
 mod destruction;
 mod downtime;
+mod healing;
 mod joining;
 mod label_names;
 mod lifecycle;
@@ -526,6 +527,7 @@ fn commands_are_readable_for_ever() {
         .chain(recovery::commands())
         .chain(cluster_settings::commands())
         .chain(shares::commands())
+        .chain(healing::commands())
         .chain(audit_trails::commands())
         .chain(named_keys::commands())
     {
@@ -971,6 +973,7 @@ fn rows_are_readable_for_ever() {
     recovery::rows(&mut golden);
     cluster_settings::rows(&mut golden);
     shares::rows(&mut golden);
+    healing::rows(&mut golden);
     audit_trails::rows(&mut golden);
     named_keys::rows(&mut golden);
     policies::rows(&mut golden);

@@ -23,6 +23,7 @@ mod fixture;
 mod following;
 mod golden;
 mod guards;
+mod healing;
 mod idle;
 mod joining;
 mod label_names;

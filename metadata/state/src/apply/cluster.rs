@@ -6,6 +6,7 @@ pub(crate) mod audit_trails;
 pub(crate) mod certificates;
 pub(in crate::apply) mod destruction;
 pub(crate) mod disk_replacement;
+pub(crate) mod healing;
 pub(crate) mod join_tokens;
 pub(crate) mod label_names;
 mod named_keys;
@@ -162,6 +163,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
             in_files,
         } => settings::set(txn, *by, name, *value, *in_files),
         ClusterCommand::SetShare { holder, change } => shares::set(txn, holder, *change),
+        ClusterCommand::Healing(command) => healing::apply(txn, command),
     }
 }
 

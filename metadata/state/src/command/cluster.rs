@@ -1,6 +1,6 @@
 //! Commands of the cluster half: disks, groups, keys, users.
 
-use super::PolicyCommand;
+use super::{HealingCommand, PolicyCommand};
 use crate::tables::{LabelWord, SealedAccount};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -261,6 +261,8 @@ pub enum ClusterCommand {
         holder: ShareHolder,
         change: ShareChange,
     },
+    /// Records what healing goes by. Needs level 8.
+    Healing(HealingCommand),
 }
 
 /// What an operator confirms to keep for a restore.

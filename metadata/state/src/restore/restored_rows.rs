@@ -14,6 +14,7 @@
 //! certificates   of storage servers and gateways are registered again when they are used; some were renewed since
 //! servers        all earlier metadata servers are out, and one new one is in
 //! recovery key   is the one that has opened the backup, if that is newer than the one in the rows
+//! healing        counts from now how long disks are away; maintenance and a pause end
 //! deletions      are held
 //! ```
 //!
@@ -22,7 +23,7 @@
 //! Only the backup and the notes of storage servers tell how many restores there were. If somebody restores a backup,
 //! and then an older one without the notes, both get the same incarnation. Their times tell them apart.
 
-use crate::apply::{forget_server_certificates, reopen_group};
+use crate::apply::{forget_outages, forget_server_certificates, reopen_group};
 use crate::feature_level;
 use crate::restore::access_list::AccessList;
 use crate::restore::archived_group_table;
@@ -126,6 +127,7 @@ pub fn restore_rows(
     TOKENS.clear(txn)?;
     APPROVALS.clear(txn)?;
     forget_server_certificates(txn)?;
+    forget_outages(txn)?;
     if let Some(key) = since.recovery_key {
         let mut row = RECOVERY.get(txn, &())?.unwrap_or_default();
         if row.key.as_ref() != Some(key) && !row.retired.contains(&key.id()) {

@@ -12,6 +12,7 @@ mod closings;
 mod cluster;
 mod copies;
 mod dataset;
+mod healing;
 mod key;
 mod lifecycle;
 mod namespace;
@@ -41,6 +42,7 @@ use types::name::{BucketName, ObjectKey};
 use types::placement::{Disk, Group, Slot};
 use types::profile::Profile;
 use types::wire::certificates::{CertificateRole, KeyDigest};
+use types::wire::healing::RepairPace;
 use types::wire::policies::PolicyHolder;
 use types::wire::shares::{ShareHolder, ShareRule};
 use types::wire::trail::TrailHead;
@@ -54,6 +56,7 @@ pub use cluster::{
 };
 pub use copies::{CopyKey, CopyRow, HashedObject};
 pub use dataset::{DatasetRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
+pub use healing::{AbsenceRow, MaintenanceRow};
 pub use key::{
     ClusterIdKind, Descending, KEY_END, NamespaceIdKind, ReadKey, SweepKind, TableKey,
     decode_object_key, escape, prefix_end,
@@ -169,6 +172,12 @@ pub const SEALED_TARGETS: Table<(u64, u32), Bytes> = Table::new(0x34, "sealed ta
 pub const CLUSTER_SETTINGS: Table<(), SettingValues> = Table::new(0x35, "cluster settings");
 /// Weights and ceilings that differ from the default.
 pub const SHARE_RULES: Table<ShareHolder, ShareRule> = Table::new(0x36, "share rules");
+/// Disks that the leader does not hear from.
+pub const ABSENCES: Table<DiskId, AbsenceRow> = Table::new(0x37, "absences");
+/// What is in maintenance. Some of it may have ended.
+pub const MAINTENANCE: Table<(), Vec<MaintenanceRow>> = Table::new(0x38, "maintenance");
+/// Present if moves and repairs are paused or limited.
+pub const REPAIR_PACE: Table<(), RepairPace> = Table::new(0x39, "repair pace");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");

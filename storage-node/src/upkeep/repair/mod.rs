@@ -5,9 +5,11 @@
 //! reported as done when all of its shards are intact and durable. Until then it remains.
 
 mod decode;
+pub(crate) mod peers;
 pub(crate) mod rebuild;
 mod vote;
 
+use super::pace::{CONCURRENT_SHARDS, Purpose};
 use super::{POLL_INTERVAL, RETRY_INTERVAL, UpkeepWorker};
 use crate::node::Node;
 use decode::RebuildError;
@@ -18,8 +20,8 @@ use types::wire::shard_store::PutShard;
 use types::wire::upkeep::{CompletedRepair, MAX_TASKS, RepairTask, RunSlot};
 use types::{ByteCount, ChunkId, DiskId, ShardKey};
 
-/// Shards of one disk that are rebuilt at once while there are no client requests.
-const CONCURRENT_REPAIRS: usize = 4;
+/// Runs whose repair is reported in one call.
+const RUNS_PER_REPORT: usize = 32;
 
 /// Result for one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +39,7 @@ impl UpkeepWorker {
             tokio::time::sleep(wait).await;
             let table = self.refresh_table().await;
             self.report_suspects().await;
-            if !self.hints.repairs.is_time_to_ask() {
+            if self.pacer.is_paused() || !self.hints.repairs.is_time_to_ask() {
                 wait = POLL_INTERVAL;
                 continue;
             }
@@ -97,16 +99,24 @@ impl UpkeepWorker {
                 return waits;
             };
             after = Some(last.at);
-            for task in tasks {
-                let report = CompletedRepair {
-                    at: task.at,
-                    epoch: task.epoch,
-                };
-                if !self.repair_run(disk, task, table).await {
+            for some in tasks.chunks(RUNS_PER_REPORT) {
+                let repairs = some.iter().copied().map(async |task| {
+                    let RepairTask { at, epoch, .. } = task;
+                    let is_whole = self.repair_run(disk, task, table).await;
+                    is_whole.then_some(CompletedRepair { at, epoch })
+                });
+                let repairs = futures::stream::iter(Vec::from_iter(repairs));
+                let done: Vec<_> = repairs.buffered(CONCURRENT_SHARDS).collect().await;
+                let done: Vec<CompletedRepair> = done.into_iter().flatten().collect();
+                waits |= done.len() < some.len();
+                if !done.is_empty()
+                    && let Err(error) = self.upkeep.repaired(disk, done).await
+                {
+                    tracing::debug!(%disk, %error, "repairs are reported again later");
                     waits = true;
-                } else if let Err(error) = self.upkeep.repaired(disk, vec![report]).await {
-                    tracing::debug!(%disk, %error, "a repair is reported again later");
-                    waits = true;
+                }
+                if self.pacer.is_paused() {
+                    return false;
                 }
             }
         }
@@ -122,7 +132,7 @@ impl UpkeepWorker {
         let first = task.at.first_chunk;
         let shards = (0..u64::from(task.chunks)).map(|n| first.plus(n));
         let shards = shards.map(|chunk| self.repair_shard(disk, task, chunk, table));
-        let done = futures::stream::iter(shards).buffer_unordered(CONCURRENT_REPAIRS);
+        let done = futures::stream::iter(shards).buffer_unordered(CONCURRENT_SHARDS);
         done.all(async |shard| shard == RepairOutcome::Whole).await
     }
 
@@ -138,10 +148,19 @@ impl UpkeepWorker {
             chunk,
             index: task.at.slot.0,
         };
+        let Some(_turn) = self.pacer.turn(disk).await else {
+            return RepairOutcome::Later;
+        };
         match self.restore_shard(disk, task, key, table).await {
             Ok(made) => {
                 if made > ByteCount::ZERO {
                     self.counters.count_repair(made);
+                    let group = table.group(key.group);
+                    let purpose = match group.is_some_and(|group| group.contains_disk(disk)) {
+                        true => Purpose::Repair,
+                        false => Purpose::Move(key.group),
+                    };
+                    self.pacer.count(disk, purpose, made);
                 }
                 RepairOutcome::Whole
             }

@@ -5,6 +5,7 @@
 //! data contradicts it is outvoted and named.
 
 use super::decode::{DecodeOutcome, LostShard, RebuildError, ShardDecoder, SourceError, shard_key};
+use super::peers::{Peers, Presence};
 use super::vote::{elect_description, is_well_formed};
 use crate::disks::open_disk::disk_metrics::disk_label;
 use crate::disks::open_disk::throttle::BackgroundThrottle;
@@ -16,20 +17,13 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout};
 use types::block;
 use types::placement::Group;
 use types::shard::ChunkDescription;
 use types::wire::ShardStore;
 use types::wire::shard_store::{ReadError, ReadShard};
 use types::{ByteCount, ChunkId, DiskId, Profile, ShardKey};
-
-/// How long another disk may take to answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// A disk that did not answer is not used as a source for this long.
-const UNRESPONSIVE_PERIOD: Duration = Duration::from_secs(30);
 
 /// A rebuilt shard, ready to be stored.
 #[derive(Debug)]
@@ -47,10 +41,8 @@ pub(crate) type BadShards = Vec<(DiskId, ShardKey)>;
 
 /// Rebuilds shards from what other disks hold.
 pub(crate) struct ShardRebuilder {
-    peers: Arc<dyn ShardStore>,
+    pub(crate) peers: Peers,
     coders: Mutex<HashMap<Profile, Arc<ErasureCoder>>>,
-    /// Disks that did not answer, and when that was.
-    unresponsive: Mutex<HashMap<DiskId, Instant>>,
     /// In KiB. Whoever asks first gets it first.
     memory: Arc<Semaphore>,
     memory_limit: u32,
@@ -62,9 +54,8 @@ impl ShardRebuilder {
     pub(crate) fn new(peers: Arc<dyn ShardStore>, memory: ByteCount) -> Self {
         let most = u32::try_from(memory.get() >> 10).unwrap_or(u32::MAX >> 3);
         Self {
-            peers,
+            peers: Peers::new(peers),
             coders: Mutex::default(),
-            unresponsive: Mutex::default(),
             memory: Arc::new(Semaphore::new(most as usize)),
             memory_limit: most,
         }
@@ -84,7 +75,31 @@ impl ShardRebuilder {
         throttle: &BackgroundThrottle,
         bad: &mut BadShards,
     ) -> Result<RebuiltShard, RebuildError> {
-        let described = self.describe_all(group, chunk, wanted, bad).await;
+        // A server that hangs would delay every shard. Its disks are only asked if the others are not enough.
+        let (wanted, away) = ((wanted, disk), self.peers.away_in(group));
+        match self
+            .rebuild_without(&away, group, chunk, wanted, throttle, bad)
+            .await
+        {
+            Err(_) if !away.is_empty() => {
+                self.rebuild_without(&[], group, chunk, wanted, throttle, bad)
+                    .await
+            }
+            rebuilt => rebuilt,
+        }
+    }
+
+    /// Does not ask the disks of the slots in `skipped`.
+    async fn rebuild_without(
+        &self,
+        skipped: &[u8],
+        group: &Group,
+        chunk: ChunkId,
+        (wanted, disk): (u8, DiskId),
+        throttle: &BackgroundThrottle,
+        bad: &mut BadShards,
+    ) -> Result<RebuiltShard, RebuildError> {
+        let described = self.describe_all(group, chunk, wanted, skipped, bad).await;
         let (description, dissenters) = elect_description(described)?;
         for index in dissenters.contradicting {
             let (disk, key) = disk_and_key(group, chunk, index);
@@ -106,7 +121,8 @@ impl ShardRebuilder {
         } else {
             let memory = self.reserve_memory(&lost).await;
             let has = group.members[usize::from(wanted)].disk;
-            let copied = match has != disk && !self.is_unresponsive(has) {
+            let answers = !skipped.contains(&wanted) && !self.peers.is_unresponsive(has);
+            let copied = match has != disk && answers {
                 true => self.copy_shard(&lost, throttle).await,
                 false => Err(SourceError::Unavailable),
             };
@@ -137,9 +153,8 @@ impl ShardRebuilder {
         wanted: u8,
         throttle: &BackgroundThrottle,
     ) -> bool {
-        let (disk, key) = disk_and_key(group, chunk, wanted);
-        match timeout(ANSWER_TIMEOUT, self.peers.describe(disk, key)).await {
-            Ok(Ok(description)) if is_well_formed(&description, group.profile) => {
+        match self.peers.record(group, chunk, wanted).await {
+            Ok(description) => {
                 let lost = LostShard {
                     group,
                     chunk,
@@ -148,17 +163,8 @@ impl ShardRebuilder {
                 };
                 self.copy_shard(&lost, throttle).await == Err(SourceError::Bad)
             }
-            Ok(Ok(_)) => true,
-            Ok(Err(error)) => error.needs_shard_repair(),
-            Err(_) => false,
+            Err(presence) => presence == Presence::Lacking,
         }
-    }
-
-    /// Whether a disk did not answer recently. Its shards are rebuilt instead of copied.
-    fn is_unresponsive(&self, disk: DiskId) -> bool {
-        lock(&self.unresponsive)
-            .get(&disk)
-            .is_some_and(|at| at.elapsed() < UNRESPONSIVE_PERIOD)
     }
 
     /// Waits for the memory that a rebuild needs. No shard is longer than shard 0.
@@ -191,7 +197,7 @@ impl ShardRebuilder {
             let blocks = read.inspect_err(|why| {
                 if *why == SourceError::Unavailable {
                     let disk = lost.group.members[usize::from(wanted)].disk;
-                    lock(&self.unresponsive).insert(disk, Instant::now());
+                    self.peers.note_unresponsive(disk);
                 }
             })?;
             for (row, block) in (first..).zip(&blocks) {
@@ -253,27 +259,30 @@ impl ShardRebuilder {
         group: &Group,
         chunk: ChunkId,
         wanted: u8,
+        skipped: &[u8],
         bad: &mut BadShards,
     ) -> Vec<(u8, Option<ChunkDescription>)> {
         let others = (0..).zip(&group.members).filter(|(i, _)| *i != wanted);
         let mut asked: FuturesUnordered<_> = others
             .map(async |(index, member)| {
                 let key = shard_key(group, chunk, index);
-                let asked = timeout(ANSWER_TIMEOUT, self.peers.describe(member.disk, key));
-                (index, member.disk, key, asked.await)
+                let disk = member.disk;
+                let answer = match skipped.contains(&index) {
+                    true => Err(ReadError::DiskUnavailable { disk }),
+                    false => self.peers.describe(disk, key).await,
+                };
+                (index, disk, key, answer)
             })
             .collect();
         let mut described = Vec::new();
         while let Some((index, disk, key, answer)) = asked.next().await {
             let answer = match answer {
-                Ok(Ok(description)) if is_well_formed(&description, group.profile) => {
-                    Some(description)
-                }
-                Ok(Ok(_) | Err(ReadError::Corrupt { .. } | ReadError::Io { .. })) => {
+                Ok(description) if is_well_formed(&description, group.profile) => Some(description),
+                Ok(_) | Err(ReadError::Corrupt { .. } | ReadError::Io { .. }) => {
                     bad.push((disk, key));
                     None
                 }
-                Ok(Err(_)) | Err(_) => None,
+                Err(_) => None,
             };
             described.push((index, answer));
         }
@@ -339,10 +348,10 @@ impl ShardRebuilder {
             first_block: first,
             blocks: count,
         };
-        let framed = match timeout(ANSWER_TIMEOUT, self.peers.read(request)).await {
-            Ok(Ok(framed)) => framed,
-            Ok(Err(error)) if error.needs_shard_repair() => return Err(SourceError::Bad),
-            Ok(Err(_)) | Err(_) => return Err(SourceError::Unavailable),
+        let framed = match self.peers.read(request).await {
+            Ok(framed) => framed,
+            Err(error) if error.needs_shard_repair() => return Err(SourceError::Bad),
+            Err(_) => return Err(SourceError::Unavailable),
         };
         block::verify_and_strip(key, first, &framed).map_err(|_| SourceError::Bad)
     }

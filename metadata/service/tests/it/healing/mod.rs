@@ -1,0 +1,199 @@
+//! Disks that stay away are healed: when, in which order, and what a disk that comes back changes.
+
+mod brakes;
+mod hall;
+
+use crate::fixture::{Machine, OverMemoryLog};
+use hall::{DUE, HEAL_AFTER, Hall};
+use std::collections::BTreeSet;
+use strongroom_metadata::command::{ClusterCommand, Command, HealingCommand, RaiseLevel, Tick};
+use strongroom_metadata::{Refusal, Reply};
+use types::placement::{Group, GroupState, Slot};
+use types::size::GIB;
+use types::wire::UpkeepService;
+use types::wire::healing::{HealingState, MaintenanceScope, SoleCopy};
+use types::wire::metadata::MetadataError;
+
+fn slots_away(hall: &Hall, group: &Group) -> usize {
+    let members = group.members.iter();
+    members.filter(|it| hall.away.contains(&it.disk)).count()
+}
+
+/// The slots of a lost server move to all other disks, not before its time, and the worst groups first. Half of the
+/// groups that can take uploads stay open. Its disks can then be removed with one command each.
+#[tokio::test(start_paused = true)]
+async fn a_lost_server_is_healed_on_all_others() {
+    let mut hall = Hall::new(5, 2, None).await;
+    let lost = hall.lose_server(0);
+    hall.copies = false;
+    hall.pass(HEAL_AFTER).await;
+    assert_eq!(hall.moving().await, 0);
+    let state = hall.state_of(lost).await;
+    assert!(
+        matches!(state, Some(HealingState::NotDue { .. })),
+        "{state:?}"
+    );
+    hall.pass(DUE - HEAL_AFTER).await;
+    assert_eq!(hall.state_of(lost).await, Some(HealingState::Healing));
+    let groups = hall.groups().await;
+    let targets = groups.iter().filter_map(|group| Some(group.moving?.to));
+    assert_eq!(targets.collect::<BTreeSet<_>>().len(), 8);
+    let (worst, writable): (Vec<&Group>, _) =
+        groups.iter().partition(|it| slots_away(&hall, it) == 2);
+    assert!(!worst.is_empty() && worst.iter().all(|group| group.moving.is_some()));
+    let open = writable
+        .iter()
+        .filter(|it| it.admission == GroupState::Open);
+    assert!(2 * open.count() >= writable.len());
+    let tasks = hall.tasks_of(hall.disks[9].id).await;
+    let is_worst = tasks
+        .iter()
+        .map(|task| worst.iter().any(|it| it.id == task.group));
+    assert!(is_worst.rev().is_sorted());
+
+    // Two disks of 10 GiB, and eight that write a MiB a second.
+    let progress = hall.server.healing_status().await.unwrap().healing;
+    let bytes = progress.bytes_left.get();
+    assert!(bytes.abs_diff(20 * GIB) < 2 * GIB, "{progress:?}");
+    assert_eq!(progress.seconds_left, Some(bytes.div_ceil(8 << 20)));
+
+    assert!(hall.server.remove_disk(lost).await.is_err());
+    hall.copies = true;
+    for disk in hall.away.clone() {
+        hall.until_healed(disk).await;
+    }
+    assert_eq!(hall.state_of(lost).await, Some(HealingState::Healed));
+    for disk in hall.away.clone() {
+        hall.server.remove_disk(disk).await.unwrap();
+    }
+    hall.pass(2).await;
+    assert_eq!(hall.server.health(Vec::new()).await.unwrap().healing, None);
+}
+
+/// A disk that comes back keeps the slots that have not moved yet, and its time starts again when it leaves again.
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_comes_back_counts_at_once() {
+    let mut hall = Hall::new(7, 1, None).await;
+    let before = hall.groups().await;
+    let lost = hall.lose_server(0);
+    hall.copies = false;
+    hall.pass(DUE).await;
+    assert!(hall.moving().await > 0);
+    hall.away.clear();
+    hall.pass(2).await;
+    assert_eq!((hall.moving().await, hall.state_of(lost).await), (0, None));
+    for (was, is) in before.iter().zip(hall.groups().await) {
+        assert_eq!(was.members, is.members);
+    }
+    hall.lose_server(0);
+    hall.pass(HEAL_AFTER).await;
+    assert_eq!(hall.moving().await, 0);
+}
+
+/// A new leader goes on counting, gives up no move, and begins none before it knows which disks are there.
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_goes_on() {
+    let mut hall = Hall::new(7, 1, None).await;
+    let change_leader = async |hall: &Hall| {
+        hall.server.memory_log().1.follow(true);
+        hall.pass(2).await;
+        hall.server.memory_log().1.follow(false);
+    };
+    hall.lose_server(0);
+    hall.copies = false;
+    hall.pass(HEAL_AFTER + 10).await;
+    change_leader(&hall).await;
+    hall.pass(13).await;
+    assert_eq!(hall.moving().await, 0);
+    hall.pass(9).await;
+    let moving = hall.table().await;
+    assert!(hall.moving().await > 0);
+    change_leader(&hall).await;
+    hall.pass(10).await;
+    assert_eq!(hall.table().await, moving);
+}
+
+/// A slot whose data cannot be read stays with its absent disk. A healed disk that comes back with the shards gets it
+/// back at once, also during maintenance.
+#[tokio::test(start_paused = true)]
+async fn a_disk_with_the_only_copies_gets_its_slot_back() {
+    let mut hall = Hall::new(9, 1, None).await;
+    let first = hall.lose_server(0);
+    let mut groups = hall.groups().await.into_iter();
+    let group = groups.find(|it| it.members[0].disk == first).unwrap().id;
+    hall.until_healed(first).await;
+    let second = hall.table().await.group(group).unwrap().members[0].disk;
+    hall.away.insert(second);
+    hall.lacks(group, Slot(1));
+    hall.lacks(group, Slot(2));
+    hall.pass(2 * DUE).await;
+    let state = hall.state_of(second).await;
+    assert_eq!(state, Some(HealingState::Unreadable { slots: 1 }));
+
+    let all = MaintenanceScope::Cluster;
+    hall.server.set_maintenance(all, Some(600)).await.unwrap();
+    hall.away.remove(&first);
+    let (slot, shards) = (Slot(0), 1);
+    hall.sole_copies.insert(
+        first,
+        vec![SoleCopy {
+            group,
+            slot,
+            shards,
+        }],
+    );
+    hall.pass(10).await;
+    assert_eq!(
+        hall.table().await.group(group).unwrap().members[0].disk,
+        first
+    );
+}
+
+/// A new disk in a dead one's place gets its share with one command, while the dead one is healed and afterwards.
+/// Healing stays spread over all disks.
+#[tokio::test(start_paused = true)]
+async fn a_new_disk_takes_one_command() {
+    for is_healed in [false, true] {
+        let mut hall = Hall::new(7, 1, None).await;
+        let lost = hall.lose_server(0);
+        hall.copies = is_healed;
+        hall.pass(DUE).await;
+        if is_healed {
+            hall.until_healed(lost).await;
+        }
+        let new = hall.new_disk(hall.nodes[0]).await;
+        hall.server.replace_disk(lost, new.clone()).await.unwrap();
+        assert_eq!(hall.slots_of(new.id).await, 0);
+        hall.copies = true;
+        hall.until_healed(lost).await;
+        hall.pass(DUE).await;
+        assert!(hall.table().await.disks.iter().all(|disk| disk.id != lost));
+        assert!(hall.slots_of(new.id).await > 90);
+        assert!(!hall.server.slots().await.unwrap().balancing);
+    }
+}
+
+/// Below feature level 8 nothing heals, and nothing about it reaches the log. The status says why.
+#[tokio::test(start_paused = true)]
+async fn nothing_heals_during_an_upgrade() {
+    let machine = Machine::new();
+    let (from_ms, elapsed_ms) = (0, 1);
+    machine.apply(Command::Raise(RaiseLevel { level: 7 }));
+    machine.apply(Command::Tick(Tick {
+        from_ms,
+        elapsed_ms,
+    }));
+    let pause = ClusterCommand::Healing(HealingCommand::Pause { paused: true });
+    assert_eq!(machine.cluster(pause), Reply::Refused(Refusal::LevelTooLow));
+    let mut hall = Hall::over(machine, 7, 1, None).await;
+    let lost = hall.lose_server(0);
+    let before = hall.table().await;
+    hall.pass(DUE).await;
+    assert_eq!(hall.table().await, before);
+    assert_eq!(hall.state_of(lost).await, Some(HealingState::LevelTooLow));
+    let refused = hall.server.pause_repairs(true).await;
+    assert_eq!(refused, Err(MetadataError::LevelTooLow(8)));
+    let raise = Command::Raise(RaiseLevel { level: 8 });
+    hall.server.memory_log().0.apply(raise);
+    hall.until_healed(lost).await;
+}

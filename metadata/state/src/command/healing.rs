@@ -1,0 +1,33 @@
+//! Commands about healing, and about the pace of moves and repairs.
+
+use serde::{Deserialize, Serialize};
+use types::wire::healing::MaintenanceScope;
+use types::{ByteCount, DiskId};
+
+/// Needs level 8. Times are cluster time as the proposer has read it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum HealingCommand {
+    /// Records that the leader no longer hears from at most [`crate::apply::MAX_ABSENCES`] disks.
+    Away {
+        disks: Vec<DiskId>,
+        now_ms: u64,
+    },
+    /// Forgets the absence of as many disks: they are back, or were removed.
+    Back {
+        disks: Vec<DiskId>,
+    },
+    /// Begins a maintenance, or changes its end. It ends now if `until_ms` is not in the future.
+    Maintenance {
+        scope: MaintenanceScope,
+        now_ms: u64,
+        until_ms: u64,
+    },
+    Pause {
+        paused: bool,
+    },
+    /// Sets or removes the most bytes that moves and repairs write to one disk in a second.
+    Limit {
+        limit: Option<ByteCount>,
+    },
+}
