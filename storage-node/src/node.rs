@@ -318,6 +318,18 @@ impl Node {
             .await
     }
 
+    /// The same, and a shard that is missing or damaged will be repaired.
+    pub(crate) async fn read_and_note_damage(
+        &self,
+        request: ReadShard,
+    ) -> Result<Bytes, ReadError> {
+        let answer = self.read_shard(request).await;
+        if answer.as_ref().is_err_and(ReadError::needs_shard_repair) {
+            self.suspects().add([(request.disk, request.key)]);
+        }
+        answer
+    }
+
     /// Like [`ShardStore::describe`], but does not count as a client request.
     pub(crate) async fn describe_shard(
         &self,
@@ -408,14 +420,7 @@ impl ShardStore for Node {
 
     fn read(&self, request: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>> {
         self.throttle().count_foreground_request();
-        async move {
-            let answer = self.read_shard(request).await;
-            if answer.as_ref().is_err_and(ReadError::needs_shard_repair) {
-                self.suspects().add([(request.disk, request.key)]);
-            }
-            answer
-        }
-        .boxed()
+        self.read_and_note_damage(request).boxed()
     }
 
     fn describe(

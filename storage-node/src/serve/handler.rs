@@ -74,7 +74,7 @@ impl RequestHandler {
         let caller = &caller.identity;
         let resource = Resource::parse(request.uri().path());
         if resource == Some(Resource::Reads) && request.method() == Method::POST {
-            return self.read_several(request.into_body()).await;
+            return self.read_several(caller.role, request.into_body()).await;
         }
         let meter = self.meters.begin(request.method(), resource);
         let answer = match resource {
@@ -103,12 +103,15 @@ impl RequestHandler {
                 match head.uri.query().and_then(shard_http::parse_read_query) {
                     Some((first_block, blocks)) => {
                         match self
-                            .read(ReadShard {
-                                disk,
-                                key,
-                                first_block,
-                                blocks,
-                            })
+                            .read(
+                                caller.role,
+                                ReadShard {
+                                    disk,
+                                    key,
+                                    first_block,
+                                    blocks,
+                                },
+                            )
                             .await
                         {
                             Ok(framed) => make_response(StatusCode::OK, framed),
@@ -122,7 +125,11 @@ impl RequestHandler {
                 }
             }
             (Method::GET, Resource::Description(disk, key)) => {
-                match self.shards.describe(disk, key).await {
+                let described = match self.in_background(caller.role) {
+                    Some(node) => node.describe_shard(disk, key).await,
+                    None => self.shards.describe(disk, key).await,
+                };
+                match described {
                     Ok(chunk) => encoded(StatusCode::OK, &chunk),
                     Err(error) => read_error(&error),
                 }
@@ -216,18 +223,28 @@ impl RequestHandler {
         put_error(&PutError::Busy { disk })
     }
 
+    /// The storage server, for a caller that rebuilds shards. Its requests are not those of clients: otherwise servers
+    /// that heal a disk together would all give way to each other.
+    fn in_background(&self, caller: Role) -> Option<&Node> {
+        self.node.as_deref().filter(|_| caller == Role::Storage)
+    }
+
     /// Returns the buffer that the disk was read into. Its memory is reserved until it is sent.
-    async fn read(&self, read: ReadShard) -> Result<Bytes, ReadError> {
+    async fn read(&self, caller: Role, read: ReadShard) -> Result<Bytes, ReadError> {
         // The storage server knows where the shard ends, and refuses what is beyond.
         let most = (read.blocks as usize).saturating_mul(FRAMED_BLOCK_BYTES);
         // Not counted for the disk: when a reader gives up on a disk that hangs, its memory is free again.
         let reservation = self.sent.reserve(most.min(MAX_SHARD_BYTES), None).await;
         let reservation = reservation.ok_or(ReadError::Busy { disk: read.disk })?;
-        Ok(reservation.attach_to(self.shards.read(read).await?))
+        let framed = match self.in_background(caller) {
+            Some(node) => node.read_and_note_damage(read).await,
+            None => self.shards.read(read).await,
+        };
+        Ok(reservation.attach_to(framed?))
     }
 
     /// Each read is counted as if it had come by itself.
-    async fn read_several(self: Arc<Self>, body: Incoming) -> CallResponse {
+    async fn read_several(self: Arc<Self>, caller: Role, body: Incoming) -> CallResponse {
         let body = timeout(
             self.bulk.idle,
             read_body(body, shard_reads::MAX_REQUEST_BYTES),
@@ -251,7 +268,7 @@ impl RequestHandler {
                 let meter = this
                     .meters
                     .begin(&Method::GET, Some(Resource::Shard(read.disk, read.key)));
-                let result = this.read(read).await;
+                let result = this.read(caller, read).await;
                 match &result {
                     Ok(framed) => meter.end_with(StatusCode::OK, framed.len() as u64),
                     Err(error) => meter.end(&read_error(error)),
