@@ -121,6 +121,10 @@ enum Command {
     Disk(command::disk::Options),
     /// Move data from full disks to emptier ones, such as new ones
     Rebalance(command::rebalance::Options),
+    /// Show the progress of healing, moves and repairs; pause or limit them
+    Repair(command::repair::Options),
+    /// Keep a server, a rack or the cluster from being healed while it is away on purpose
+    Maintenance(command::maintenance::Options),
     /// Compare what the disks hold with what the metadata says they should
     Check(command::check::Options),
     /// Read and verify every shard, or show the progress
@@ -195,6 +199,8 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Share(options) => command::share::run(options),
         Command::Disk(options) => command::disk::run(options),
         Command::Rebalance(options) => command::rebalance::run(options),
+        Command::Repair(options) => command::repair::run(options),
+        Command::Maintenance(options) => command::maintenance::run(options),
         Command::Check(options) => command::check::run(options),
         Command::Scrub(options) => command::scrub::run(options),
         Command::Bucket(options) => command::bucket::run(options),

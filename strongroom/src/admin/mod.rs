@@ -4,6 +4,7 @@ pub(crate) mod availability;
 pub(crate) mod cluster_metrics;
 pub(crate) mod disk_check;
 pub(crate) mod disk_operations;
+pub(crate) mod healing;
 pub(crate) mod recovery;
 pub(crate) mod report;
 pub(crate) mod status;

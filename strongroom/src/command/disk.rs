@@ -54,7 +54,7 @@ enum Action {
         #[arg(long)]
         cancel: bool,
     },
-    /// Remove a drained disk from the cluster, so that it can be taken out of its server
+    /// Remove a drained or healed disk from the cluster, so that it can be taken out of its server
     Remove {
         /// The disk, as `disk ls` shows it
         #[arg(value_name = "DISK")]

@@ -1,12 +1,15 @@
 //! `strongroom rebalance`: moves slots from disks that have many for their size to disks with few, such as new ones.
 
 use super::{write_json, write_line};
+use crate::admin::healing::progress_text;
 use crate::command::client::cluster::Cluster;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use types::wire::AdminService;
 use types::wire::admin::{DiskSlots, SlotDistribution, SlotMoveBlocker};
+use types::wire::healing::Progress;
+use types::wire::metadata::MetadataError;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -32,18 +35,30 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Action::Stop => Some(false),
         Action::Status => None,
     };
-    let slots = options.cluster.ask(async |servers: &RemoteMetadata| {
+    let (slots, moves) = options.cluster.ask(async |servers: &RemoteMetadata| {
         if let Some(on) = on {
             let asked = servers.balance(on).await;
             asked.context("changing the balancing")?;
         }
         let slots = AdminService::slots(servers).await;
-        slots.context("asking for the slots of the disks")
+        let slots = slots.context("asking for the slots of the disks")?;
+        let moves = match servers.healing_status().await {
+            // The metadata servers run an older build.
+            Err(MetadataError::NoSuchCall) => Progress::default(),
+            status => status.context("asking for the progress")?.moves,
+        };
+        Ok((slots, moves))
     })?;
     if options.cluster.json {
-        return write_json(&slots);
+        let mut shown = serde_json::json!(slots);
+        shown["progress"] = serde_json::json!(moves);
+        return write_json(&shown);
     }
-    write_line(&slots_text(&slots))
+    write_line(&slots_text(&slots))?;
+    match moves.left {
+        0 => Ok(()),
+        _ => write_line(&format!("left: {}", progress_text(moves, "slots"))),
+    }
 }
 
 fn slots_text(slots: &SlotDistribution) -> String {

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::fmt::Display;
+use types::wire::healing::HealingState;
 use types::wire::metadata::WallTime;
 use types::{BucketId, ClusterId, DiskId, Label, LabelCatalogue, NodeId, Profile, TenantId};
 
@@ -23,6 +24,7 @@ const TEXT_FIELDS: &[(&str, ToText)] = &[
     ("used_by", text::<NodeId>),
     ("tenant", text::<TenantId>),
     ("id", text::<BucketId>),
+    ("state", text::<HealingState>),
     ("created", time),
     ("admitted", time),
     ("ended", time),

@@ -1,0 +1,88 @@
+//! `strongroom maintenance`: keeps servers that are away on purpose from being healed, for a while.
+
+use super::{write_json, write_line};
+use crate::command::client::cluster::Cluster;
+use crate::command::downtime::parse_duration;
+use crate::command::output::display;
+use anyhow::{Context, Result};
+use client::RemoteMetadata;
+use types::NodeId;
+use types::wire::AdminService;
+use types::wire::healing::{Maintenance, MaintenanceScope, Seconds};
+
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    action: Action,
+    #[command(flatten)]
+    cluster: Cluster,
+}
+
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Declare a maintenance, or change its end. Its disks are not healed while they are away
+    Start {
+        #[command(flatten)]
+        scope: Scope,
+        /// When it ends by itself, such as 90m, 4h or 2d; at most 30 days
+        #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
+        length_ms: u64,
+    },
+    /// End a maintenance now
+    End {
+        #[command(flatten)]
+        scope: Scope,
+    },
+    /// List what is in maintenance
+    Ls,
+}
+
+#[derive(clap::Args)]
+#[group(required = true, multiple = false)]
+struct Scope {
+    /// One server, as `server ls` shows it
+    #[arg(long, value_name = "SERVER")]
+    server: Option<NodeId>,
+    /// All servers of a rack
+    #[arg(long, value_name = "NAME")]
+    rack: Option<String>,
+    /// The whole cluster
+    #[arg(long)]
+    all: bool,
+}
+
+impl From<Scope> for MaintenanceScope {
+    fn from(scope: Scope) -> Self {
+        match (scope.server, scope.rack) {
+            (Some(server), _) => Self::Server(server),
+            (_, Some(rack)) => Self::Rack(rack),
+            (None, None) => Self::Cluster,
+        }
+    }
+}
+
+pub(crate) fn run(options: Options) -> Result<()> {
+    let change: Option<(MaintenanceScope, _)> = match options.action {
+        Action::Start { scope, length_ms } => Some((scope.into(), Some(length_ms / 1000))),
+        Action::End { scope } => Some((scope.into(), None)),
+        Action::Ls => None,
+    };
+    let status = options.cluster.ask(async |servers: &RemoteMetadata| {
+        if let Some((scope, seconds)) = &change {
+            let set = servers.set_maintenance(scope.clone(), *seconds).await;
+            set.with_context(|| format!("changing the maintenance of {scope}"))?;
+        }
+        let status = servers.healing_status().await;
+        status.context("asking what is in maintenance")
+    })?;
+    if options.cluster.json {
+        return write_json(&status.maintenance);
+    }
+    if status.maintenance.is_empty() {
+        return write_line("nothing is in maintenance");
+    }
+    let row = |it: &Maintenance| vec![it.scope.to_string(), Seconds(it.seconds_left).to_string()];
+    let mut rows = vec![vec!["IN MAINTENANCE".to_owned(), "ENDS IN".to_owned()]];
+    rows.extend(status.maintenance.iter().map(row));
+    write_line(&display::table(&rows))
+}
