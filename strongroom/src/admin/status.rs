@@ -240,7 +240,11 @@ impl ClusterStatus {
             )?;
         }
         let shards: u64 = health.repairs.iter().map(|backlog| backlog.shards).sum();
-        if shards > 0 {
+        let has_progress = health
+            .healing
+            .as_ref()
+            .is_some_and(|it| it.repairs.left > 0);
+        if shards > 0 && !has_progress {
             let runs: u64 = health.repairs.iter().map(|backlog| backlog.runs).sum();
             let rate = self.upkeep.shards_a_second;
             let left = if rate > 0.0 {
@@ -253,6 +257,9 @@ impl ClusterStatus {
             for RepairBacklog { disk, shards, .. } in &health.repairs {
                 writeln!(f, "         {shards} on {disk}")?;
             }
+        }
+        for line in health.healing.iter().flat_map(super::healing::lines) {
+            writeln!(f, "{line}")?;
         }
         if health.deletes + health.waiting > 0 {
             writeln!(
@@ -370,6 +377,7 @@ mod tests {
                 deletes: 0,
                 waiting: 0,
                 recovery: None,
+                healing: None,
                 profile: None,
             }),
             upkeep: UpkeepStatus::default(),
