@@ -106,6 +106,16 @@ pub enum Action {
     TakeOver {
         at: Index,
     },
+    Leave {
+        disk: Index,
+    },
+    Return {
+        disk: Index,
+    },
+    Check {
+        disk: Index,
+    },
+    Discard,
 }
 
 impl fmt::Display for Action {
@@ -193,6 +203,12 @@ impl fmt::Display for Action {
                 write!(f, "the walk for replaceable slot {at} is broken off")
             }
             Action::TakeOver { at } => write!(f, "replaceable slot {at} has its new disk"),
+            Action::Leave { disk } => write!(f, "disk {disk} goes away"),
+            Action::Return { disk } => write!(f, "disk {disk} comes back"),
+            Action::Check { disk } => {
+                write!(f, "disk {disk} finds the chunk whole without its shard")
+            }
+            Action::Discard => write!(f, "the disk deletes the shard that it has checked"),
         }
     }
 }
@@ -248,4 +264,9 @@ pub enum Event {
     WalkBrokenOff,
     TakenOver,
     TakeOverRefused,
+    DiskLeft,
+    DiskReturned,
+    FoundWhole,
+    Discarded,
+    DiscardRefused,
 }

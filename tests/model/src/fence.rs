@@ -83,6 +83,12 @@ pub enum Fence {
     TaskNamesTableEpoch,
     /// The reports of a disk about one shard arrive in order.
     ReportsInOrder,
+    /// A slot stays with a disk that is away while one of its runs cannot be rebuilt.
+    HealingRebuildsAll,
+    /// A disk that has lost its slot deletes a shard only after all disks of the group have answered with theirs.
+    ReturnedDiskAsks,
+    /// It does not if the group has changed since, or the slot is moving back.
+    DiscardNamesEpoch,
 }
 
 /// The rules that apply.
@@ -110,7 +116,7 @@ impl Fences {
 
 impl Fence {
     /// All rules, in the order in which the design lists them.
-    pub const ALL: [Fence; 37] = [
+    pub const ALL: [Fence; 40] = [
         Fence::AckRule,
         Fence::ShortIsRecorded,
         Fence::CommitCarriesEpoch,
@@ -148,6 +154,9 @@ impl Fence {
         Fence::LossSwapCompares,
         Fence::TaskNamesTableEpoch,
         Fence::ReportsInOrder,
+        Fence::HealingRebuildsAll,
+        Fence::ReturnedDiskAsks,
+        Fence::DiscardNamesEpoch,
     ];
 
     const fn bit(self) -> u64 {

@@ -47,6 +47,8 @@ pub struct Scene {
     pub fails: bool,
     /// Number of shards that may be damaged.
     pub rots: u8,
+    /// How often a disk may go away for a while. If any may, moves heal: their sources decide themselves what to delete.
+    pub outages: u8,
     /// Whether disks decide themselves which shards are orphans, and delete them at once.
     pub own: bool,
     /// Whether a gateway that learns of a new epoch repeats its unacknowledged writes.
@@ -96,6 +98,7 @@ const STILL: Scene = Scene {
     spares: &[],
     fails: false,
     rots: 0,
+    outages: 0,
     own: false,
     resends: false,
     sweeps: 0,
@@ -334,8 +337,18 @@ pub const OWN_OUTSIDE: Scene = Scene {
     ..OUTSIDE
 };
 
+/// Disks go away and return while a slot is healed, and moves back. Its new disk may fail.
+pub const HEALED: Scene = Scene {
+    name: "healed",
+    uploads: &[honest(0)],
+    movable: &[(0, 0)],
+    moves: 2,
+    outages: 2,
+    ..STILL
+};
+
 /// All scenes.
-pub const ALL: [Scene; 18] = [
+pub const ALL: [Scene; 19] = [
     WHOLE,
     THERE_AND_BACK,
     GIVEN_UP,
@@ -354,4 +367,5 @@ pub const ALL: [Scene; 18] = [
     ROTTEN,
     OWN,
     OWN_OUTSIDE,
+    HEALED,
 ];

@@ -176,6 +176,14 @@ pub struct Walk {
     pub next: Index,
 }
 
+/// A disk has found a chunk whole without the shard that it has kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Checked {
+    pub disk: Index,
+    /// The group's epoch at that time.
+    pub epoch: Epoch,
+}
+
 /// The current round of the orphan collection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Sweep {
@@ -242,6 +250,11 @@ pub struct World {
     pub failed: Bits,
     /// Number of failed disks and damaged shards.
     pub faults: u8,
+    /// Disks that do not answer, but keep their records.
+    pub away: Bits,
+    /// How often a disk may still go away.
+    pub outages: u8,
+    pub checked: Option<Checked>,
 }
 
 impl World {
@@ -275,6 +288,9 @@ impl World {
             replacements: [None; 2],
             failed: 0,
             faults: 0,
+            away: 0,
+            outages: scene.outages,
+            checked: None,
         }
     }
 }

@@ -6,6 +6,7 @@
 mod collector;
 mod fault;
 mod gateway;
+mod healing;
 mod mover;
 mod namespace;
 mod repair;
@@ -73,6 +74,7 @@ impl Model for DataPath {
         collector::offer(self, world, next);
         replace::offer(self, world, next);
         fault::offer(self, world, next);
+        healing::offer(self, world, next);
     }
 
     fn step(&self, world: &World, action: &Action) -> (World, Event) {
@@ -124,6 +126,10 @@ impl Model for DataPath {
             Action::Walk { at } => replace::walk(self, w, at),
             Action::BreakOff { at } => replace::break_off(w, at),
             Action::TakeOver { at } => replace::take_over(self, w, at),
+            Action::Leave { disk } => healing::leave(w, disk),
+            Action::Return { disk } => healing::come_back(w, disk),
+            Action::Check { disk } => healing::check(self, w, disk),
+            Action::Discard => healing::discard(self, w),
         };
         if self.scene.forgets {
             settle::forget(self, w);

@@ -8,7 +8,7 @@
 //! The swap changes the disk of the slot. The mover may give up at any time before that, even while the swap is in the
 //! log. Then the group reopens in a new epoch.
 
-use super::DataPath;
+use super::{DataPath, healing};
 use crate::{
     action::{Action, Event},
     fence::Fence,
@@ -44,7 +44,12 @@ pub(super) fn offer(model: &DataPath, world: &World, next: &mut Vec<Action>) {
             continue;
         }
         ready = false;
-        next.push(Action::Copy { upload });
+        let answers = !has(world.failed | world.away, task.target);
+        if answers
+            && (can_copy(model, world, upload, task) || !model.hold(Fence::HealingRebuildsAll))
+        {
+            next.push(Action::Copy { upload });
+        }
         let held = world.disks[usize::from(task.target)].records[model.chunk(upload)]
             [usize::from(task.slot)];
         if model.scene.tears && held == Record::None {
@@ -57,6 +62,16 @@ pub(super) fn offer(model: &DataPath, world: &World, next: &mut Vec<Action>) {
     if ready && !task.told && !model.hold(Fence::DeleteAfterSwap) {
         next.push(Action::DeleteSource);
     }
+}
+
+/// Whether the target has the shard already, or a disk that is there has one to rebuild it from.
+fn can_copy(model: &DataPath, world: &World, upload: Index, task: Move) -> bool {
+    let target = &world.disks[usize::from(task.target)];
+    model.scene.outages == 0
+        || target.records[model.chunk(upload)][usize::from(task.slot)] == Record::Good
+        || model
+            .slots()
+            .any(|slot| healing::serves(model, world, upload, slot))
 }
 
 fn offer_close(model: &DataPath, world: &World, next: &mut Vec<Action>) {
@@ -153,7 +168,9 @@ pub(super) fn list(model: &DataPath, world: &mut World) -> Event {
 /// it.
 pub(super) fn copy(model: &DataPath, world: &mut World, upload: Index) -> Event {
     let now = *task(world);
-    *copied(model, world, upload, now) = model.scene.uploads[usize::from(upload)].bytes;
+    if can_copy(model, world, upload, now) {
+        *copied(model, world, upload, now) = model.scene.uploads[usize::from(upload)].bytes;
+    }
     task(world).verified |= bit(upload);
     Event::Copied
 }
@@ -224,11 +241,14 @@ pub(super) fn give_up(model: &DataPath, world: &mut World) -> Event {
     Event::MoveGivenUp
 }
 
-/// The deletes contain the epoch that the swap commits.
+/// The deletes contain the epoch that the swap commits. The source of a move that heals gets none.
 pub(super) fn delete_source(model: &DataPath, world: &mut World) -> Event {
     let task = *task(world);
     let epoch = task.epoch + 1;
-    let listed = task.listed.unwrap_or(0);
+    let listed = task
+        .listed
+        .filter(|_| model.scene.outages == 0)
+        .unwrap_or(0);
     for upload in model.uploads().filter(|&upload| has(listed, upload)) {
         let disk = &mut world.disks[usize::from(task.source)];
         disk.deletes[model.chunk(upload)][usize::from(task.slot)] |= bit(epoch);

@@ -14,7 +14,7 @@ use strongroom_model::{
 use crate::explored;
 
 /// Each rule, the scene that shows its purpose, and the length of the shortest way to the loss without it.
-const NEEDED: [(Fence, Scene, Violation, usize); 34] = [
+const NEEDED: [(Fence, Scene, Violation, usize); 37] = [
     (Fence::AckRule, scene::SHORT, Thin(0), 4),
     (Fence::ShortIsRecorded, scene::SHORT, Hole(0), 5),
     (
@@ -59,6 +59,9 @@ const NEEDED: [(Fence, Scene, Violation, usize); 34] = [
     (Fence::LossSwapCompares, scene::BOTH_LOST, Hole(0), 20),
     (Fence::TaskNamesTableEpoch, scene::LOST, Hole(0), 14),
     (Fence::ReportsInOrder, scene::ROTTEN, Hole(0), 9),
+    (Fence::HealingRebuildsAll, scene::HEALED, Hole(0), 13),
+    (Fence::ReturnedDiskAsks, scene::HEALED, Thin(0), 14),
+    (Fence::DiscardNamesEpoch, scene::HEALED, Hole(0), 20),
 ];
 
 /// Rules that back each other up. Either may be missing, but not both.
@@ -167,6 +170,23 @@ fn nothing_is_lost_with_failed_disks() {
         Event::ShardsResent,
         Event::Reclaimed,
         Event::OrphansCollected,
+    ] {
+        assert!(events.contains_key(&event), "{event:?} never happens");
+    }
+}
+
+/// The same while disks go away and return, their slot is healed, and its new disk fails.
+/// Method: all states.
+#[test]
+fn nothing_is_lost_by_healing() {
+    let events = hold(&[scene::HEALED], 10_000);
+    for event in [
+        Event::DiskReturned,
+        Event::DiskFailed,
+        Event::MoveCompleted,
+        Event::MoveGivenUp,
+        Event::Discarded,
+        Event::DiscardRefused,
     ] {
         assert!(events.contains_key(&event), "{event:?} never happens");
     }
