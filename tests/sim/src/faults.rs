@@ -28,7 +28,7 @@ pub struct Faults(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 
 impl Faults {
     /// All kinds of faults.
-    pub const KINDS: [&'static str; 37] = [
+    pub const KINDS: [&'static str; 38] = [
         "power of a disk",
         "power of a metadata server",
         "full disk of a metadata server",
@@ -62,6 +62,7 @@ impl Faults {
         "late deletion",
         "replaced key",
         "drained disk",
+        "healed disk",
         "wrong clock of a metadata server",
         "upload in parts",
         "locked version",

@@ -10,6 +10,7 @@
 //! history.rs  what clients saw          judge.rs   whether that is linearizable
 //! world.rs    the storage server        fleet.rs   the metadata servers      bay.rs  a bay for a disk
 //! backup.rs   backups                   restored.rs  the metadata servers are lost and restored from a backup
+//! outage.rs   a disk stays away, is healed, and comes back
 //! aged.rs     days pass, and lifecycle rules remove what has expired
 //! invariant/  the rules that always hold, one in each file
 //! watch.rs    has them checked          chronicle.rs  the committed log, applied again beside the servers
@@ -45,6 +46,7 @@ mod invariant;
 mod judge;
 mod keys;
 mod load;
+mod outage;
 mod pipes;
 mod plant;
 mod plant_versions;

@@ -15,6 +15,7 @@ use std::time::Duration;
 use strongroom_tests::Dice;
 use types::placement::GroupTable;
 use types::wire::calls::{Call, RetrySafety, Transport};
+use types::wire::healing::RepairOrders;
 use types::wire::metadata::{
     CommitObject, DeleteObject, LocatedObject, MetadataError, SetObjectLock, WriteLease,
     WrittenLocation,
@@ -63,6 +64,10 @@ pub enum Plant {
     HastyRepairs,
     /// A disk reports that it has all shards of a slot as soon as it is to take the slot over.
     HastyMoves,
+    /// The same, but only while a disk is absent: its slots are given away without being rebuilt.
+    HastyHealing,
+    /// A disk that returns is told that disks which are away have their shards (`outage`).
+    VouchingPeers,
     /// Readers get bytes whose authentication tag was not checked.
     UncheckedPlaintext,
     /// Deletions are released immediately after a restore.
@@ -314,6 +319,13 @@ impl Planted {
             (Some(Plant::MadeUpAnswers), "/metadata/delete_object") => self.made_up(call).boxed(),
             (Some(Plant::HastyRepairs), "/upkeep/repairs") => self.hasty_repairs(call).boxed(),
             (Some(Plant::HastyMoves), "/upkeep/moves") => self.hasty_moves(call).boxed(),
+            (Some(Plant::HastyHealing), "/upkeep/moves") if self.way.watch().is_any_absent() => {
+                self.hasty_moves(call).boxed()
+            }
+            (Some(Plant::VouchingPeers), "/upkeep/note_progress") => {
+                let forget = |orders: &mut RepairOrders| orders.away.clear();
+                self.changed(call, forget).boxed()
+            }
             (Some(Plant::ReusedChunks), "/metadata/open_lease") => {
                 let first = |lease: &mut WriteLease| lease.first = ChunkId::new(1);
                 self.changed(call, first).boxed()

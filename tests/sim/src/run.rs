@@ -139,6 +139,13 @@ impl Run {
             self.round().await?;
         }
         self.heal().await?;
+        let is_planted = matches!(
+            self.world.plant,
+            Some(Plant::HastyHealing | Plant::VouchingPeers)
+        );
+        if self.dice.below(6) == 0 || is_planted {
+            self.outage().await?;
+        }
         self.compare("with every disk").await?;
         self.look_through().await?;
         if self.dice.below(3) == 0 {

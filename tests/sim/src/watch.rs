@@ -6,7 +6,7 @@ use crate::clocks::Clocks;
 use crate::fleet::{Fleet, cache};
 use crate::invariant::{self, Event, Holds, Invariant, Seen, Server, Stored};
 use metadata::Store;
-use metadata::tables::{BLOBS, CLOCK};
+use metadata::tables::{ABSENCES, BLOBS, CLOCK};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -127,6 +127,11 @@ impl Watch {
         let blobs = blobs.map(|row| row.expect("a row of ours"));
         let kept = blobs.filter(|(_, blob)| blob.condemned.is_none());
         kept.map(|(id, _)| id).collect()
+    }
+
+    pub(crate) fn is_any_absent(&self) -> bool {
+        let inner = lock(&self.0);
+        ABSENCES.scan(inner.chronicle.rows(), &[]).next().is_some()
     }
 
     /// A run of a version that is not current, and that is on this disk.

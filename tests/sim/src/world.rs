@@ -6,6 +6,7 @@ use crate::damage::{Damaged, SCRUBBED};
 use crate::faults::Faults;
 use crate::fleet::Fleet;
 use crate::forged::Forged;
+use crate::outage::{HEAL_AFTER, Vouching};
 use crate::plant::{Plant, Planted};
 use crate::trace::Trace;
 use crate::watch::{self, DISKS_EVERY, OFTEN};
@@ -20,6 +21,7 @@ use storage_node::upkeep::{BackgroundShardStore, UpkeepConfig, UpkeepWorker, Wal
 use storage_node::{DiskDevice, Node, Stamp, VolumeLimits, WatchConfig, stamp};
 use strongroom_tests::Dice;
 use tokio::task::JoinHandle;
+use types::cluster_settings::{Setting, SettingValue};
 use types::placement::Disk;
 use types::profile::DiskClass;
 use types::wire::calls::RemoteServices;
@@ -80,7 +82,7 @@ impl World {
         let watch = watch::Watch::begin(kept, &clocks);
         let wires = Wires::new(weather, faults.clone(), trace.clone(), watch);
         let wires = Arc::new(wires);
-        let config = ServerConfig {
+        let mut config = ServerConfig {
             reclaim_after: match plant {
                 Some(Plant::ShortDelay) => kept / 2,
                 _ => kept,
@@ -88,6 +90,7 @@ impl World {
             wraps_last: Duration::from_millis(WRAPS_LAST),
             ..ServerConfig::new("4+2".parse().expect("a profile"))
         };
+        (config.other_settings).set(Setting::HEAL_AFTER, SettingValue::Number(HEAL_AFTER));
         let profile = config.default_profile;
         let fleet = Fleet::begin(&mut dice, config, Arc::clone(&wires), clocks, plant).await;
         let leader = fleet.leader().await;
@@ -166,6 +169,9 @@ impl World {
         let node = Arc::new(node.await);
         let own: Arc<dyn ShardStore> = match self.plant {
             Some(Plant::UnprovedRepairs) => Arc::new(Forged::of(Arc::clone(&node))),
+            Some(Plant::VouchingPeers) => {
+                Arc::new(Vouching(BackgroundShardStore(Arc::clone(&node))))
+            }
             _ => Arc::new(BackgroundShardStore(Arc::clone(&node))),
         };
         let keeper = UpkeepWorker::start(

@@ -31,6 +31,7 @@ mod restored_backup;
 mod shards;
 mod snapshot_is_replay;
 mod versions;
+mod whole_elsewhere;
 mod written_once;
 
 use crate::chronicle::{Chronicle, Entry};
@@ -92,6 +93,7 @@ pub(crate) fn all(reclaim_after: Duration, clocks: &Arc<Clocks>) -> Vec<Box<dyn 
         Box::new(dead_stays_dead::DeadStaysDead { reclaim_after }),
         Box::new(fenced_deletes::FencedDeletes::default()),
         Box::new(moved_last::MovedLast::default()),
+        Box::new(whole_elsewhere::WholeElsewhere::default()),
         Box::new(restored_backup::RestoredBackup::default()),
         Box::new(keys_outlive_their_use::KeysOutliveTheirUse),
         Box::new(checked_plaintext::CheckedPlaintext),

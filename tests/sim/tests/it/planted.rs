@@ -129,6 +129,18 @@ fn hasty_moves_are_not_moved_last() {
     finds(Plant::HastyMoves, "moved last: ");
 }
 
+/// If the slots of an absent disk are given away before they are rebuilt, their new disk lacks the shards.
+#[test]
+fn hasty_healing_is_not_moved_last() {
+    finds(Plant::HastyHealing, "moved last: ");
+}
+
+/// A healed disk that returns, and does not learn that another disk is away, deletes shards that may be needed.
+#[test]
+fn vouching_peers_delete_what_is_not_whole_elsewhere() {
+    finds(Plant::VouchingPeers, "whole elsewhere: ");
+}
+
 /// Bytes without a checked authentication tag reach a reader.
 #[test]
 fn unchecked_bytes_are_no_plaintext() {
