@@ -13,6 +13,7 @@ mod face;
 mod failover;
 mod full;
 mod hall;
+mod healing;
 mod history;
 mod kept_keys;
 mod labels;
