@@ -3,6 +3,7 @@
 //! ```text
 //! SlowDown      nobody: the same request succeeds later
 //! Unavailable   the operator: disks or servers are missing
+//! Full          the operator: the disks have no room
 //! Damaged       the operator: the stored bytes are not the written ones
 //! Refused       the developers: the cluster rejects this gateway's request as wrong
 //! all others    the caller
@@ -113,6 +114,9 @@ pub enum PutError {
     /// A quota leaves no room. That does not change by itself.
     #[error("{0} is exceeded")]
     QuotaExceeded(ExceededQuota),
+    /// Every group that was tried has too many full disks. That lasts until disks are added or objects are deleted.
+    #[error("the disks are full")]
+    Full,
     /// A selected part was uploaded again, or is missing. List the parts again.
     #[error("a part was uploaded again or is missing; list the parts again")]
     PartChanged,

@@ -18,8 +18,8 @@ from strongroom.errors import BrokenAnswerError, UnavailableError
 FIRST_PAUSE = 0.1
 LONGEST_PAUSE = 5.0
 """Seconds between two attempts."""
-LATER = {429, 500, 502, 503, 504}
-"""How a store says that the same request may succeed later."""
+LATER = {429, 500, 502, 503, 504, 507}
+"""How a store says that the same request may succeed later. 507: it is full."""
 BROKEN = (
     BrokenAnswerError,
     HTTPClientError,

@@ -14,6 +14,7 @@
 //! NoSuchUpload                           NoSuchUpload                404
 //! NoSuchPart                             InvalidPartNumber           416
 //! QuotaExceeded                          QuotaExceeded               403
+//! Full                                   StorageFull                 507
 //! LevelTooLow                            NotImplemented              501
 //! Exists                                 BucketAlreadyOwnedByYou or
 //!                                        BucketAlreadyExists         409
@@ -83,6 +84,7 @@ impl ToS3 for PutError {
             Self::ConditionFailed => S3ErrorCode::PreconditionFailed.into(),
             Self::NoSuchUpload => S3ErrorCode::NoSuchUpload.into(),
             Self::QuotaExceeded(exceeded) => quota_exceeded(exceeded),
+            Self::Full => storage_full(),
             Self::Length { .. } => S3ErrorCode::IncompleteBody.into(),
             Self::Refused(ref refused @ MetadataError::LevelTooLow(_)) => {
                 S3Error::with_message(S3ErrorCode::NotImplemented, refused.to_string())
@@ -183,6 +185,14 @@ impl ToS3 for BucketError {
 fn quota_exceeded(exceeded: ExceededQuota) -> S3Error {
     let message = format!("There is no room: {exceeded} would be exceeded.");
     custom_error(StatusCode::FORBIDDEN, "QuotaExceeded", message)
+}
+
+/// The disks have no room. S3 has no code for this. MinIO answers with the same status, which boto3 does not retry. So a
+/// user sees the reason at once, and not after attempts that cannot succeed.
+fn storage_full() -> S3Error {
+    tracing::warn!("an upload was refused: the disks are full");
+    let message = "The cluster is full. Delete objects, or ask its operator to add disks.";
+    custom_error(StatusCode::INSUFFICIENT_STORAGE, "StorageFull", message)
 }
 
 /// The answer if the metadata servers have refused a request. `error` is what the operation made of that.
@@ -367,6 +377,7 @@ mod tests {
     fn the_table_holds() {
         let pressure = || SlowDownCause::Metadata(MetadataError::Unavailable(String::new()));
         is(PutError::SlowDown(pressure()), "SlowDown", 503);
+        is(PutError::Full, "StorageFull", 507);
         is(GetError::SlowDown(pressure()), "SlowDown", 503);
         is(DeleteError::SlowDown(pressure()), "SlowDown", 503);
         is(ListError::SlowDown(pressure()), "SlowDown", 503);
