@@ -64,6 +64,8 @@ struct WriteAttempt {
     shards: Vec<ShardState>,
     /// A storage server knows a newer epoch of the group.
     stale: bool,
+    /// So many disks are full that the others could not reach the minimum quorum.
+    is_full: bool,
 }
 
 /// Writes a chunk. `first_segment` counts from the blob's first segment.
@@ -94,9 +96,11 @@ pub(crate) async fn write_chunk(
         durable: 0,
         min_quorum: shared.coder.profile().min_write_quorum(),
     };
+    let mut all_full = true;
     loop {
         let profile = target.group.profile;
         let attempt = send_shards(&shared, &coded, &target).await;
+        all_full &= attempt.is_full;
         let durable = quorum::count_durable(&attempt.shards);
         let place = (target.group.id, target.group.epoch);
         let written = |missing: Vec<_>| {
@@ -151,7 +155,12 @@ pub(crate) async fn write_chunk(
             }
         }
     }
-    let (durable, written) = best.ok_or(most)?;
+    let refusal = if all_full {
+        PutError::Full
+    } else {
+        most.into()
+    };
+    let (durable, written) = best.ok_or(refusal)?;
     tracing::info!(group = %written.group, durable, "no group stores the chunk in full; it is kept with the minimum of durable shards");
     Ok(written)
 }
@@ -234,7 +243,8 @@ async fn send_shards(
         false => profile.data_shards(),
     };
     let disk_of = |slot: usize| target.group.members[slot].disk;
-    let mut stale = false;
+    let (mut stale, mut full) = (false, 0);
+    let is_full = |full| full > profile.total_shards() - profile.min_write_quorum();
     let mut suspects = 0;
     let mut shards = vec![ShardState::Empty; profile.total_shards()];
     let wanted = |slot| {
@@ -288,11 +298,18 @@ async fn send_shards(
                 needed = profile.min_write_quorum();
                 continue;
             }
+            // The other answers tell a full group from one that has a full disk and an absent one.
+            WriteDecision::Failed
+                if full > 0 && !is_full(full) && shards.contains(&ShardState::Sent) =>
+            {
+                limit = limit.min(Instant::now() + context.config.late_shard_grace);
+            }
             WriteDecision::Written(_) | WriteDecision::Failed => break,
         }
         if let Ok(Some((index, request, answer))) = timeout_at(limit, answers.next()).await {
             let disk = disk_of(index);
             let answer = answer.unwrap_or(Err(shard_store::PutError::Unanswered { disk }));
+            full += usize::from(matches!(answer, Err(shard_store::PutError::Full { .. })));
             shards[index] = record_answer(context, disk, answer, &mut stale);
             if request.shows_slow_disk(&target.group) {
                 groups.disks.mark_unhealthy(disk, DiskUse::Write);
@@ -315,7 +332,11 @@ async fn send_shards(
         });
         break;
     }
-    WriteAttempt { shards, stale }
+    WriteAttempt {
+        shards,
+        stale,
+        is_full: is_full(full),
+    }
 }
 
 /// How much longer a late shard is waited for, because its disk is only busy. `None` if the disk is at fault.

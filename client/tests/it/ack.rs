@@ -86,6 +86,38 @@ async fn acknowledgements_by_cases() {
     }
 }
 
+/// A writer hears that the cluster is full if full disks alone prevent the upload, and can write again once there is room.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_disks_are_told_from_absent_ones() {
+    let bytes = noise(3 << 20, 1);
+    for (absent, full, is_full) in [
+        (0, 6, true),
+        (0, 2, true),
+        (1, 5, true),
+        (1, 1, false),
+        (2, 0, false),
+    ] {
+        let world = World::new("4+2");
+        for disk in 1..=absent + full {
+            let fault = if disk <= absent {
+                Fault::Absent
+            } else {
+                Fault::Full
+            };
+            world.disks.fault(disk, fault);
+        }
+        let refusal = world.put("object", &bytes, 1 << 20).await.unwrap_err();
+        assert_eq!(
+            refusal == PutError::Full,
+            is_full,
+            "{absent} absent, {full} full: {refusal:?}"
+        );
+        world.memory_comes_back().await;
+        world.disks.heal();
+        world.put("object", &bytes, 1 << 20).await.unwrap();
+    }
+}
+
 /// A chunk that one group refuses is written to another one, with a new id. It ends the run before it, and the chunks
 /// after it form a new run. Method: 2+1 acknowledges no chunk without all its shards, so that one refused shard is
 /// enough.

@@ -148,7 +148,7 @@ impl Worker {
                 self.history.learn(key, known);
             }
             Err(PutError::OutcomeUnknown(_)) => {}
-            Err(PutError::SlowDown(_)) => self.history.end(begun, None),
+            Err(PutError::SlowDown(_) | PutError::Full) => self.history.end(begun, None),
             Err(other) => self.history.wrong(format!("a put: {other:?}")),
         }
     }
