@@ -12,7 +12,7 @@
 //! | --- | --- |
 //! | [`id`], [`name`], [`size`], [`label`] | ids, names, byte counts, classification |
 //! | [`label_catalogue`] | the names of labels |
-//! | [`host_address`] | where a server can be reached |
+//! | [`host_address`], [`server_names`] | where a server can be reached, and what operators call it |
 //! | [`profile`], [`placement`] | how data is coded, and which disks store it |
 //! | [`manifest`], [`shard`], [`block`] | where the bytes of an object are, down to the blocks of a disk |
 //! | [`attributes`], [`acl`], [`encryption`], [`secret`] | what is stored about an object, who may use it, and its keys |
@@ -40,6 +40,7 @@ pub mod name;
 pub mod placement;
 pub mod profile;
 pub mod secret;
+pub mod server_names;
 pub mod shard;
 mod shard_key;
 pub mod size;

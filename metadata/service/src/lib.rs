@@ -19,6 +19,7 @@
 //! | `shares` | weights and ceilings, and how they are divided among gateways |
 //! | `named_keys` | keys to which clients bind objects |
 //! | `audit` | records who asks for what, before it is answered |
+//! | `events` | the log of events; what is lost with disks that are away |
 //! | `cluster_settings` | the settings that this server runs with; how operators change them |
 //! | `leader` | what the leader does each second: clock, sweeps, key rotation |
 //! | `registrar` | what operators ask; how servers join; certificates, ring keys, backups |
@@ -32,6 +33,7 @@ mod audit;
 mod cluster_keys;
 mod cluster_settings;
 mod endpoint;
+mod events;
 pub mod keyring;
 mod known_settings;
 mod leader;

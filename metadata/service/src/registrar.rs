@@ -18,20 +18,23 @@ mod destruction;
 mod destruction_calls;
 mod downtime;
 mod enrolment;
+mod event_calls;
 mod label_names;
 mod member_removal;
 mod readmission;
 mod recovery;
 mod ring_key_rotation;
+mod server_names;
 mod server_removal;
 mod tokens;
 
 pub(crate) use enrolment::CallerEnrolment;
 
+use crate::events;
 use crate::server::MetadataServer;
 use crate::server_secrets::SecretsFile;
 use backups::LastBackup;
-use ca::{Authority, Identity, TrustList};
+use ca::{Authority, Identity, Role, TrustList};
 use metadata_raft::RaftNode;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::reply::Reply;
@@ -82,6 +85,7 @@ pub struct Registrar {
     gate: Arc<ReadmissionGate>,
     watch_task: JoinHandle<()>,
     ring_task: JoinHandle<()>,
+    events_task: JoinHandle<()>,
     this: Weak<Self>,
 }
 
@@ -91,6 +95,7 @@ pub(crate) struct CallingOperator {
     registrar: Arc<Registrar>,
     /// The number in the caller's certificate.
     number: u64,
+    role: Role,
 }
 
 impl CallingOperator {
@@ -98,6 +103,7 @@ impl CallingOperator {
         Self {
             registrar: Arc::clone(registrar),
             number: holder.number(),
+            role: holder.role,
         }
     }
 
@@ -134,6 +140,7 @@ impl Registrar {
             config.is_some(),
             Arc::clone(&gate),
         );
+        let events = events::watch::run(Arc::downgrade(&server), Arc::downgrade(&node));
         Arc::new_cyclic(|registrar| Self {
             server,
             node,
@@ -143,6 +150,7 @@ impl Registrar {
             gate,
             watch_task: tokio::spawn(look),
             ring_task: tokio::spawn(ring_key_rotation::follow(Weak::clone(registrar))),
+            events_task: tokio::spawn(events),
             this: Weak::clone(registrar),
         })
     }
@@ -232,6 +240,7 @@ impl Drop for Registrar {
     fn drop(&mut self) {
         self.watch_task.abort();
         self.ring_task.abort();
+        self.events_task.abort();
     }
 }
 

@@ -8,6 +8,7 @@
 //! this module only caches data that can be lost at any time: buckets' labels, reserved ids, the group table.
 
 use crate::audit::state::CallAudit;
+use crate::events::sightings::Sightings;
 use crate::keyring::{BucketKey, KeyError, Keyring};
 use crate::known_settings::KnownSettings;
 use crate::remembered::{CachedAccessList, ClockReading, ConfirmedClock, DatasetSearches};
@@ -122,6 +123,7 @@ pub struct MetadataServer {
     pub(crate) tally: Arc<tokio::sync::Mutex<Option<Arc<RepairTally>>>>,
     pub(crate) disk_reports: Mutex<DiskReports>,
     pub(crate) shares: ShareReports,
+    pub(crate) sightings: Mutex<Sightings>,
     /// Held while the list is read again.
     pub(crate) access: tokio::sync::Mutex<Option<CachedAccessList>>,
     /// The state of this server's backups. None if it has no folder for them.
@@ -165,6 +167,7 @@ impl MetadataServer {
             tally: Arc::default(),
             disk_reports: Mutex::default(),
             shares: ShareReports::default(),
+            sightings: Mutex::default(),
             access: tokio::sync::Mutex::default(),
             backups: Mutex::default(),
             clock: Mutex::default(),

@@ -21,7 +21,7 @@ const IMPURE: [&str; 14] = [
     "f32",
 ];
 /// Tables of the cluster half. They may live on other servers than a namespace one day.
-const CLUSTER_TABLES: [&str; 39] = [
+const CLUSTER_TABLES: &[&str] = &[
     "ABSENCES",
     "ACCESS_KEYS",
     "APPROVALS",
@@ -36,7 +36,9 @@ const CLUSTER_TABLES: [&str; 39] = [
     "CLUSTER_SETTINGS",
     "DISCLOSED_KEYS",
     "DISKS",
+    "DISK_CONTENTS",
     "DRAINS",
+    "EVENTS",
     "GROUPS",
     "GROUP_MEMBERS",
     "GROUP_TABLE_VERSION",
@@ -53,6 +55,7 @@ const CLUSTER_TABLES: [&str; 39] = [
     "REPLACEMENTS",
     "RING_KEY",
     "ROLES",
+    "SERVER_NAMES",
     "SHARE_RULES",
     "TOKENS",
     "TRAIL_ANCHORS",
@@ -61,6 +64,7 @@ const CLUSTER_TABLES: [&str; 39] = [
     "USERS",
     "USER_GROUPS",
     "USER_KEYS",
+    "WATCHED_STATES",
 ];
 
 /// What of `apply` may use them.

@@ -44,6 +44,7 @@
 //!         the cluster may have settings (`types::cluster_settings` has the level of each)
 //!         tenants, users and roles may have weights and ceilings
 //!         disks that stay away are healed; there may be maintenance; moves and repairs may be paused and limited
+//!         servers may have names; there is a log of events, and the content of each disk is noted
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -149,6 +150,10 @@ pub const SEALED_TARGETS: u32 = 8;
 pub const SHARES: u32 = 8;
 /// Disks that stay away are healed, and operators may hold that back.
 pub const HEALING: u32 = 8;
+/// Servers may have names.
+pub const SERVER_NAMES: u32 = 8;
+/// There is a log of events, and the content of each disk is noted.
+pub const EVENTS: u32 = 8;
 
 /// The level of the cluster half.
 ///

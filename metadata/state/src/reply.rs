@@ -390,6 +390,8 @@ pub enum Refusal {
     /// The name of a rack is too long, or has control characters.
     #[error("the name of a rack is one line of up to 64 bytes")]
     BadRack,
+    #[error("{}", types::server_names::SERVER_NAME_RULE)]
+    BadServerName,
     #[error("there is no such setting, or it cannot have this value")]
     BadClusterSetting,
     #[error("{}", types::wire::shares::ShareOutOfRange)]

@@ -16,6 +16,7 @@ use crate::id::{BucketId, DiskId, NodeId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
 use crate::profile::Profile;
+use crate::server_names::ServerNames;
 use crate::size::ByteCount;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -404,6 +405,12 @@ service! {
         /// Says in which rack a server stands. `None`: it is not known.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn set_rack(node: NodeId, rack: Option<String>) -> ();
+        /// Gives a server a name, or removes its name.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn name_server(node: NodeId, name: Option<String>) -> ();
+        /// The servers that have names. Servers ask for their status and metrics.
+        #[call(ReadOnly, by: Gateway | Storage | Operator | Monitor | Auditor, audit: Routine, scope: none)]
+        fn server_names() -> ServerNames;
         /// Objects after `after` that cannot be read, or could not be read `without` a server.
         // Not `ReadOnly`: only the leader knows which disks are unavailable.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]

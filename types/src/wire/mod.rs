@@ -12,6 +12,7 @@ pub mod certificates;
 pub mod copies;
 pub mod destruction;
 pub mod downtime;
+pub mod events;
 pub mod healing;
 pub mod labels;
 pub mod metadata;
@@ -19,6 +20,7 @@ pub mod named_keys;
 pub mod origin;
 pub mod policies;
 pub mod recovery;
+pub mod redundancy;
 pub mod roles;
 pub mod scrub;
 pub mod service;
@@ -36,6 +38,7 @@ pub use admin::{AdminService, EnrolmentService, admin_calls, enrolment_calls};
 pub use approvals::{Approvals, approval_calls};
 pub use destruction::{Destructions, destruction_calls};
 pub use downtime::{DowntimeService, downtime_calls};
+pub use events::{EventLog, event_calls};
 pub use labels::{LabelNames, label_calls};
 pub use metadata::{MetadataService, metadata_calls};
 pub use recovery::{Recovery, recovery_calls};
@@ -66,6 +69,7 @@ pub fn all_calls() -> impl Iterator<Item = &'static CallSpec> {
         destruction_calls::CALLS,
         recovery_calls::CALLS,
         trail_calls::CALLS,
+        event_calls::CALLS,
         enrolment_calls::CALLS,
     ];
     services.into_iter().flatten()

@@ -7,9 +7,10 @@
 
 use super::healing::{DiskProgress, HealingStatus, RepairOrders};
 use super::recovery::RecoveryStatus;
+use super::redundancy::{DiskContent, DiskLoss};
 use super::service::service;
 use super::upkeep_news::{SlotSizes, UpkeepNews};
-use crate::id::{ChunkId, DiskId, GroupId};
+use crate::id::{ChunkId, DiskId, GroupId, NodeId};
 use crate::placement::{Disk, Epoch, GroupTable, Slot};
 use crate::profile::Profile;
 use crate::shard::ShardKey;
@@ -87,6 +88,12 @@ pub struct DiskCapacityReport {
     /// For how many seconds it has accepted no writes, or failed repeatedly. `None` if it is sound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_seconds: Option<u64>,
+    /// `None` from earlier builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<DiskContent>,
+    /// Whether it has no room for more shards.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub full: bool,
 }
 
 /// Consecutive chunk ids.
@@ -156,6 +163,12 @@ pub struct ClusterHealth {
     /// `None` while no disk is away, nothing is moved or repaired, and operators have set nothing; and from older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healing: Option<HealingStatus>,
+    /// Each disk that the caller has named as unavailable. Empty from earlier builds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub away: Vec<DiskLoss>,
+    /// Voting metadata servers that do not answer the leader.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silent_members: Vec<NodeId>,
 }
 
 /// The remaining repairs of one disk.

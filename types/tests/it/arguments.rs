@@ -259,6 +259,9 @@ fn member_calls(line: &Line) {
     ));
     send(line.pause_repairs(true));
     send(line.limit_repairs(Some(types::ByteCount::new(200 << 20))));
+    send(line.name_server(NODE, Some("node1".into())));
+    send(line.server_names());
+    send(line.events(Some(7), 50));
     send(line.unreadable(Some(NODE), Some((BUCKET, key()))));
     send(line.adopt_disk(DISK, NODE));
     send(line.create_token(ServerRole::Storage, 3600));
@@ -369,6 +372,7 @@ fn read(line: &Line, path: &str, body: &[u8]) {
         destruction_calls::PREFIX => destruction_calls::answer(line, call, body),
         recovery_calls::PREFIX => recovery_calls::answer(line, call, body),
         trail_calls::PREFIX => trail_calls::answer(line, call, body),
+        event_calls::PREFIX => event_calls::answer(line, call, body),
         enrolment_calls::PREFIX => enrolment_calls::answer(line, call, body),
         _ => None,
     };

@@ -152,6 +152,16 @@ fn messages_stay_the_same() {
         ..info.clone()
     };
     golden("servers-in-racks", &vec![standing]);
+    let named = types::server_names::NamedServer {
+        node: info.node,
+        name: "node1".into(),
+        role: info.role,
+        removed: false,
+    };
+    golden(
+        "server-names",
+        &types::server_names::ServerNames(vec![named]),
+    );
     golden("servers-labelled", &vec![ServerInfo { label, ..info }]);
     let writing = BackupProgress::Writing {
         bytes: 70_000,

@@ -4,8 +4,14 @@ use super::types;
 use super::{golden, profile, shard};
 use types::placement::{Disk, Epoch, Slot};
 use types::profile::DiskClass;
+use types::wire::redundancy::{DiskContent, DiskLoss};
 use types::wire::upkeep::*;
 use types::{ByteCount, ChunkId, DiskId, GroupId, NodeId};
+
+const CONTENT: DiskContent = DiskContent {
+    shards: 250,
+    bytes: ByteCount::new(1 << 28),
+};
 
 fn at() -> RunSlot {
     RunSlot {
@@ -40,9 +46,20 @@ fn tasks_and_reports() {
         disk: DiskId::new(disk),
         capacity: capacity.map(ByteCount::new),
         failing_seconds,
+        content: None,
+        full: false,
     };
     let notes = vec![note(4, Some(60 << 30), None), note(5, None, Some(700))];
     golden("disk-notes", &notes);
+    let (content, full) = (Some(CONTENT), true);
+    golden(
+        "disk-note-with-content",
+        &DiskCapacityReport {
+            content,
+            full,
+            ..notes[0]
+        },
+    );
     golden("bad-shards", &(DiskId::new(4), vec![shard()]));
     let new = Disk {
         id: DiskId::new(9),
@@ -83,9 +100,18 @@ fn coverage_and_health() {
         repairs: vec![backlog],
         deletes: 5,
         waiting: 6,
-        recovery: None,
-        profile: None,
-        healing: None,
+        ..ClusterHealth::default()
     };
     golden("health", &health);
+    let (disk, content) = (DiskId::new(4), Some(CONTENT));
+    let reduced = ClusterHealth {
+        away: vec![DiskLoss {
+            disk,
+            slots: 96,
+            content,
+        }],
+        silent_members: vec![NodeId::new(2)],
+        ..health
+    };
+    golden("health-with-losses", &reduced);
 }

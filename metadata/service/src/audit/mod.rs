@@ -29,6 +29,7 @@ mod subject;
 mod switch;
 
 pub use export::AuditSink;
+pub(crate) use outcome::of_command as command_outcome;
 pub use reading::{TrailCheck, TrailReading};
 pub use selection::RecordSelection;
 pub(crate) use state::CallAudit;

@@ -19,7 +19,7 @@ pub(super) fn refusal(answer: &[u8]) -> String {
 }
 
 /// Why a command was not done. Empty: it was done.
-pub(super) fn of_command(rule: AuditRule, answer: &[u8]) -> String {
+pub(crate) fn of_command(rule: AuditRule, answer: &[u8]) -> String {
     let refused = refusal(answer);
     let waits = || match rule {
         AuditRule::Request => true,

@@ -47,8 +47,8 @@ use types::wire::metadata::MetadataError;
 use types::wire::service::CallSpec;
 use types::wire::{
     UpkeepService, account_calls, admin_calls, approval_calls, destruction_calls, downtime_calls,
-    enrolment_calls, find_call, label_calls, metadata_calls, recovery_calls, trail_calls,
-    upkeep_calls, usage_calls,
+    enrolment_calls, event_calls, find_call, label_calls, metadata_calls, recovery_calls,
+    trail_calls, upkeep_calls, usage_calls,
 };
 
 /// Longest call. One call completes an upload of ten thousand parts.
@@ -318,6 +318,7 @@ async fn serve(
         destruction_calls::PREFIX => destruction_calls::answer(&operator, name, body),
         recovery_calls::PREFIX => recovery_calls::answer(&operator, name, body),
         trail_calls::PREFIX => trail_calls::answer(&operator, name, body),
+        event_calls::PREFIX => event_calls::answer(&operator, name, body),
         admin_calls::PREFIX => {
             if leads && caller.role == Role::Operator {
                 registrar.note_operator(holder).await;
@@ -330,6 +331,9 @@ async fn serve(
     match answered {
         Some(Ok(encoded)) => {
             let encoded = encoded.await;
+            if let Some(call) = call {
+                server.record_change(caller, call, body, &encoded).await;
+            }
             let encoded = server.finish_audit(audited, encoded).await;
             if !leads && let Some(MetadataError::Unavailable(why)) = response_error(&encoded) {
                 tracing::debug!(

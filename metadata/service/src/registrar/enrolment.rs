@@ -15,6 +15,7 @@ use std::sync::Arc;
 use types::wire::admin::{
     EnrolRequest, EnrolResponse, ServerKeys, ServerRole, TOKEN_LIFETIME_SECONDS,
 };
+use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 use types::{HostAddress, NodeId};
 
@@ -144,6 +145,8 @@ impl Registrar {
             .sign_request(&asked.request, &identity, &asked.names);
         let certificate = signed.map_err(|error| malformed(&error))?;
         tracing::info!(token, %identity, names = ?asked.names, "a server has joined by a token");
+        let joined = format!("{node} has joined as a {} server", identity.role);
+        self.server.record_event(EventKind::Action, &joined).await;
         let keys = (role == ServerRole::Metadata).then(|| {
             tracing::warn!(%identity, "the cluster's keys are handed to a new metadata server");
             config.keys()

@@ -11,6 +11,7 @@ mod cluster_settings;
 mod datasets;
 mod destruction;
 mod downtime;
+mod events;
 mod healing;
 mod joining;
 mod label_names;
@@ -528,6 +529,7 @@ fn commands_are_readable_for_ever() {
         .chain(cluster_settings::commands())
         .chain(shares::commands())
         .chain(healing::commands())
+        .chain(events::commands())
         .chain(audit_trails::commands())
         .chain(named_keys::commands())
     {
@@ -660,6 +662,7 @@ fn replies_are_readable_for_ever() {
         .chain(destruction::refusals())
         .chain(recovery::refusals())
         .chain([("bad cluster setting", Refusal::BadClusterSetting)])
+        .chain([("bad server name", Refusal::BadServerName)])
         .chain([("bad share", Refusal::BadShare)])
         .chain([("bucket changed", Refusal::BucketChanged)])
         .chain(policies::refusals());
@@ -974,6 +977,7 @@ fn rows_are_readable_for_ever() {
     cluster_settings::rows(&mut golden);
     shares::rows(&mut golden);
     healing::rows(&mut golden);
+    events::rows(&mut golden);
     audit_trails::rows(&mut golden);
     named_keys::rows(&mut golden);
     policies::rows(&mut golden);

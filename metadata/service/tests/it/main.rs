@@ -17,6 +17,7 @@ mod datasets;
 mod deletion_targets;
 mod destruction;
 mod downtime;
+mod events;
 mod extremes;
 mod fallback;
 mod fixture;

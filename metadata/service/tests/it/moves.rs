@@ -312,6 +312,8 @@ async fn disks_are_balanced_by_size() {
         disk: disk.id,
         capacity: Some(ByteCount::new(size(at) << 30)),
         failing_seconds: None,
+        content: None,
+        full: false,
     };
     let notes = disks.iter().enumerate().map(note).collect();
     gateway.server.note_disks(notes).await.unwrap();
@@ -338,6 +340,8 @@ async fn a_dying_disk_is_emptied() {
             disk: old,
             capacity: None,
             failing_seconds,
+            content: None,
+            full: false,
         };
         gateway.server.note_disks(vec![note]).await.unwrap();
     };

@@ -370,7 +370,15 @@ async fn health_is_what_a_look_at_every_run_says() {
         gateway.server.health(away.to_vec()).await.unwrap()
     };
     let none = health(&gateway, &disks[..2]).await;
-    assert_eq!(none, ClusterHealth::default());
+    let away = none.away.clone();
+    assert_eq!(away.len(), 2);
+    assert_eq!(
+        none,
+        ClusterHealth {
+            away,
+            ..ClusterHealth::default()
+        }
+    );
     gateway.write("whole", 1, &[]).await;
     assert_eq!(health(&gateway, &[]).await.tolerates, Some(2));
     gateway.write("one", 2, &[3]).await;

@@ -6,6 +6,7 @@ pub(crate) mod audit_trails;
 pub(crate) mod certificates;
 pub(in crate::apply) mod destruction;
 pub(crate) mod disk_replacement;
+pub(crate) mod events;
 pub(crate) mod healing;
 pub(crate) mod join_tokens;
 pub(crate) mod label_names;
@@ -16,6 +17,7 @@ mod recovery;
 pub(in crate::apply) mod revoked_operators;
 mod ring_key;
 pub(crate) mod roles;
+mod server_names;
 mod server_removal;
 mod settings;
 mod shares;
@@ -164,6 +166,11 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         } => settings::set(txn, *by, name, *value, *in_files),
         ClusterCommand::SetShare { holder, change } => shares::set(txn, holder, *change),
         ClusterCommand::Healing(command) => healing::apply(txn, command),
+        ClusterCommand::NameServer { node, name } => server_names::set(txn, *node, name.as_ref()),
+        ClusterCommand::RecordEvents { events, states } => {
+            events::record(txn, wall, events, states)
+        }
+        ClusterCommand::NoteDiskContents { contents } => events::note_contents(txn, contents),
     }
 }
 

@@ -28,6 +28,7 @@ pub use crate::apply::cluster::audit_trails::DAY_MS;
 pub use crate::apply::cluster::certificates::MAX_RENEWED_CERTIFICATES;
 pub(crate) use crate::apply::cluster::certificates::forget_server_certificates;
 pub use crate::apply::cluster::disk_replacement::MAX_SWAPS;
+pub use crate::apply::cluster::events::MAX_NOTED;
 pub use crate::apply::cluster::healing::MAX_ABSENCES;
 pub(crate) use crate::apply::cluster::healing::forget_outages;
 pub use crate::apply::cluster::join_tokens::MAX_TOKENS;

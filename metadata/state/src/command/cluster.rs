@@ -1,7 +1,7 @@
 //! Commands of the cluster half: disks, groups, keys, users.
 
 use super::{HealingCommand, PolicyCommand};
-use crate::tables::{LabelWord, SealedAccount};
+use crate::tables::{DiskContentRow, LabelWord, SealedAccount};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use types::cluster_settings::SettingValue;
@@ -13,6 +13,7 @@ use types::wire::admin::ServerRole;
 use types::wire::approvals::ApprovalSubject;
 use types::wire::certificates::{CertificateRole, KeyDigest};
 use types::wire::destruction::{DestructionTarget, ErasedBy};
+use types::wire::events::Event;
 use types::wire::metadata::WallTime;
 use types::wire::named_keys::{NamedKeyChange, NewNamedKey};
 use types::wire::recovery::RecoveryPublicKey;
@@ -263,6 +264,18 @@ pub enum ClusterCommand {
     },
     /// Records what healing goes by. Needs level 8.
     Healing(HealingCommand),
+    /// Gives a server a name, or removes its name. Needs level 8.
+    NameServer { node: NodeId, name: Option<String> },
+    /// Adds to the log of events. Needs level 8.
+    RecordEvents {
+        events: Vec<Event>,
+        /// Subjects with the states that these events report. `None`: the normal state.
+        states: Vec<(String, Option<String>)>,
+    },
+    /// Notes what disks hold. `None` forgets a disk. Needs level 8.
+    NoteDiskContents {
+        contents: Vec<(DiskId, Option<DiskContentRow>)>,
+    },
 }
 
 /// What an operator confirms to keep for a restore.

@@ -12,6 +12,7 @@ mod closings;
 mod cluster;
 mod copies;
 mod dataset;
+mod disk_content;
 mod healing;
 mod key;
 mod lifecycle;
@@ -42,6 +43,7 @@ use types::name::{BucketName, ObjectKey};
 use types::placement::{Disk, Group, Slot};
 use types::profile::Profile;
 use types::wire::certificates::{CertificateRole, KeyDigest};
+use types::wire::events::LoggedEvent;
 use types::wire::healing::RepairPace;
 use types::wire::policies::PolicyHolder;
 use types::wire::shares::{ShareHolder, ShareRule};
@@ -56,6 +58,7 @@ pub use cluster::{
 };
 pub use copies::{CopyKey, CopyRow, HashedObject};
 pub use dataset::{DatasetRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
+pub use disk_content::DiskContentRow;
 pub use healing::{AbsenceRow, MaintenanceRow};
 pub use key::{
     ClusterIdKind, Descending, KEY_END, NamespaceIdKind, ReadKey, SweepKind, TableKey,
@@ -178,6 +181,15 @@ pub const ABSENCES: Table<DiskId, AbsenceRow> = Table::new(0x37, "absences");
 pub const MAINTENANCE: Table<(), Vec<MaintenanceRow>> = Table::new(0x38, "maintenance");
 /// Present if moves and repairs are paused or limited.
 pub const REPAIR_PACE: Table<(), RepairPace> = Table::new(0x39, "repair pace");
+
+/// What operators call servers.
+pub const SERVER_NAMES: Table<NodeId, String> = Table::new(0x3c, "server names");
+/// The log of events by number, the newest first.
+pub const EVENTS: Table<Descending, LoggedEvent> = Table::new(0x3d, "events");
+/// The state that the log of events last recorded for a subject, such as `away` for `disk4`. The normal one has no row.
+pub const WATCHED_STATES: Table<String, String> = Table::new(0x3e, "watched states");
+/// What disks have reported to hold.
+pub const DISK_CONTENTS: Table<DiskId, DiskContentRow> = Table::new(0x3f, "disk contents");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");

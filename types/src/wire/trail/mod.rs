@@ -9,6 +9,7 @@ mod report;
 mod row;
 
 pub use merge::merge_requests;
+pub use plain_words::plain_words;
 pub use report::{AuditFilter, AuditGap, BucketReport, BucketReportPage, GapCause, GapRow};
 pub use row::{AuditRow, parse_time, shown_time};
 

@@ -18,11 +18,7 @@ const MAX_DEPTH: usize = 16;
 
 /// The words for a record's subject. One that is no list of arguments stays as it is. The id of the record's own
 /// `bucket` is left out: the row has its name, and an id counts the buckets of all labels.
-pub(super) fn plain_words(
-    subject: &str,
-    bucket: Option<BucketId>,
-    names: &LabelCatalogue,
-) -> String {
+pub fn plain_words(subject: &str, bucket: Option<BucketId>, names: &LabelCatalogue) -> String {
     let mut parser = Parser {
         rest: subject,
         bucket: bucket.map(|id| id.to_string()),

@@ -361,6 +361,7 @@ fn auditors_only_read() {
     let expected = [
         "/members/members",
         "/members/servers",
+        "/members/server_names",
         "/members/labels/labels",
         "/members/trails/trail",
         "/members/trails/trail_anchors",

@@ -12,6 +12,7 @@ mod cluster_settings;
 mod destruction;
 mod downtime;
 mod enrolment;
+mod events;
 mod faults;
 mod followers;
 mod label_names;

@@ -1,0 +1,154 @@
+//! What each disk last reported, and from that, what is lost with the disks that are away.
+//!
+//! No run is read: a storage server knows how many shards each of its disks has. The count for a disk that is away is
+//! its last report, less the share of the slots that have moved to other disks since.
+
+use crate::server::{MetadataServer, lock};
+use metadata_state::tables::{DISK_CONTENTS, DiskContentRow};
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::Instant;
+use types::wire::metadata::MetadataError;
+use types::wire::redundancy::{DiskContent, DiskLoss};
+use types::wire::upkeep::{ClusterHealth, DiskCapacityReport};
+use types::{ByteCount, DiskId, NodeId};
+
+/// What this server has noticed since it leads.
+#[derive(Debug, Default)]
+pub(crate) struct Sightings {
+    pub(super) disks: BTreeMap<DiskId, Sighting>,
+    pub(super) silent_members: Vec<NodeId>,
+}
+
+/// The last report of a disk.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sighting {
+    pub(super) at: Instant,
+    /// `None` from earlier builds.
+    pub(super) held: Option<DiskContentRow>,
+    pub(super) is_full: bool,
+    pub(super) is_read_only: bool,
+}
+
+impl MetadataServer {
+    pub(crate) fn note_sightings(&self, notes: &[DiskCapacityReport]) {
+        let placement = lock(&self.placement).clone().unwrap_or_default();
+        let mut sightings = lock(&self.sightings);
+        for note in notes {
+            let slots = placement.slots_of(note.disk).len() as u64;
+            let sighting = Sighting {
+                at: Instant::now(),
+                held: note
+                    .content
+                    .map(|content| DiskContentRow { content, slots }),
+                is_full: note.full,
+                is_read_only: note.failing_seconds.is_some(),
+            };
+            sightings.disks.insert(note.disk, sighting);
+        }
+    }
+
+    /// Adds what is lost with these disks, and which metadata servers are away.
+    pub(crate) async fn with_losses(
+        &self,
+        mut health: ClusterHealth,
+        away: BTreeSet<DiskId>,
+    ) -> Result<ClusterHealth, MetadataError> {
+        health.silent_members = lock(&self.sightings).silent_members.clone();
+        if away.is_empty() {
+            return Ok(health);
+        }
+        let (mut reported, mut others) = (BTreeMap::new(), None::<DiskContentRow>);
+        for (disk, sighting) in &lock(&self.sightings).disks {
+            match sighting.held {
+                Some(held) if away.contains(disk) => drop(reported.insert(*disk, held)),
+                Some(held) => others = Some(sum(others.unwrap_or_default(), held)),
+                None => {}
+            }
+        }
+        let losses = self.read_placed(move |store, placement| {
+            let loss = |disk: DiskId| {
+                let last = reported.get(&disk).copied();
+                let last = last.or(DISK_CONTENTS.get(store, &disk)?);
+                let slots = placement.slots_of(disk).len() as u64;
+                let content = lost_content(last, others, slots);
+                Ok(DiskLoss {
+                    disk,
+                    slots,
+                    content,
+                })
+            };
+            away.into_iter().map(loss).collect()
+        });
+        health.away = losses.await?;
+        Ok(health)
+    }
+}
+
+/// What a disk's remaining `slots` hold. If the disk never reported a shard, that is estimated from the `others`.
+fn lost_content(
+    last: Option<DiskContentRow>,
+    others: Option<DiskContentRow>,
+    slots: u64,
+) -> Option<DiskContent> {
+    match (last, others) {
+        _ if slots == 0 => Some(DiskContent::default()),
+        // Slots that it got after its report are empty, or their shards are repair tasks.
+        (Some(last), _) if last.content.shards > 0 => {
+            Some(share(last.content, slots, last.slots.max(slots)))
+        }
+        (_, Some(others)) if others.slots > 0 => Some(share(others.content, slots, others.slots)),
+        (last, _) => last.map(|last| last.content),
+    }
+}
+
+fn share(content: DiskContent, part: u64, all: u64) -> DiskContent {
+    let of = |count: u64| {
+        let share = (u128::from(count) * u128::from(part)).div_ceil(u128::from(all));
+        u64::try_from(share).unwrap_or(u64::MAX)
+    };
+    DiskContent {
+        shards: of(content.shards),
+        bytes: ByteCount::new(of(content.bytes.get())),
+    }
+}
+
+fn sum(one: DiskContentRow, other: DiskContentRow) -> DiskContentRow {
+    DiskContentRow {
+        content: one.content.plus(other.content),
+        slots: one.slots + other.slots,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The loss falls as slots move away. A disk without a report is estimated from the others, and never as empty.
+    #[test]
+    fn the_loss_follows_the_slots() {
+        let held = |shards, slots| {
+            let bytes = ByteCount::new(1000 * shards);
+            let content = DiskContent { shards, bytes };
+            Some(DiskContentRow { content, slots })
+        };
+        for (last, others, slots, expected) in [
+            (held(250, 100), held(9, 9), 100, Some(250)),
+            (held(250, 100), None, 40, Some(100)),
+            (held(250, 100), None, 120, Some(250)),
+            (held(250, 0), None, 100, Some(250)),
+            (None, None, 0, Some(0)),
+            (None, held(1500, 500), 100, Some(300)),
+            (held(0, 100), held(1500, 500), 100, Some(300)),
+            (held(0, 100), None, 100, Some(0)),
+            (None, None, 100, None),
+        ] {
+            let expected = expected.and_then(|shards| held(shards, 0));
+            let found = lost_content(last, others, slots);
+            assert_eq!(
+                found,
+                expected.map(|row| row.content),
+                "{last:?} {others:?} {slots}"
+            );
+        }
+    }
+}

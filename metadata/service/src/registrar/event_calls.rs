@@ -1,0 +1,25 @@
+//! Answers operators and monitors who read the log of events.
+
+use super::CallingOperator;
+use ca::Role;
+use types::wire::events::LoggedEvent;
+use types::wire::metadata::MetadataError;
+
+types::event_calls!(answered by CallingOperator);
+
+impl CallingOperator {
+    async fn events(
+        &self,
+        before: Option<u64>,
+        most: u32,
+    ) -> Result<Vec<LoggedEvent>, MetadataError> {
+        let mut events = self.server().events(before, most).await?;
+        if self.role != Role::Operator {
+            // Details have names of users and the labels of buckets, which a monitor cannot list.
+            for logged in &mut events {
+                logged.event.detail.clear();
+            }
+        }
+        Ok(events)
+    }
+}

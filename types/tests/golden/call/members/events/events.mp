@@ -1,0 +1,1 @@
+‚¦before¤most2

@@ -1,0 +1,1 @@
+‘„¤node¤name¥node1¤roleÀ§removedÂ
