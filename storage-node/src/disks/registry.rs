@@ -16,6 +16,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::DiskId;
+use types::wire::redundancy::DiskContent;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::upkeep::DiskCapacityReport;
 
@@ -215,14 +216,19 @@ impl DiskRegistry {
                 state,
                 used,
                 free,
+                full,
+                shards,
                 ..
             } = open_disk.report();
+            let bytes = open_disk.shared().state().store.space().live;
             let serves = state == DiskState::Serving;
             let failure = self.failures.get(&disk).filter(|_| !serves);
             DiskCapacityReport {
                 disk,
                 capacity: serves.then(|| used + free),
                 failing_seconds: failure.map(|failure| failure.first_at.elapsed().as_secs()),
+                content: Some(DiskContent { shards, bytes }),
+                full,
             }
         };
         there.map(note).collect()

@@ -73,7 +73,16 @@ impl UpkeepWorker {
 
     /// Reports the sizes and failures of the disks. The metadata leader distributes slots accordingly.
     pub(super) async fn report_capacities(&self) {
+        let shards = async || -> u64 {
+            self.node
+                .report()
+                .await
+                .iter()
+                .map(|disk| disk.shards)
+                .sum()
+        };
         loop {
+            let reported = shards().await;
             for notes in self.node.capacity_reports().chunks(MAX_TASKS as usize) {
                 match self.upkeep.note_disks(notes.to_vec()).await {
                     // The metadata server runs an older build, which distributes slots without regard to
@@ -84,7 +93,13 @@ impl UpkeepWorker {
                     }
                 }
             }
-            tokio::time::sleep(TASK_INTERVAL).await;
+            // The last report says what is lost with a disk, so changes are reported sooner.
+            for _ in 0..TASK_INTERVAL.as_secs() {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                if shards().await != reported {
+                    break;
+                }
+            }
         }
     }
 

@@ -173,6 +173,8 @@ async fn describe_new_disk(folder: &Path, disk: DiskId) -> Result<DiskCapacityRe
         disk,
         capacity: Some(free.await?),
         failing_seconds: None,
+        content: None,
+        full: false,
     })
 }
 

@@ -22,6 +22,7 @@ impl MetadataServer {
         let recovery = self.recovery().await?;
         let is_set = self.settings.cluster().get(Setting::PROFILE).is_some();
         let profile = is_set.then(|| self.settings.profile());
+        let named = away.iter().copied().collect();
         let health = self.read_placed(move |store, placement| {
             let mut away = BTreeSet::from_iter(away);
             // The caller may not know these yet.
@@ -34,7 +35,7 @@ impl MetadataServer {
         });
         let mut health = health.await?;
         health.healing = self.healing_status_with(&health.repairs).await?;
-        Ok(health)
+        self.with_losses(health, named).await
     }
 
     /// Makes the latest records count at once.

@@ -82,9 +82,7 @@ impl RepairTally {
             repairs: repairs.into_values().collect(),
             deletes: self.deletes,
             waiting: self.waiting,
-            recovery: None,
-            profile: None,
-            healing: None,
+            ..ClusterHealth::default()
         }
     }
 

@@ -236,6 +236,7 @@ impl MetadataServer {
         notes: Vec<DiskCapacityReport>,
     ) -> Result<(), MetadataError> {
         super::bounded(notes.len())?;
+        self.note_sightings(&notes);
         let mut movers = lock(&self.disk_reports);
         for note in notes {
             let disk = note.disk;
