@@ -17,7 +17,27 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_data_missing_shards",
-        "Shards that are missing and still to be rebuilt",
+        "Shards that are on disks that are away, or still to be rebuilt",
+    ),
+    (
+        "strongroom_data_away_shards",
+        "Shards on disks that are away",
+    ),
+    (
+        "strongroom_data_away_bytes",
+        "Bytes of the shards on disks that are away",
+    ),
+    (
+        "strongroom_health",
+        "0: nothing is missing; 1: redundancy is reduced; 2: objects cannot be read, uploads are refused, or the state is unknown",
+    ),
+    (
+        "strongroom_usable_bytes",
+        "Bytes of objects that the disks that serve can hold, after coding",
+    ),
+    (
+        "strongroom_usable_free_bytes",
+        "Bytes of objects that still fit, after coding",
     ),
     (
         "strongroom_uploads_refused",

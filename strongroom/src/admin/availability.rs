@@ -23,7 +23,8 @@ pub(crate) fn upload_refusal(
         );
     }
     let serving = serving(disks);
-    let full = |disk: &&DiskReport| serving.contains(&disk.disk) && disk.free.get() < MIB;
+    let full =
+        |disk: &&DiskReport| serving.contains(&disk.disk) && (disk.full || disk.free.get() < MIB);
     let full: BTreeSet<DiskId> = disks.iter().filter(full).map(|disk| disk.disk).collect();
     let taking: BTreeSet<DiskId> = serving.difference(&full).copied().collect();
     let suits = |group: &&Group| group.profile == profile || group.profile.is_fallback_for(profile);
@@ -81,12 +82,12 @@ fn disks_in_group(group: &Group, disks: &BTreeSet<DiskId>) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use types::placement::{Epoch, GroupMember, GroupState};
     use types::{ByteCount, GroupId};
 
-    fn group(profile: Profile, disks: impl IntoIterator<Item = u64>) -> Group {
+    pub(crate) fn group(profile: Profile, disks: impl IntoIterator<Item = u64>) -> Group {
         let member = |disk| GroupMember {
             disk: DiskId::new(disk),
             joined: Epoch(1),
@@ -102,16 +103,16 @@ mod tests {
     }
 
     /// Six disks, of which `away` do not serve and `full` are full.
-    fn disks(away: &[u64], full: &[u64]) -> Vec<DiskReport> {
+    pub(crate) fn disks(away: &[u64], full: &[u64]) -> Vec<DiskReport> {
         let report = |disk| {
             let state = match away.contains(&disk) {
                 true => DiskState::Absent("gone".to_owned()),
                 false => DiskState::Serving,
             };
             let mut report = DiskReport::unavailable(DiskId::new(disk), state);
-            if !full.contains(&disk) {
-                report.free = ByteCount::new(1 << 30);
-            }
+            // A disk is full when the next step of a volume no longer fits.
+            report.full = full.contains(&disk);
+            report.free = ByteCount::new(if report.full { 50 * MIB } else { 1 << 30 });
             report
         };
         (1..=6).map(report).collect()

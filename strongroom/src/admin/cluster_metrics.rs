@@ -3,12 +3,14 @@
 //!
 //! Buckets, users and jobs have only their ids: names may be secret, and monitoring has many readers.
 
+use super::status::ClusterStatus;
+use super::verdict::Verdict;
 use std::fmt::{Display, Write};
 use std::time::Duration;
 use types::NodeId;
+use types::server_names::ServerNames;
 use types::wire::shard_store::DiskReport;
 use types::wire::shares::{ShareHolder, TrafficRow};
-use types::wire::upkeep::ClusterHealth;
 use types::wire::usage::{BucketUsage, UsageCount};
 
 /// How long a status or metrics wait for the metadata servers: an operator has to see quickly that they do not answer.
@@ -23,45 +25,59 @@ pub(crate) struct ClusterMetrics(String);
 
 impl ClusterMetrics {
     /// This server.
-    pub(crate) fn server(&mut self, node: NodeId, role: impl Display) {
-        let labels = [
+    pub(crate) fn server(&mut self, node: NodeId, role: impl Display, names: &ServerNames) {
+        let mut labels = vec![
             ("server", node.get().to_string()),
             ("name", node.to_string()),
             ("role", role.to_string()),
             ("version", env!("CARGO_PKG_VERSION").to_owned()),
         ];
+        labels.extend(name_label(Some(node), names));
         self.metric("strongroom_server_info", [(&labels[..], 1)]);
     }
 
     /// The ids, names and places of disks.
-    pub(crate) fn disks(&mut self, disks: &[DiskReport]) {
+    pub(crate) fn disks(&mut self, disks: &[DiskReport], names: &ServerNames) {
         let labels = disks.iter().map(|report| {
             let node = report.node.map(|node| node.to_string());
-            [
+            let mut labels = vec![
                 ("disk", report.disk.get().to_string()),
                 ("name", report.disk.to_string()),
                 ("server", node.unwrap_or_default()),
                 ("folder", report.folder.clone().unwrap_or_default()),
                 ("serial", report.serial.clone().unwrap_or_default()),
-            ]
+            ];
+            labels.extend(name_label(report.node, names));
+            labels
         });
         let labels: Vec<_> = labels.collect();
         let samples = labels.iter().map(|labels| (&labels[..], 1));
         self.metric("strongroom_disk_info", samples);
     }
 
-    /// How safe the data is.
-    pub(crate) fn health(&mut self, health: &ClusterHealth) {
-        let spare = health.tolerates.map(|spare| (&[][..], spare));
-        self.metric("strongroom_data_spare_disks", spare);
-        let shards: u64 = health.repairs.iter().map(|backlog| backlog.shards).sum();
-        self.metric("strongroom_data_missing_shards", [(&[][..], shards)]);
-    }
-
-    /// Whether uploads are refused.
-    pub(crate) fn uploads(&mut self, refused: bool) {
-        let value = u8::from(refused);
-        self.metric("strongroom_uploads_refused", [(&[][..], value)]);
+    /// How safe the data is, and how much more fits. What is unknown is left out.
+    pub(crate) fn health(&mut self, status: &ClusterStatus) {
+        let verdict = Verdict::of(status);
+        self.single("strongroom_health", Some(verdict.level as u8));
+        let spare = status.health.as_ref().and_then(|health| health.tolerates);
+        self.single("strongroom_data_spare_disks", spare);
+        self.single("strongroom_data_missing_shards", verdict.missing_shards);
+        let away = verdict.out_of_reach;
+        self.single("strongroom_data_away_shards", away.map(|away| away.shards));
+        self.single(
+            "strongroom_data_away_bytes",
+            away.map(|away| away.bytes.get()),
+        );
+        self.single(
+            "strongroom_uploads_refused",
+            Some(u8::from(status.refused.is_some())),
+        );
+        let space = status.capacity;
+        self.single("strongroom_usable_bytes", space.map(|space| space.usable));
+        self.single(
+            "strongroom_usable_free_bytes",
+            space.map(|space| space.usable_free),
+        );
     }
 
     /// Usage and quotas of buckets. A bucket that is still being counted is left out.
@@ -139,6 +155,11 @@ impl ClusterMetrics {
         self.metric("strongroom_traffic_waiting", each(|row| row.waits.into()));
     }
 
+    /// A metric without labels.
+    fn single(&mut self, name: &str, value: Option<impl Display>) {
+        self.metric(name, value.map(|value| (&[][..], value)));
+    }
+
     /// A counter if the name ends with `_total`, or else a gauge. Nothing is written without a sample.
     fn metric<'a>(
         &mut self,
@@ -174,6 +195,11 @@ impl ClusterMetrics {
     }
 }
 
+/// The label with the name of a server, if it has one.
+fn name_label(node: Option<NodeId>, names: &ServerNames) -> Option<(&'static str, String)> {
+    Some(("server_name", names.name(node?)?.to_owned()))
+}
+
 /// Escapes the value of a label.
 fn escape_label(value: &str) -> String {
     value
@@ -185,6 +211,8 @@ fn escape_label(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::status::samples::{lose, sound};
+    use types::server_names::NamedServer;
     use types::wire::shard_store::DiskState;
     use types::wire::shares::TrafficCounts;
     use types::wire::upkeep::RepairBacklog;
@@ -198,33 +226,37 @@ mod tests {
         report.node = Some(NodeId::new(4));
         report.folder = Some("/srv/\"a\"".to_owned());
         let mut gathered = ClusterMetrics::default();
-        gathered.disks(&[
-            report,
-            DiskReport::unavailable(DiskId::new(2), DiskState::Serving),
-        ]);
-        gathered.health(&ClusterHealth {
-            tolerates: Some(-1),
-            repairs: vec![RepairBacklog {
-                disk: restored,
-                runs: 1,
-                shards: 7,
-            }],
-            deletes: 0,
-            waiting: 0,
-            profile: None,
-            recovery: None,
-            healing: None,
-        });
-        gathered.uploads(true);
+        let names = ServerNames(vec![NamedServer {
+            node: NodeId::new(4),
+            name: "a\"b".to_owned(),
+            role: None,
+            removed: false,
+        }]);
+        let unplaced = DiskReport::unavailable(DiskId::new(2), DiskState::Serving);
+        gathered.disks(&[report, unplaced], &names);
+        let mut status = sound();
+        lose(&mut status, 0, "it is empty", 9);
+        let health = status.health.as_mut().unwrap();
+        health.tolerates = Some(-1);
+        health.repairs = vec![RepairBacklog {
+            disk: restored,
+            runs: 1,
+            shards: 7,
+        }];
+        status.refused = Some("too few disks".to_owned());
+        gathered.health(&status);
         let text = gathered.into_text();
         let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(
             lines,
             [
-                r#"strongroom_disk_info{disk="72057594037927954",name="disk18r1",server="server4",folder="/srv/\"a\"",serial=""} 1"#,
+                r#"strongroom_disk_info{disk="72057594037927954",name="disk18r1",server="server4",folder="/srv/\"a\"",serial="",server_name="a\"b"} 1"#,
                 r#"strongroom_disk_info{disk="2",name="disk2",server="",folder="",serial=""} 1"#,
+                "strongroom_health 2",
                 "strongroom_data_spare_disks -1",
-                "strongroom_data_missing_shards 7",
+                "strongroom_data_missing_shards 257",
+                "strongroom_data_away_shards 250",
+                "strongroom_data_away_bytes 262144000",
                 "strongroom_uploads_refused 1",
             ]
         );
@@ -282,7 +314,7 @@ mod tests {
     #[test]
     fn unknown_values_are_left_out() {
         let mut gathered = ClusterMetrics::default();
-        gathered.disks(&[]);
+        gathered.disks(&[], &ServerNames::default());
         gathered.buckets(&[]);
         assert_eq!(gathered.into_text(), "");
     }

@@ -1,13 +1,17 @@
 //! The process's side of the admin API: status, readiness, metrics, and operations on disks.
 
 pub(crate) mod availability;
+pub(crate) mod capacity;
 pub(crate) mod cluster_metrics;
 pub(crate) mod disk_check;
 pub(crate) mod disk_operations;
 pub(crate) mod healing;
+pub(crate) mod name_cache;
 pub(crate) mod recovery;
 pub(crate) mod report;
 pub(crate) mod status;
+mod status_text;
+pub(crate) mod verdict;
 
 use ca::Role;
 

@@ -4,8 +4,11 @@
 //! process knows itself.
 
 use crate::admin::availability::{ensure_readable, upload_refusal};
+use crate::admin::capacity::Capacity;
 use crate::admin::cluster_metrics::{ClusterMetrics, METADATA_TIMEOUT, TRAFFIC_ROWS};
+use crate::admin::name_cache::NameCache;
 use crate::admin::status::{ClusterStatus, MetadataStatus, UpkeepStatus};
+use crate::admin::verdict::Verdict;
 use crate::admin::withheld_events::WithheldAt;
 use crate::listen_address::optional_listen_address;
 use anyhow::{Context, Result, ensure};
@@ -19,6 +22,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use storage_node::upkeep::UpkeepWorker;
 use tokio::time::timeout;
 use types::placement::GroupTable;
+use types::server_names::ServerNames;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::upkeep::ClusterHealth;
 use types::wire::upkeep_news::UpkeepNews;
@@ -55,6 +59,7 @@ pub(crate) struct Report {
     /// None in a process without notification targets.
     pub(crate) events: Option<EventStatus>,
     pub(crate) trial: bool,
+    pub(crate) names: NameCache,
 }
 
 /// Where the state of the disks comes from.
@@ -88,6 +93,14 @@ pub(crate) enum ReadyWhen {
 
 impl Report {
     async fn collect_status(&self) -> ClusterStatus {
+        let (status, server_names) = join(self.status_without_names(), self.names.current()).await;
+        ClusterStatus {
+            server_names,
+            ..status
+        }
+    }
+
+    async fn status_without_names(&self) -> ClusterStatus {
         let metadata = self.metadata.as_ref().map(|states| states());
         let mut status = ClusterStatus {
             cluster: self.cluster,
@@ -102,6 +115,8 @@ impl Report {
             shared_servers: None,
             withheld_events: self.withheld(),
             trial: self.trial,
+            capacity: None,
+            server_names: ServerNames::default(),
         };
         let Some(sources) = &self.disks else {
             return status;
@@ -119,6 +134,7 @@ impl Report {
         status.shared_servers = table.as_ref().and_then(SharedServers::of);
         status.profile = set.unwrap_or(self.known_profile(table.as_ref()));
         status.refused = self.upload_refusal(table.as_ref(), set, all_disks);
+        status.capacity = table.map(|table| Capacity::of(&table, status.profile, all_disks));
         status.health = health;
         status.all_disks = others;
         if let Some(keeper) = &sources.keeper {
@@ -160,31 +176,31 @@ impl Report {
 
     async fn collect_metrics(&self) -> String {
         let mut metrics = ClusterMetrics::default();
-        metrics.server(self.node, &self.role);
-        let Some(sources) = &self.disks else {
+        let names = self.names.recent(self.node);
+        let Some(usages) = self
+            .disks
+            .as_ref()
+            .and_then(|sources| sources.usages.as_ref())
+        else {
+            let names = names.await;
+            metrics.server(self.node, &self.role, &names);
+            if let Some(sources) = &self.disks {
+                metrics.disks(&sources.listed.report().await, &names);
+            }
             return metrics.into_text();
         };
-        let disks = sources.listed.report().await;
-        metrics.disks(&disks);
-        if let Some(usages) = &sources.usages {
-            let buckets = timeout(METADATA_TIMEOUT, usages.bucket_usages(None));
-            let table = timeout(METADATA_TIMEOUT, sources.table());
-            let shares = timeout(METADATA_TIMEOUT, usages.shares(TRAFFIC_ROWS));
-            let (health, buckets, table, shares) =
-                join4(sources.health(&disks), buckets, table, shares).await;
-            health.iter().for_each(|health| metrics.health(health));
-            let table = table.ok().and_then(Result::ok);
-            let profile = health.and_then(|health| health.profile);
-            metrics.uploads(
-                self.upload_refusal(table.as_ref(), profile, &disks)
-                    .is_some(),
-            );
-            if let Ok(Ok(buckets)) = buckets {
-                metrics.buckets(&buckets);
-            }
-            if let Ok(Ok(shares)) = shares {
-                metrics.traffic(&shares.rows);
-            }
+        let buckets = timeout(METADATA_TIMEOUT, usages.bucket_usages(None));
+        let shares = timeout(METADATA_TIMEOUT, usages.shares(TRAFFIC_ROWS));
+        let (names, status, buckets, shares) =
+            join4(names, self.status_without_names(), buckets, shares).await;
+        metrics.server(self.node, &self.role, &names);
+        metrics.disks(&status.disks, &names);
+        metrics.health(&status);
+        if let Ok(Ok(buckets)) = buckets {
+            metrics.buckets(&buckets);
+        }
+        if let Ok(Ok(shares)) = shares {
+            metrics.traffic(&shares.rows);
         }
         metrics.into_text()
     }
@@ -298,8 +314,12 @@ impl StatusReporter for Report {
 
     fn status(&self) -> BoxFuture<'_, serde_json::Value> {
         async {
-            serde_json::to_value(self.collect_status().await)
-                .expect("a status has text keys and numbers")
+            let status = self.collect_status().await;
+            let mut value = serde_json::json!(status);
+            if status.knows_all_disks() {
+                value["verdict"] = serde_json::json!(Verdict::of(&status.completing(None)));
+            }
+            value
         }
         .boxed()
     }
@@ -442,6 +462,7 @@ mod tests {
             encryption: None,
             events: None,
             trial: false,
+            names: NameCache::new(Arc::new(RemoteServices(Metadata(None)))),
         }
     }
 

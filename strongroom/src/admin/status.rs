@@ -1,15 +1,17 @@
-//! The status of a cluster, for people and for programs.
+//! The status of a cluster, as servers send it and as programs get it. `status_text.rs` has it for people.
 
+use super::capacity::Capacity;
 use super::recovery;
+use super::verdict::Verdict;
 use super::withheld_events::WithheldAt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::fmt;
 use storage_node::upkeep::UpkeepTotals;
+use types::server_names::ServerNames;
 use types::wire::recovery::RecoveryStatus;
 use types::wire::shard_store::{DiskReport, DiskState};
-use types::wire::upkeep::{ClusterHealth, RepairBacklog};
-use types::{ClusterId, DiskId, NodeId, Profile};
+use types::wire::upkeep::ClusterHealth;
+use types::{ClusterId, DiskId, Profile};
 
 /// The answer to `strongroom status`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,6 +45,11 @@ pub(crate) struct ClusterStatus {
     /// Whether the cluster was made by `strongroom dev --trial`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) trial: bool,
+    /// None while the metadata servers do not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) capacity: Option<Capacity>,
+    #[serde(default, skip_serializing_if = "ServerNames::is_empty")]
+    pub(crate) server_names: ServerNames,
 }
 
 /// The work of the upkeep since the process started.
@@ -166,6 +173,9 @@ impl ClusterStatus {
             self.disks = std::mem::take(all);
         }
         if let Some(earlier) = earlier {
+            if self.server_names.is_empty() {
+                self.server_names = earlier.server_names;
+            }
             if !earlier.metadata.is_empty() {
                 self.metadata = earlier.metadata;
             }
@@ -186,27 +196,40 @@ impl ClusterStatus {
             fields.remove("all_disks");
         }
         value["disks"] = self.disks.iter().map(disk_json).collect();
+        let healing = self.health.iter().flat_map(|health| &health.healing);
+        for (at, disk) in healing.flat_map(|it| &it.away).enumerate() {
+            let text = self.server_names.in_text(&disk.state.to_string());
+            value["health"]["healing"]["away"][at]["state_text"] = text.into();
+        }
         value["whole"] = self.is_whole().into();
+        value["verdict"] = json!(Verdict::of(self));
         value["warnings"] = json!(self.recovery().map(recovery::warnings).unwrap_or_default());
         value
     }
 
-    fn recovery(&self) -> Option<&RecoveryStatus> {
+    pub(super) fn recovery(&self) -> Option<&RecoveryStatus> {
         self.health.as_ref()?.recovery.as_ref()
     }
 
-    /// Whether nothing is missing: every listed disk and metadata server serves, and all data can be read.
+    /// Whether nothing is missing: every listed disk and metadata server serves, all data can be read, and uploads
+    /// are accepted.
     pub(crate) fn is_whole(&self) -> bool {
         let readable = match &self.health {
             Some(health) => health.tolerates.is_none_or(|spare| spare >= 0),
             // A metadata server lists no disks, and does not know.
-            None => self.disks.is_empty() && self.refused.is_none(),
+            None => self.disks.is_empty(),
         };
         let serve = self.metadata.iter().all(|server| server.stopped.is_none());
-        readable && serve && self.serving() == self.disks.len()
+        readable && serve && self.refused.is_none() && self.serving() == self.disks.len()
     }
 
-    fn serving(&self) -> usize {
+    /// The disks that cannot be read.
+    pub(super) fn away(&self) -> Vec<DiskId> {
+        let away = self.disks.iter().filter(|disk| !disk.is_readable());
+        away.map(|disk| disk.disk).collect()
+    }
+
+    pub(super) fn serving(&self) -> usize {
         self.disks
             .iter()
             .filter(|disk| disk.state == DiskState::Serving)
@@ -214,151 +237,19 @@ impl ClusterStatus {
     }
 }
 
-impl ClusterStatus {
-    fn write_safety(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(health) = &self.health else {
-            return match self.disks.iter().any(DiskReport::is_readable) {
-                true => writeln!(f, "data     unknown: the metadata servers do not answer"),
-                false => writeln!(f, "data     unknown: no disk can be read"),
-            };
-        };
-        match health.tolerates {
-            None => writeln!(f, "data     none stored")?,
-            Some(0) => writeln!(f, "data     whole, but no further disk may fail")?,
-            Some(n @ 1..) => writeln!(f, "data     whole; {n} more disks may fail")?,
-            Some(n) => writeln!(
-                f,
-                "data     NOT WHOLE: {} disks too few for some objects; bring disks back",
-                -n
-            )?,
-        }
-        let uncompared = self.disks.iter().filter(|disk| disk.uncompared).count();
-        if uncompared > 0 {
-            writeln!(
-                f,
-                "         provisional: {uncompared} disks are still being compared with the metadata"
-            )?;
-        }
-        let shards: u64 = health.repairs.iter().map(|backlog| backlog.shards).sum();
-        let has_progress = health
-            .healing
-            .as_ref()
-            .is_some_and(|it| it.repairs.left > 0);
-        if shards > 0 && !has_progress {
-            let runs: u64 = health.repairs.iter().map(|backlog| backlog.runs).sum();
-            let rate = self.upkeep.shards_a_second;
-            let left = if rate > 0.0 {
-                let speed = self.upkeep.bytes_a_second / types::size::MIB as f64;
-                format!("{speed:.0} MiB/s, {:.0} s left", shards as f64 / rate)
-            } else {
-                "waiting for disks".to_owned()
-            };
-            writeln!(f, "repair   up to {shards} shards in {runs} runs: {left}")?;
-            for RepairBacklog { disk, shards, .. } in &health.repairs {
-                writeln!(f, "         {shards} on {disk}")?;
-            }
-        }
-        for line in health.healing.iter().flat_map(super::healing::lines) {
-            writeln!(f, "{line}")?;
-        }
-        if health.deletes + health.waiting > 0 {
-            writeln!(
-                f,
-                "deleted  {} objects wait for the reclaim delay, {} slots for their disks",
-                health.waiting, health.deletes
-            )?;
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Display for ClusterStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "cluster  {}  profile {}", self.cluster, self.profile)?;
-        if self.trial {
-            writeln!(
-                f,
-                "trial    only for trying: both operators are in its folder, and waiting times are short"
-            )?;
-        }
-        if let Some(library) = &self.encryption {
-            writeln!(f, "crypto   AES-256-GCM by {library}")?;
-        }
-        if self.disks.is_empty() {
-            let why = self.refused.as_deref();
-            let why = why.unwrap_or("no storage server or gateway reports any");
-            writeln!(f, "disks    unknown: {why}")?;
-        } else {
-            writeln!(
-                f,
-                "disks    {} of {} serving",
-                self.serving(),
-                self.disks.len()
-            )?;
-            self.write_safety(f)?;
-            if let Some(why) = &self.refused {
-                writeln!(f, "uploads  REFUSED: {why}")?;
-            }
-        }
-        if let Some(shared) = &self.shared_servers {
-            writeln!(f, "layout   {shared}")?;
-        }
-        for withheld in &self.withheld_events {
-            writeln!(f, "events   {withheld}")?;
-        }
-        for line in self.recovery().map(recovery::lines).unwrap_or_default() {
-            writeln!(f, "{line}")?;
-        }
-        for server in &self.metadata {
-            writeln!(
-                f,
-                "metadata {}  {server}",
-                NodeId::new(server.node).number()
-            )?;
-        }
-        for disk in &self.disks {
-            let (state, why) = disk_state_text(disk);
-            let (shards, used, free) = (disk.shards, mebibytes(disk.used), mebibytes(disk.free));
-            writeln!(
-                f,
-                "{}  {shards:>8} shards  {used:>8} MiB used  {free:>8} MiB free  {state:<8} {}",
-                disk.disk,
-                if why.is_empty() { &disk.engine } else { &why }
-            )?;
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Display for MetadataStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { term, applied, .. } = self;
-        if let Some(why) = &self.stopped {
-            return write!(f, "stopped   {why}");
-        }
-        let role = if self.leader { "leader" } else { "follower" };
-        write!(f, "{role}, term {term}, applied {applied}")?;
-        match self.lag {
-            0 => Ok(()),
-            lag => write!(f, ", {lag} behind"),
-        }
-    }
-}
-
-fn mebibytes(count: types::ByteCount) -> u64 {
-    count.get() / types::size::MIB
-}
-
 #[cfg(test)]
-mod tests {
+pub(super) mod samples {
     use super::*;
+    use types::wire::redundancy::{DiskContent, DiskLoss};
+    use types::{ByteCount, NodeId};
 
-    /// A cluster is whole if nothing is missing. A slow disk, or one that is still being compared, is not missing.
-    /// Method: take away one thing at a time.
-    #[test]
-    fn missing_parts_are_noticed() {
-        let away = DiskState::Absent("it is empty".to_owned());
-        let status = || ClusterStatus {
+    /// A cluster without a fault. The servers 4, 5 and 6 have two disks each.
+    pub(crate) fn sound() -> ClusterStatus {
+        let disk = |at: u64| DiskReport {
+            node: Some(NodeId::new(4 + at / 2)),
+            ..DiskReport::unavailable(DiskId::new(at + 1), DiskState::Serving)
+        };
+        ClusterStatus {
             cluster: ClusterId::new([7; 16]),
             profile: "4+2".parse().unwrap(),
             metadata: vec![MetadataStatus {
@@ -369,16 +260,11 @@ mod tests {
                 lag: 0,
                 stopped: None,
             }],
-            disks: vec![DiskReport::unavailable(DiskId::new(4), DiskState::Serving)],
+            disks: (0..6).map(disk).collect(),
             all_disks: None,
             health: Some(ClusterHealth {
-                tolerates: Some(0),
-                repairs: Vec::new(),
-                deletes: 0,
-                waiting: 0,
-                recovery: None,
-                healing: None,
-                profile: None,
+                tolerates: Some(2),
+                ..ClusterHealth::default()
             }),
             upkeep: UpkeepStatus::default(),
             encryption: None,
@@ -386,13 +272,42 @@ mod tests {
             shared_servers: None,
             withheld_events: Vec::new(),
             trial: false,
-        };
+            capacity: None,
+            server_names: ServerNames::default(),
+        }
+    }
+
+    /// Takes a disk away. If it has slots, it has 250 shards of 1 MiB.
+    pub(crate) fn lose(status: &mut ClusterStatus, at: usize, why: &str, slots: u64) {
+        status.disks[at].state = DiskState::Absent(why.to_owned());
+        let shards = if slots > 0 { 250 } else { 0 };
+        let bytes = ByteCount::new(shards << 20);
+        let (disk, content) = (status.disks[at].disk, Some(DiskContent { shards, bytes }));
+        let away = &mut status.health.as_mut().unwrap().away;
+        away.push(DiskLoss {
+            disk,
+            slots,
+            content,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::samples::sound;
+    use super::*;
+
+    /// A cluster is whole if nothing is missing. A slow disk, or one that is still being compared, is not missing.
+    /// Method: take away one thing at a time.
+    #[test]
+    fn missing_parts_are_noticed() {
+        let away = DiskState::Absent("it is empty".to_owned());
         let changed = |change: &dyn Fn(&mut ClusterStatus)| {
-            let mut changed = status();
+            let mut changed = sound();
             change(&mut changed);
             changed.is_whole()
         };
-        assert!(status().is_whole());
+        assert!(sound().is_whole());
         assert!(changed(
             &|status| status.disks[0].slow = Some("it is slow".to_owned())
         ));
@@ -401,12 +316,13 @@ mod tests {
             &|status| status.metadata[0].stopped = Some("away".to_owned())
         ));
         assert!(!changed(&|status| status.health = None));
+        assert!(!changed(&|status| status.refused = Some("full".to_owned())));
         assert!(!changed(&|status| status
             .health
             .as_mut()
             .unwrap()
             .tolerates = Some(-1)));
-        let json = status().json();
+        let json = sound().json();
         assert_eq!(
             (&json["whole"], &json["disks"][0]["state_text"]),
             (&json!(true), &json!("serving"))

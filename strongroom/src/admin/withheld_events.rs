@@ -2,8 +2,8 @@
 
 use gateway::WithheldEvents;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use types::NodeId;
+use types::server_names::ServerNames;
 
 /// What one gateway withholds from one target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,26 +13,27 @@ pub(crate) struct WithheldAt {
     pub(crate) events: WithheldEvents,
 }
 
-impl fmt::Display for WithheldAt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl WithheldAt {
+    pub(crate) fn text(&self, names: &ServerNames) -> String {
         let WithheldEvents {
             target,
             waiting,
             full,
             dropped,
         } = &self.events;
-        let gateway = self.gateway.number();
-        write!(
-            f,
+        let gateway = names
+            .name(self.gateway)
+            .map_or_else(|| self.gateway.number(), str::to_owned);
+        let mut text = format!(
             "{waiting} WITHHELD from target {target} on gateway {gateway}: its label does not cover their bucket. Give it a \
              label that does, or stop the gateway and delete server.events/{target}.withheld"
-        )?;
+        );
         if *full {
-            f.write_str("; the queue is FULL")?;
+            text += "; the queue is FULL";
         }
-        match dropped {
-            0 => Ok(()),
-            _ => write!(f, "; {dropped} were DROPPED since the gateway started"),
+        if *dropped > 0 {
+            text += &format!("; {dropped} were DROPPED since the gateway started");
         }
+        text
     }
 }

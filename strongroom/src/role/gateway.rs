@@ -10,6 +10,7 @@ use super::storage_part::StoragePart;
 use super::{machine_memory, read_config};
 use crate::admin::OPERATORS;
 use crate::admin::disk_operations::RemoteDisks;
+use crate::admin::name_cache::NameCache;
 use crate::admin::report::{
     DiskSources, HealthEndpoint, MetadataStates, ReadyWhen, Report, cluster_profile,
     default_profile,
@@ -347,6 +348,7 @@ impl RunningGateway {
             encryption: Some(seal::provider::fastest().name()),
             events: config.events.as_ref().map(|events| events.status.clone()),
             trial: false,
+            names: NameCache::new(Arc::clone(&servers) as _),
         };
         let mut operations: Arc<dyn AdminOperations> = Arc::new(RemoteDisks(Arc::clone(&nodes)));
         let mut client = ClientConfig {

@@ -12,6 +12,7 @@ use super::metadata_args::MetadataArgs;
 use super::metadata_settings::{MetadataSettings, server_config};
 use super::process_config::credentials;
 use crate::admin::OPERATORS;
+use crate::admin::name_cache::NameCache;
 use crate::admin::report::{HealthEndpoint, ReadyWhen, Report, member_addresses};
 use crate::background_task::BackgroundTask;
 use crate::backup::copier::BackupCopier;
@@ -245,6 +246,7 @@ impl RunningMetadataServer {
             encryption: None,
             events: None,
             trial: false,
+            names: NameCache::new(Arc::clone(self.replica.registrar()) as _),
         }
     }
 

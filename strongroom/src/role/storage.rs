@@ -15,6 +15,7 @@ use super::read_config;
 use super::server_addresses::ServerAddresses;
 use super::storage_part::{StoragePart, StoragePartConfig, UpkeepArgs};
 use crate::admin::OPERATORS;
+use crate::admin::name_cache::NameCache;
 use crate::admin::report::{
     DiskSources, HealthEndpoint, ReadyWhen, Report, cluster_profile, default_profile,
 };
@@ -283,6 +284,7 @@ impl RunningStorageServer {
             encryption: None,
             events: None,
             trial: false,
+            names: NameCache::new(Arc::clone(&servers) as _),
         });
         let operations = Arc::clone(&storage.operations) as Arc<dyn AdminOperations>;
         let api = AdminApi::new(Arc::clone(&report) as _, Arc::clone(&operations));

@@ -1,7 +1,7 @@
 //! Tables, times and sizes for people.
 
 pub(crate) use crate::date::date;
-use types::size::KIB;
+pub(crate) use crate::size::size;
 use types::wire::admin::ServerRole;
 use types::{Label, LabelCatalogue};
 
@@ -21,24 +21,6 @@ pub(crate) fn table(rows: &[Vec<String>]) -> String {
         cells.join("  ").trim_end().to_owned()
     };
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
-}
-
-/// A number of bytes to a tenth of the unit that suits it.
-pub(crate) fn size(bytes: u64) -> String {
-    let units = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    let mut shown = bytes as f64;
-    let mut unit = None;
-    for name in units {
-        if shown < KIB as f64 {
-            break;
-        }
-        shown /= KIB as f64;
-        unit = Some(name);
-    }
-    match unit {
-        Some(unit) => format!("{shown:.1} {unit}"),
-        None => format!("{bytes} B"),
-    }
 }
 
 /// A progress bar of ten ASCII characters, for every terminal and every file.
