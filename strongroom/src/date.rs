@@ -14,6 +14,11 @@ pub(crate) fn date(at: WallTime) -> String {
     }
 }
 
+/// A time to the second, in UTC.
+pub(crate) fn exact_date(at: WallTime) -> String {
+    date(at).replace(" UTC", &format!(":{:02} UTC", at.0 / 1000 % 60))
+}
+
 /// The time of this machine.
 pub(crate) fn now() -> Result<WallTime> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);

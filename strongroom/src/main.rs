@@ -20,7 +20,7 @@
 //! read by people, not by code.
 //!
 //! Exit codes: 0 done; 1 failed; 2 wrong arguments; 3, from `status` alone: the cluster answered, and something is
-//! missing.
+//! missing or uploads are refused.
 
 mod admin;
 mod background_task;
@@ -45,6 +45,7 @@ mod root_key;
 mod s3_endpoint;
 mod server_folder;
 mod shutdown_signal;
+mod size;
 mod stdout;
 mod traces;
 mod typed_secret;
@@ -52,6 +53,7 @@ mod typed_secret;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use command::client::label_names::is_unknown_label;
+use command::client::server_names::{UnknownServer, named, want_server_names};
 use mimalloc::MiMalloc;
 use std::process::ExitCode;
 
@@ -93,7 +95,7 @@ enum Command {
     Gateway(role::gateway::Options),
     /// Make, list and withdraw the tokens that servers join with
     Token(command::token::Options),
-    /// List, remove, admit and revoke servers
+    /// List, name, remove, admit and revoke servers
     Server(command::server::Options),
     /// Show and change the settings that are equal on all metadata servers, such as the audit
     Settings(command::settings::Options),
@@ -109,6 +111,8 @@ enum Command {
     Group(command::group::Options),
     /// Show whether all data is safe, and the state of disks and metadata servers
     Status(command::status::Options),
+    /// Show what has failed, what the cluster has done, and what operators have changed
+    Events(command::events::Options),
     /// Show the cluster in a browser on this machine
     Console(console::Options),
     /// Show the metrics of a server, as Prometheus reads them
@@ -159,13 +163,44 @@ enum Command {
     Label(command::label::Options),
 }
 
+impl Command {
+    /// Whether its answers or errors have servers. In those of other commands, `server4` may be a bucket or a user.
+    fn shows_servers(&self) -> bool {
+        use Command::{
+            Audit, Check, Deploy, Disk, Events, Metadata, Metrics, Rebalance, Recovery, Scrub,
+            Server, Settings, Status, Token, Upgrade,
+        };
+        matches!(
+            self,
+            Audit(_)
+                | Check(_)
+                | Deploy(_)
+                | Disk(_)
+                | Events(_)
+                | Metadata(_)
+                | Metrics(_)
+                | Rebalance(_)
+                | Recovery(_)
+                | Scrub(_)
+                | Server(_)
+                | Settings(_)
+                | Status(_)
+                | Token(_)
+                | Upgrade(_)
+        )
+    }
+}
+
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    if arguments.command.shows_servers() {
+        want_server_names();
+    }
     match run(arguments.command) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("strongroom: {error:#}");
-            match is_unknown_label(&error) {
+            eprintln!("strongroom: {}", named(&format!("{error:#}")));
+            match is_unknown_label(&error) || error.is::<UnknownServer>() {
                 true => ExitCode::from(WRONG_ARGUMENTS),
                 false => ExitCode::FAILURE,
             }
@@ -193,6 +228,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Node(options) => command::group::run_node(options),
         Command::Group(options) => command::group::run(options),
         Command::Status(options) => return command::status::run(options),
+        Command::Events(options) => command::events::run(&options),
         Command::Console(options) => console::run(&options),
         Command::Metrics(options) => command::metrics::run(&options),
         Command::Top(options) => command::top::run(&options),

@@ -3,12 +3,14 @@
 use super::{write_json, write_line};
 use crate::admin::status::{disk_json, disk_state_text};
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names::{Among, ServerArg, named, server_cell};
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use gateway::{RemoveOrphansRequest, ReplaceRequest, ReplacementDisk};
 use types::size::MIB;
 use types::wire::AdminService;
+use types::wire::admin::ServerRole;
 use types::{ByteCount, DiskId, NodeId};
 
 #[derive(clap::Args)]
@@ -34,7 +36,7 @@ enum Action {
         lost: bool,
         /// For a disk of a revoked server: the storage server with the empty folder
         #[arg(long, value_name = "SERVER")]
-        server: Option<NodeId>,
+        server: Option<ServerArg>,
     },
     /// Move a disk of a revoked server, with all its data, to the server that it was put into
     Adopt {
@@ -43,7 +45,7 @@ enum Action {
         disk: DiskId,
         /// The server that it was put into, as `server ls` shows it
         #[arg(value_name = "SERVER")]
-        server: NodeId,
+        server: ServerArg,
     },
     /// Move all data of a disk to others, while it serves; `strongroom rebalance status` shows the progress
     Drain {
@@ -73,12 +75,16 @@ enum Action {
 
 pub(crate) fn run(options: Options) -> Result<()> {
     let cluster = options.cluster;
+    let storage = |server: ServerArg| server.resolve(&cluster, Among::Role(ServerRole::Storage));
     match options.action {
         Action::Ls => list(&cluster),
-        Action::Replace { disk, lost, server } => {
-            replace(&cluster, disk, server, ReplaceRequest { lost })
-        }
-        Action::Adopt { disk, server } => adopt(&cluster, disk, server),
+        Action::Replace { disk, lost, server } => replace(
+            &cluster,
+            disk,
+            server.map(storage).transpose()?,
+            ReplaceRequest { lost },
+        ),
+        Action::Adopt { disk, server } => adopt(&cluster, disk, storage(server)?),
         Action::Drain { disk, cancel } => drain(&cluster, disk, !cancel),
         Action::Remove { disk } => remove(&cluster, disk),
         Action::Collect { disk, orphans } => collect(&cluster, disk, orphans),
@@ -105,11 +111,11 @@ fn list(cluster: &Cluster) -> Result<()> {
             disk.shards.to_string(),
             mebibytes(disk.used),
             mebibytes(disk.free),
-            or_dash(disk.node.map(NodeId::number)),
+            or_dash(disk.node.map(server_cell)),
             or_dash(disk.folder.clone()),
             or_dash(disk.serial.clone()),
             disk.engine.clone(),
-            why,
+            named(&why),
         ]);
     }
     write_line(&display::table(&rows))

@@ -1,6 +1,7 @@
 //! Whether a cluster is whole: all its servers answer, every disk serves, and nothing waits to be repaired.
 
 use super::client::cluster::Cluster;
+use super::client::server_names::server_cell;
 use crate::admin::status::{ClusterStatus, disk_state_text};
 use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
@@ -75,7 +76,10 @@ fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
             Some(_) if member.full => "has an almost full disk".to_owned(),
             Some(_) => return None,
         };
-        Some(format!("metadata server {} {why}", member.node.number()))
+        Some(format!(
+            "metadata server {} {why}",
+            server_cell(member.node)
+        ))
     })
 }
 

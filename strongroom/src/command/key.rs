@@ -5,6 +5,7 @@ use super::user::user_name;
 use super::{write_done, write_json, write_line};
 use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, names_at};
+use crate::command::client::server_names::{Among, ServerArg};
 use crate::command::output::display;
 use crate::command::output::json_text::write_json_with_names;
 use crate::dev::root_user;
@@ -16,6 +17,7 @@ use serde_json::json;
 use types::wire::accounts::{
     AccessKeyInfo, AccessKeyState, Credential, NewAccessKey, is_access_key_id,
 };
+use types::wire::admin::ServerRole;
 use types::wire::{AccountService, AdminService};
 use types::{Label, LabelCatalogue, NodeId};
 
@@ -53,7 +55,7 @@ enum Action {
         user: Option<String>,
         /// Only those whose secrets this gateway knows
         #[arg(long, value_name = "SERVER", conflicts_with = "user")]
-        learnt_by: Option<NodeId>,
+        learnt_by: Option<ServerArg>,
     },
     /// Replace a key by a new one for the same user and label, and print the new secret
     Rotate {
@@ -62,7 +64,7 @@ enum Action {
         id: Option<String>,
         /// Replace all active keys whose secrets this gateway knows, after it was captured and removed
         #[arg(long, value_name = "SERVER", conflicts_with = "id")]
-        learnt_by: Option<NodeId>,
+        learnt_by: Option<ServerArg>,
         /// Keep the old key, until you remove it with `strongroom key rm`
         #[arg(long)]
         keep_old: bool,
@@ -95,12 +97,30 @@ pub(crate) fn run(options: Options) -> Result<()> {
     match action {
         AnyAction::Approvals(action) => approval::run(&cluster, action),
         AnyAction::Keys(action) => {
-            cluster.ask(async |servers: &RemoteMetadata| act(servers, cluster.json, action).await)
+            let gateway = match &action {
+                Action::Ls { learnt_by, .. } | Action::Rotate { learnt_by, .. } => {
+                    learnt_by.as_ref()
+                }
+                _ => None,
+            };
+            let among = Among::EverInRole(ServerRole::Gateway);
+            let gateway = gateway
+                .map(|one| one.resolve(&cluster, among))
+                .transpose()?;
+            cluster.ask(async |servers: &RemoteMetadata| {
+                act(servers, cluster.json, action, gateway).await
+            })
         }
     }
 }
 
-async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()> {
+/// `learnt_by` is the gateway that the action names.
+async fn act(
+    servers: &RemoteMetadata,
+    json: bool,
+    action: Action,
+    learnt_by: Option<NodeId>,
+) -> Result<()> {
     // Before a key is made: nothing may fail between that and printing its secret.
     let names = &names_at(servers).await?;
     match action {
@@ -109,7 +129,7 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
             let made = made.with_context(|| format!("making an access key for user {user}"))?;
             print_key(json, names, &made)
         }
-        Action::Ls { user, learnt_by } => {
+        Action::Ls { user, .. } => {
             let keys = match learnt_by {
                 Some(gateway) => keys_learnt_by(servers, gateway).await?,
                 None => servers
@@ -124,11 +144,7 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
             keep_old,
             ..
         } => rotate(servers, json, names, &id, keep_old).await,
-        Action::Rotate {
-            learnt_by,
-            keep_old,
-            ..
-        } => {
+        Action::Rotate { keep_old, .. } => {
             let gateway = learnt_by.context("name an access key, or a gateway with --learnt-by")?;
             rotate_learnt(servers, json, names, gateway, keep_old).await
         }

@@ -2,6 +2,7 @@
 
 use super::{downtime, rehearse, restore, restore_steps, write_json, write_line};
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names::{Among, ServerArg, named, server_cell};
 use crate::command::output::display::table;
 use crate::command::output::progress;
 use crate::command::output::progress::{ProgressStep, Unit};
@@ -14,7 +15,7 @@ use types::NodeId;
 use types::wire::AdminService;
 use types::wire::admin::{
     AddMemberProgress, AuditFinding, BackupInfo, BackupProgress, FeatureLevels, MetadataMember,
-    ServerAudit,
+    ServerAudit, ServerRole,
 };
 use types::wire::metadata::MetadataError;
 
@@ -42,21 +43,21 @@ enum Action {
     /// Add a joined metadata server to the members; it votes once it has caught up
     Add {
         /// The server, as `strongroom join` printed it
-        node: NodeId,
+        node: ServerArg,
         #[command(flatten)]
         cluster: Cluster,
     },
     /// Remove a member; it hands over its audit trail first, and its leadership if it leads
     Remove {
         /// The server, as `strongroom metadata status` shows it
-        node: NodeId,
+        node: ServerArg,
         #[command(flatten)]
         cluster: Cluster,
     },
     /// Hand leadership to another server
     Transfer {
         /// The server, as `strongroom metadata status` shows it [default: the one that is least behind]
-        node: Option<NodeId>,
+        node: Option<ServerArg>,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -102,11 +103,15 @@ enum Action {
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
+    let member = |node: ServerArg, cluster: &Cluster| {
+        node.resolve(cluster, Among::Role(ServerRole::Metadata))
+    };
     match options.action {
         None => role::metadata::run(options.serve),
         Some(Action::Status { cluster }) => status(&cluster),
-        Some(Action::Add { node, cluster }) => add(node, &cluster),
+        Some(Action::Add { node, cluster }) => add(member(node, &cluster)?, &cluster),
         Some(Action::Remove { node, cluster }) => {
+            let node = member(node, &cluster)?;
             cluster.ask(async |servers: &RemoteMetadata| {
                 let removed = super::audit::remove_member(servers, node).await;
                 removed.with_context(|| format!("removing {node}"))
@@ -117,7 +122,8 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 "is no longer a metadata server; it keeps its certificate and keys until `strongroom server rm`",
             )
         }
-        Some(Action::Transfer { node: to, cluster }) => {
+        Some(Action::Transfer { node, cluster }) => {
+            let to = node.map(|node| member(node, &cluster)).transpose()?;
             let leader = cluster.ask(async |servers: &RemoteMetadata| {
                 let members = servers.members().await;
                 let members = members.context("asking who leads")?;
@@ -181,7 +187,7 @@ fn backup(name: &str, cluster: &Cluster) -> Result<()> {
     if cluster.json {
         return write_json(&written);
     }
-    let (node, entry) = (written.node.number(), written.entry);
+    let (node, entry) = (server_cell(written.node), written.entry);
     write_line(&format!("server   {node}"))?;
     write_line(&format!("folder   {}", written.folder))?;
     write_line(&format!("entry    {entry}"))?;
@@ -258,7 +264,7 @@ fn audit_row(server: &ServerAudit) -> Vec<String> {
         Some(ms) => format!("{} min ago", ms / 60_000),
         None => "not since it started".to_owned(),
     };
-    vec![server.node.number(), rows.to_owned(), examined]
+    vec![server_cell(server.node), rows.to_owned(), examined]
 }
 
 fn show_levels(cluster: &Cluster, levels: &FeatureLevels) -> Result<()> {
@@ -269,7 +275,7 @@ fn show_levels(cluster: &Cluster, levels: &FeatureLevels) -> Result<()> {
     let mut rows = vec![["server", "knows level"].map(str::to_owned).to_vec()];
     rows.extend(levels.known.iter().map(|(node, known)| {
         let known = known.map_or("unknown".to_owned(), |known| known.to_string());
-        vec![node.number(), known]
+        vec![server_cell(*node), known]
     }));
     write_line(&table(&rows))
 }
@@ -278,7 +284,7 @@ fn report_change(cluster: &Cluster, node: NodeId, what: &str) -> Result<()> {
     if cluster.json {
         return write_json(&serde_json::json!({ "node": node }));
     }
-    write_line(&format!("{node} {what}"))
+    write_line(&named(&format!("{node} {what}")))
 }
 
 fn status(cluster: &Cluster) -> Result<()> {
@@ -318,7 +324,7 @@ fn row(member: &MetadataMember) -> Vec<String> {
         None => "not yet".to_owned(),
     };
     vec![
-        member.node.number(),
+        server_cell(member.node),
         member.address.clone(),
         role.to_owned(),
         member.behind.to_string(),

@@ -15,6 +15,7 @@ pub(crate) mod deploy;
 pub(crate) mod destroy;
 pub(crate) mod disk;
 mod downtime;
+pub(crate) mod events;
 mod first_server;
 pub(crate) mod group;
 mod health;

@@ -3,6 +3,7 @@
 use super::{write_json, write_line};
 use crate::admin::healing::progress_text;
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names::server_cell;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
@@ -82,7 +83,7 @@ fn slots_text(slots: &SlotDistribution) -> String {
         let size = capacity.map(|capacity| display::size(capacity.get()));
         rows.push(vec![
             disk.number(),
-            node.number(),
+            server_cell(*node),
             slots.to_string(),
             state.to_owned(),
             size.unwrap_or_default(),

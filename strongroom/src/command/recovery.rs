@@ -8,6 +8,7 @@ use crate::admin::recovery::{lines, warnings};
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::recovery_key::{key_text, share_texts};
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names::named;
 use crate::files;
 use anyhow::{Context, Result, ensure};
 use client::RemoteMetadata;
@@ -83,7 +84,7 @@ async fn known_status(servers: &RemoteMetadata) -> Result<RecoveryStatus> {
 fn status(cluster: &Cluster) -> Result<()> {
     let status = cluster.ask(known_status)?;
     if !cluster.json {
-        return write_line(&lines(&status).join("\n"));
+        return write_line(&named(&lines(&status).join("\n")));
     }
     let mut value = json!(status);
     value["warnings"] = json!(warnings(&status));

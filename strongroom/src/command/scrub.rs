@@ -2,6 +2,7 @@
 
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names::known;
 use crate::command::client::servers::{DiskServers, Member};
 use crate::command::output::display;
 use crate::command::output::progress::{self, ProgressStep, Unit, pace, speed};
@@ -161,6 +162,7 @@ fn show(report: &ScrubReport, json: bool) -> Result<()> {
     for UnresponsiveNode { node, disks } in &report.silent {
         let disks = disks.iter().map(DiskId::to_string);
         let disks = disks.collect::<Vec<_>>().join(", ");
+        let node = known().shown(*node);
         write!(text, "\n{node} does not answer; it has {disks}")?;
     }
     write_line(&text)

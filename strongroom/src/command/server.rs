@@ -1,13 +1,15 @@
-//! `strongroom server`: lists servers, says where they stand, removes them, admits them after a restore, and revokes them.
+//! `strongroom server`: lists servers, names them, says where they stand, removes them, admits them after a restore, and revokes them.
 
 use super::{write_done, write_json, write_line};
 use crate::command::client::cluster::{Cluster, is_role_refused};
 use crate::command::client::label_names::names_at;
+use crate::command::client::server_names::{Among, ServerArg, known, named};
 use crate::command::output::display::{date, key_scope, table};
 use crate::command::output::json_text::write_json_with_names;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use serde_json::json;
+use types::server_names::{SERVER_NAME_RULE, is_server_name};
 use types::wire::AdminService;
 use types::wire::admin::{DiskSlots, ServerInfo, UnreadableObject};
 use types::wire::metadata::MetadataError;
@@ -28,33 +30,47 @@ pub(crate) struct Options {
 enum Action {
     /// List every server that was ever part of the cluster
     Ls,
+    /// Give a server a name, which commands show and take. `deploy apply` does this with the names in its file
+    Name {
+        /// The server, as `server ls` shows it; a name stands for all servers that have it
+        node: ServerArg,
+        /// The name, such as that of its machine. Leave it out to remove the name
+        #[arg(value_parser = server_name)]
+        name: Option<String>,
+    },
     /// Name the rack of a server. No rack then gets more disks of a group than the group can lose
     Rack {
-        /// The server, as `server ls` shows it
-        node: NodeId,
+        /// The server, as `server ls` shows it; a name stands for all servers that have it
+        node: ServerArg,
         /// The rack, such as a3. Leave it out to remove the rack
         rack: Option<String>,
     },
     /// Remove a server and its disks for good, once nothing is stored on them
     Rm {
         /// The server, as `server ls` shows it
-        node: NodeId,
+        node: ServerArg,
     },
     /// Admit servers that are kept out since the metadata was restored
     Admit {
         /// The servers, as `server ls` shows them
         #[arg(required = true)]
-        nodes: Vec<NodeId>,
+        nodes: Vec<ServerArg>,
     },
     /// Withdraw the certificate of a lost or captured server at once and for good, and name the objects that cannot be
     /// read without it. Other servers can adopt its disks
     Revoke {
         /// The server, as `server ls` shows it
-        node: NodeId,
+        node: ServerArg,
         /// Only name these objects, and change nothing
         #[arg(long)]
         dry_run: bool,
     },
+}
+
+fn server_name(text: &str) -> Result<String, &'static str> {
+    is_server_name(text)
+        .then(|| text.to_owned())
+        .ok_or(SERVER_NAME_RULE)
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
@@ -73,41 +89,69 @@ pub(crate) fn run(options: Options) -> Result<()> {
             if cluster.json {
                 return write_json_with_names(&servers, &names);
             }
-            let heading =
-                ["server", "role", "rack", "keys", "address", "since", ""].map(str::to_owned);
+            let heading = [
+                "server", "name", "role", "rack", "keys", "address", "since", "",
+            ]
+            .map(str::to_owned);
             let mut rows = vec![heading.to_vec()];
             rows.extend(servers.iter().map(|server| row(server, &names)));
             write_line(&table(&rows))
         }
-        Action::Rack { node, rack } => {
+        Action::Name { node, name } => {
+            let nodes = node.resolve_all(cluster)?;
             cluster.ask(async |servers: &RemoteMetadata| {
-                let set = AdminService::set_rack(servers, node, rack.clone()).await;
-                set.with_context(|| format!("setting the rack of {node}"))
+                for node in &nodes {
+                    let set = servers.name_server(*node, name.clone()).await;
+                    set.with_context(|| format!("naming {node}"))?;
+                }
+                Ok(())
             })?;
-            let text = match &rack {
-                Some(rack) => format!(
+            let lines = nodes.iter().map(|node| match &name {
+                Some(name) => format!("{node} has the name {name}"),
+                None => format!("{node} has no name"),
+            });
+            let text = lines.collect::<Vec<_>>().join("\n");
+            write_done(cluster.json, "name", &name.unwrap_or_default(), &text)
+        }
+        Action::Rack { node, rack } => {
+            let nodes = node.resolve_all(cluster)?;
+            cluster.ask(async |servers: &RemoteMetadata| {
+                for node in &nodes {
+                    let set = AdminService::set_rack(servers, *node, rack.clone()).await;
+                    set.with_context(|| format!("setting the rack of {node}"))?;
+                }
+                Ok(())
+            })?;
+            let lines = nodes.iter().map(|node| match (known().shown(*node), &rack) {
+                (node, Some(rack)) => format!(
                     "{node} stands in rack {rack}. To spread the data that is already stored: strongroom rebalance start"
                 ),
-                None => format!("the rack of {node} is not known"),
-            };
+                (node, None) => format!("the rack of {node} is not known"),
+            });
+            let text = lines.collect::<Vec<_>>().join("\n");
             write_done(cluster.json, "rack", &rack.unwrap_or_default(), &text)
         }
         Action::Rm { node } => {
+            let node = node.resolve(cluster, Among::All)?;
             cluster.ask(async |servers: &RemoteMetadata| {
                 let removed = AdminService::remove_server(servers, node).await;
                 removed.with_context(|| format!("removing {node}"))
             })?;
-            write_line(&format!("{node} is removed from the cluster"))?;
+            write_line(&named(&format!("{node} is removed from the cluster")))?;
             print_learnt_keys(cluster, node)
         }
         Action::Admit { nodes } => {
+            let nodes = nodes.iter().map(|node| node.resolve_all(cluster));
+            let nodes = nodes.collect::<Result<Vec<_>>>()?.concat();
             cluster.ask(async |servers: &RemoteMetadata| {
                 let admitted = servers.let_in(nodes.clone()).await;
                 admitted.context("admitting the servers")
             })?;
             write_line("the servers are admitted")
         }
-        Action::Revoke { node, dry_run } => revoke(cluster, node, dry_run),
+        Action::Revoke { node, dry_run } => {
+            revoke(cluster, node.resolve(cluster, Among::All)?, dry_run)
+        }
     }
 }
 
@@ -135,6 +179,7 @@ fn row(server: &ServerInfo, names: &LabelCatalogue) -> Vec<String> {
     let role = server.role.map(|role| ca::Role::from(role).to_string());
     vec![
         server.node.number(),
+        known().name(server.node).unwrap_or_default().to_owned(),
         role.unwrap_or_default(),
         server.rack.clone().unwrap_or_default(),
         key_scope(server.role, server.label.as_ref(), names),
@@ -157,9 +202,9 @@ fn revoke(cluster: &Cluster, node: NodeId, dry_run: bool) -> Result<()> {
             revoked.with_context(|| format!("revoking {node}"))
         })?;
         if !cluster.json {
-            write_line(&format!(
+            write_line(&named(&format!(
                 "{node} is revoked; its certificate no longer works"
-            ))?;
+            )))?;
             print_learnt_keys(cluster, node)?;
         }
     }

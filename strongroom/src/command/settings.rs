@@ -2,6 +2,7 @@
 
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names::known;
 use crate::command::output::display::table;
 use anyhow::{Context, Result};
 use clap::error::ErrorKind;
@@ -128,10 +129,12 @@ fn notes(report: &SettingsReport, settings: &[Setting]) -> Vec<String> {
             None => format!("give all servers one value: strongroom settings set {setting} VALUE"),
         };
         notes.extend(report.differing(setting).iter().map(|(server, value)| {
+            let server = known().shown(*server);
             format!("{server} runs with {setting} = {value} by its metadata.toml; {cure}")
         }));
     }
     notes.extend(unconfirmed(report).iter().map(|server| {
+        let server = known().shown(*server);
         format!("{server} does not answer, or runs an earlier build: it may not have the cluster's settings yet")
     }));
     notes

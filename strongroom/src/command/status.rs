@@ -4,6 +4,7 @@ use super::{write_json, write_line};
 use crate::admin::withheld_events::WithheldAt;
 use crate::command::client::admin_api::AdminApi;
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names;
 use anyhow::Result;
 use std::process::ExitCode;
 use std::sync::mpsc;
@@ -15,7 +16,7 @@ pub(crate) struct Options {
     cluster: Cluster,
 }
 
-/// The exit code if the cluster answers, but something is missing.
+/// The exit code if the cluster answers, but something is missing or uploads are refused.
 const INCOMPLETE: u8 = 3;
 /// How long the gateways may take to report their withheld events.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,6 +29,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         None => options.cluster.listed()?,
     };
     add_withheld_events(gateways, &mut status.withheld_events);
+    status.server_names = server_names::known().clone();
     if options.cluster.json {
         write_json(&status.json())?;
     } else {

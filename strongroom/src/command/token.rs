@@ -3,6 +3,7 @@
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, names_at};
+use crate::command::client::server_names::{named, server_cell};
 use crate::command::output::display::{key_scope, table};
 use crate::command::output::json_text::write_json_with_names;
 use crate::files::{self, FileAccess};
@@ -10,7 +11,6 @@ use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use client::RemoteMetadata;
 use std::path::PathBuf;
-use types::NodeId;
 use types::wire::AdminService;
 use types::wire::admin::{ServerRole, TokenInfo};
 
@@ -111,7 +111,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
             let heading = ["token", "role", "keys", "expires in", "used by"].map(str::to_owned);
             let mut rows = vec![heading.to_vec()];
             for token in tokens {
-                let used = token.used_by.map(NodeId::number);
+                let used = token.used_by.map(server_cell);
                 rows.push(vec![
                     token.number.to_string(),
                     ca::Role::from(token.role).to_string(),
@@ -134,9 +134,9 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 Some(TokenInfo {
                     used_by: Some(node),
                     ..
-                }) => write_line(&format!(
+                }) => write_line(&named(&format!(
                     "{node} has joined with this token, and stays; to remove it: strongroom server rm {node}"
-                )),
+                ))),
                 Some(_) => write_line(&format!("token {number} is withdrawn")),
                 None => write_line(&format!("there is no token {number}")),
             }

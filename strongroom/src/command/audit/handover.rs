@@ -1,5 +1,6 @@
 //! Removes a metadata server, and waits while it hands over its audit trail.
 
+use crate::command::client::server_names::known;
 use client::RemoteMetadata;
 use types::NodeId;
 use types::wire::metadata::MetadataError;
@@ -23,9 +24,10 @@ pub(in crate::command) async fn remove_member(
         member.is_some_and(|it| !it.leader && it.silent_ms.is_none_or(|ms| ms > SILENT_MS));
     // Earlier builds have no trails.
     let anchors = servers.trail_anchors().await.unwrap_or_default();
+    let name = known().shown(node);
     if is_silent && anchors.iter().any(|anchor| anchor.node == node) {
         eprintln!(
-            "strongroom: {node} does not answer. Unless it hands over its audit trail now, reports will name it as not \
+            "strongroom: {name} does not answer. Unless it hands over its audit trail now, reports will name it as not \
              covered"
         );
     }
@@ -33,7 +35,7 @@ pub(in crate::command) async fn remove_member(
         match servers.remove_member(node).await {
             Err(MetadataError::MembersUnchanged(text)) if text.starts_with(HANDOVER_UNDER_WAY) => {
                 let progress = text.split(';').next().unwrap_or_default();
-                eprintln!("{node}: {progress}");
+                eprintln!("{name}: {progress}");
             }
             removed => return removed,
         }

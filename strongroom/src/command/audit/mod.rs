@@ -10,6 +10,7 @@ pub(super) use handover::remove_member;
 
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names::server_cell;
 use crate::command::output::display::{date, table};
 use anyhow::Result;
 use checkpoints::Checkpoints;
@@ -122,7 +123,7 @@ fn line(check: &TrailCheck) -> Vec<String> {
         (None, None) => "whole".to_owned(),
     };
     vec![
-        check.server.number(),
+        server_cell(check.server),
         state.to_owned(),
         check.records.to_string(),
         at(check.first),

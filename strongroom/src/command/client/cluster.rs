@@ -1,12 +1,14 @@
 //! The cluster of a command, and typed calls to its metadata servers.
 
 use super::admin_api::{AdminApi, PROBE_TIMEOUT, first_answer, in_turn};
+use super::server_names;
 use crate::connection_file::ConnectionFile;
 use crate::files;
 use crate::role::{ServerAddresses, block_on, credentials};
 use anyhow::{Context, Result, anyhow, ensure};
 use ca::{CertificateRequest, Credentials, Identity, PeerCertificate, Role};
 use client::{MetadataRouter, ROLE_REFUSED, RemoteMetadata};
+use futures::future::join;
 use rpc::{AddressBook, AddressResolver};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -110,7 +112,7 @@ impl Cluster {
             let resolver: Arc<dyn AddressResolver> = Arc::new(book.clone());
             let servers = RemoteServices(MetadataRouter::start(caller, cluster, &ids, &resolver)?);
             tokio::select! {
-                answer = ask(&servers) => answer,
+                (answer, ()) = join(ask(&servers), server_names::learn(&servers)) => answer,
                 never = discover_late(listed, &servers.0, &book) => match never {},
             }
         })

@@ -14,4 +14,5 @@ pub(crate) mod cluster;
 pub(crate) mod label_names;
 pub(crate) mod own_program;
 pub(crate) mod s3_client;
+pub(crate) mod server_names;
 pub(crate) mod servers;

@@ -6,6 +6,7 @@
 
 use super::admin_api::{AdminApi, PROBE_TIMEOUT, first_answer, in_turn};
 use super::cluster::Cluster;
+use super::server_names;
 use crate::admin::status::ClusterStatus;
 use anyhow::{Context, Result, anyhow, ensure};
 use ca::{Identity, Role};
@@ -142,6 +143,7 @@ impl Cluster {
         let listed = in_turn(self.listed()?, PROBE_TIMEOUT);
         let complete = first_answer(listed.chain(others.flatten()), |server| {
             let status: ClusterStatus = server.get("/status")?;
+            server_names::remember(&status.server_names);
             let is_complete = status.knows_all_disks();
             known = Some(status.completing(known.take()));
             ensure!(is_complete, "{} does not know all disks", server.address);

@@ -1,7 +1,9 @@
 //! JSON for scripts. A field that is a number or a structure gets a readable twin, `FIELD_text`, with the text that
-//! tables show: `"disk":17,"disk_text":"disk17"`. The field itself stays as it is.
+//! tables show: `"disk":17,"disk_text":"disk17"`. The field itself stays as it is. A server that has a name also gets
+//! `FIELD_name`: `"node":4,"node_text":"server4","node_name":"node1"`.
 
 use super::display;
+use crate::command::client::server_names;
 use crate::stdout::write_line;
 use anyhow::Result;
 use serde::de::DeserializeOwned;
@@ -30,6 +32,9 @@ const TEXT_FIELDS: &[(&str, ToText)] = &[
     ("ended", time),
     ("next", time),
 ];
+
+/// Fields that are servers.
+const SERVER_FIELDS: [&str; 4] = ["node", "used_by", "server", "gateway"];
 
 fn text<T: DeserializeOwned + Display>(value: &Value) -> Option<String> {
     T::deserialize(value).ok().map(|known| known.to_string())
@@ -80,6 +85,12 @@ fn add_text_fields(fields: Map<String, Value>, names: &LabelCatalogue) -> Map<St
         let twin = TEXT_FIELDS.iter().find(|(known, _)| *known == name);
         if let Some(text) = twin.and_then(|(_, text)| text(&value)) {
             with_twins.insert(format!("{name}_text"), text.into());
+        }
+        if SERVER_FIELDS.contains(&name.as_str())
+            && let Ok(node) = NodeId::deserialize(&value)
+            && let Some(given) = server_names::known().name(node)
+        {
+            with_twins.insert(format!("{name}_name"), given.into());
         }
         if name == "label"
             && let Some(named) = Label::deserialize(&value)
