@@ -11,6 +11,7 @@
 pub(super) mod description;
 mod disk_folders;
 mod layout_check;
+mod names;
 pub(super) mod perform;
 mod plan;
 mod remote;
@@ -161,6 +162,13 @@ fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan:
         plan.steps.extend(step);
         plan.notes.extend(notes);
     }
+    let known = state.as_ref().map(|_| target.server_names()).transpose()?;
+    names::add_steps(
+        &mut plan,
+        &wanted,
+        state.as_ref(),
+        &known.unwrap_or_default(),
+    );
     Ok((wanted, plan))
 }
 

@@ -129,7 +129,8 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Clust
         .iter()
         .filter(|server| state.find(server.machine, Metadata).is_none());
     on_each(&new.copied().collect::<Vec<_>>(), set_aside)?;
-    let plan = plan::rejoin(wanted, &state, &machines);
+    let mut plan = plan::rejoin(wanted, &state, &machines);
+    super::names::add_steps(&mut plan, wanted, Some(&state), &target.server_names()?);
     perform::perform(&plan.steps, target, AGAIN)?;
     warn(&plan.notes);
     ensure!(

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 use types::HostAddress;
+pub(in crate::command) use types::server_names::shell_word as quoted;
 use types::wire::admin::ServerRole;
 
 /// Stands in a command for the number that `join` has printed.
@@ -45,15 +46,6 @@ pub(super) enum Input {
     /// A new token.
     Token(ServerRole),
     File(PathBuf),
-}
-
-/// A word for a shell.
-pub(in crate::command) fn quoted(word: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:,=+@%".contains(&byte);
-    match !word.is_empty() && word.bytes().all(plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
 }
 
 /// As an operator does the step by hand.
