@@ -36,6 +36,7 @@ async fn commands_lead_from_a_loss_to_its_repair() {
             run(&cluster, &["status"]).0 == Some(0)
         });
         let before = disks(&cluster);
+        assert_eq!(before[0]["shards"], 1);
         let (name, folder) = (
             before[0]["disk_text"].as_str(),
             before[0]["folder"].as_str(),
@@ -58,11 +59,18 @@ async fn commands_lead_from_a_loss_to_its_repair() {
             message.0 == Some(3) && message.1.contains(name) && message.1.contains(&next),
             "{message:?}"
         );
-        let metrics = run(&cluster, &["metrics"]).1;
         assert!(
-            metrics.contains("\nstrongroom_data_spare_disks 0\n"),
-            "{metrics}"
+            message.1.contains("CRITICAL: Uploads are refused")
+                && message.1.contains("missing  about 1 shard "),
+            "{message:?}"
         );
+        let metrics = run(&cluster, &["metrics"]).1;
+        for line in ["data_spare_disks 0", "data_missing_shards 1", "health 2"] {
+            assert!(
+                metrics.contains(&format!("\nstrongroom_{line}\n")),
+                "{line}: {metrics}"
+            );
+        }
 
         let (code, text) = run(&cluster, &["disk", "replace", name]);
         assert_eq!(code, Some(0), "{text}");
@@ -70,8 +78,15 @@ async fn commands_lead_from_a_loss_to_its_repair() {
             let metrics = run(&cluster, &["metrics"]).1;
             run(&cluster, &["status"]).0 == Some(0)
                 && metrics.contains("\nstrongroom_data_spare_disks 1\n")
+                && metrics.contains("\nstrongroom_health 0\n")
         });
         cluster.command(&["check"]).unwrap();
+        wait_until("the lost disk's end is an event", SOON, || {
+            let events = run(&cluster, &["events"]).1;
+            events
+                .lines()
+                .any(|line| line.contains("no longer in") && line.ends_with(name))
+        });
         let metrics = run(&cluster, &["metrics"]).1;
         let explained = |line: &str| {
             let name = line

@@ -72,6 +72,25 @@ fn a_file_makes_a_cluster_and_changes_it() {
         "the cluster is as the file says\n"
     );
 
+    let json = hall.run(&["disk", "ls", "--json"]);
+    assert!(
+        json.contains(r#""node_name":"c""#) && json.contains(r#""node_text":"server"#),
+        "{json}"
+    );
+    assert!(hall.run(&["metrics"]).contains(r#",server_name="c"} 1"#));
+    let refused = hall.refused(&["server", "revoke", "a", "--dry-run"]);
+    assert!(refused.contains("(a/metadata)"), "{refused}");
+    // Servers that an earlier build has deployed have no names either.
+    hall.run(&["server", "name", "c"]);
+    hall.run(&["deploy", "apply", &file]);
+    hall.run(&["server", "revoke", "c", "--dry-run"]);
+    let events = hall.run(&["events"]);
+    assert!(
+        events.contains("c has joined as a storage server")
+            && events.contains("operator 1: set rack: c, rack \"rack c\""),
+        "{events}"
+    );
+
     // The name of c gets another address, and everybody finds it there.
     let of_c = hall.folder.join("c/storage");
     let (of_c, program) = (of_c.display(), hall.program.display());
@@ -79,6 +98,11 @@ fn a_file_makes_a_cluster_and_changes_it() {
         "kill $(cat {of_c}/pid); sed -i s/127.1.0.3/127.1.0.13/ {of_c}/storage.toml"
     ));
     wait_until("c is missed", SOON, || !hall.is_whole());
+    let status = String::from_utf8(hall.attempt(&["status"]).stdout).unwrap();
+    assert!(
+        status.contains("\nserver   c does not answer; it has 1 disk "),
+        "{status}"
+    );
     let doubt = hall.refused(&["upgrade", &file]);
     assert!(doubt.contains("nothing was restarted"), "{doubt}");
     hosts[2].1 = "127.1.0.13";

@@ -114,13 +114,14 @@ async fn put_and_check(
 }
 
 /// A full disk gets no more data. Uploads continue without it, its data can be read, and its missing shards are
-/// recorded. When there is space again, they are repaired.
+/// recorded. With a second full disk, clients and `status` say that the cluster is full. When there is space again, the
+/// shards are repaired.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uploads_continue_without_a_full_disk() {
     let mut cluster = Cluster::start("full-disk").unwrap();
     support::make_bucket(&support::client(&cluster), "data").await;
     cluster.stop().unwrap();
-    let small = Mounted::mount(&cluster, 3, 400 * MIB);
+    let [small, second] = [3, 4].map(|disk| Mounted::mount(&cluster, disk, 400 * MIB));
     cluster.start_again().unwrap();
     let client = support::client(&cluster);
     let mut objects = put_and_check(&client, "before", 4, 6 * MIB).await;
@@ -131,8 +132,29 @@ async fn uploads_continue_without_a_full_disk() {
         health["tolerates"], 1,
         "what it lacks is recorded: {health}"
     );
+    second.fill();
+    let mut refusal = None;
+    // Its open volume still has some room.
+    for number in 0..100 {
+        let (key, content) = (format!("last-{number}"), Content::new(number, 4 * MIB));
+        refusal = support::put(&client, "data", &key, content).await.err();
+        if refusal.is_some() {
+            break;
+        }
+    }
+    let refusal = refusal.expect("two disks are full");
+    assert!(refusal.is(507, "StorageFull"), "{refusal:?}");
+    until("the status fails", || {
+        let output = cluster.run(&["status"]).unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        output.status.code() == Some(3)
+            && text.contains("2 disks are full")
+            && text.contains("space    0 B of")
+    })
+    .await;
     assert!(cluster.is_alive());
     small.empty();
+    second.empty();
     whole(&cluster).await;
     for (key, content) in &objects {
         support::check(&client, "data", key, *content)
