@@ -24,6 +24,7 @@ def disk(number, server, dice):
         "folder": f"/srv/disk-{number % 24}",
         "free": size - used,
         "node": server,
+        "node_name": f"node{server - 3}",
         "node_text": f"server{server}",
         "serial": f"ZL2{dice.randrange(16**5):05X}",
         "shards": used // 2**21,
@@ -95,7 +96,20 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
     all_disks = [disk(1 + at, 4 + at // disks, dice) for at in range(servers * disks)]
     all_slots = [slots(disk, dice) for disk in all_disks]
     repairs = []
+    verdict = {
+        "level": "good",
+        "title": "All your data is safe",
+        "text": "3 more disks may fail, and every object can still be read.",
+        "out_of_reach": {"shards": 0, "bytes": 0},
+        "servers_away": [],
+    }
     if trouble:
+        verdict.update(
+            level="warn",
+            title="Redundancy is reduced",
+            text="2 more disks may fail, and every object can still be read.",
+            out_of_reach={"shards": 5_211_904, "bytes": 10 * TIB},
+        )
         away, slow = all_disks[17], all_disks[40]
         lose(away)
         slow["slow"] = slow["why"] = "reads take 9 times as long as on its peers"
@@ -119,6 +133,11 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
     operator = {"role": "Operator", "number": 1, "expires": now + 76 * DAY * 1000}
     return {
         "status": {
+            "capacity": {
+                "usable": 11 * TIB * len(all_disks),
+                "usable_free": 4 * TIB * len(all_disks),
+            },
+            "verdict": verdict,
             "disks": all_disks,
             "health": {
                 "tolerates": 2 if trouble else 3,
@@ -139,9 +158,15 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
         "metadata status": metadata,
         "metadata level": {"known": {"1": 7, "2": 7, "3": 7}, "level": 7},
         "server ls": [
-            {"node_text": f"server{node}", "role": "Storage", "rack": f"rack {'abc'[node % 3]}"}
+            {
+                "node_name": f"node{node - 3}",
+                "node_text": f"server{node}",
+                "role": "Storage",
+                "rack": f"rack {'abc'[node % 3]}",
+            }
             for node in range(4, 4 + servers)
         ],
+        "events": events(now),
         "operator ls": [{**operator, "withdrawn": None}],
         "bucket ls": made,
         "bucket stat": [{**made[0], "datasets": [{**version, "size": {"objects": 9, "bytes": 9}}]}],
@@ -163,6 +188,26 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
         "label ls": [{"kind": "level", "number": 2, "name": "RESTRICTED"}],
         "top": top([one["bucket"]["name"] for one in made], dice),
     }
+
+
+def events(now):
+    """One of each kind, ten minutes apart."""
+    happened = [
+        ("recovery", "node7 is back"),
+        ("change", "operator 1: drain disk: disk71, drain true"),
+        ("action", "slots are moving to other disks"),
+        ("failure", "disk18 of node1 is away; about 5211904 shards are out of reach"),
+    ]
+    return [
+        {
+            "number": number,
+            "time": (at := now - (5 - number) * 600_000),
+            "time_text": time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(at / 1000)),
+            "kind": kind,
+            "text": text,
+        }
+        for number, (kind, text) in enumerate(happened, 1)
+    ]
 
 
 def top(buckets, dice):

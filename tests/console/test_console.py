@@ -10,6 +10,7 @@ from conftest import running_console, strongroom
 from playwright.sync_api import expect
 
 PAGES = ["Overview", "Disks", "Work", "Servers", "Performance", "Traffic", "Buckets", "Access"]
+PAGES += ["Events"]
 MARKUP = "<img src=x onerror=\"document.title='run'\"><b>bold</b>"
 
 
@@ -25,6 +26,7 @@ def test_every_page_shows_the_cluster(open_page):
     shown = {
         "Disks": "disk6",
         "Work": "Nothing is missing.",
+        "Events": "action",
         "Servers": "leads",
         "Performance": "Throughput",
         "Traffic": "Weights and ceilings",
@@ -122,6 +124,7 @@ def test_the_keyboard_is_enough(open_page):
 def marked(value):
     """The same value with markup as each text that people or servers wrote."""
     written = {"name", "owner_text", "why", "folder", "serial", "user", "label_text", "members"}
+    written |= {"node_name", "text"}
     if isinstance(value, list):
         return [marked(one) for one in value]
     if not isinstance(value, dict):
@@ -132,7 +135,9 @@ def marked(value):
     }
 
 
-@pytest.mark.parametrize("path", ["", "disks", "disks/disk41", "buckets", "buckets/x", "access"])
+@pytest.mark.parametrize(
+    "path", ["", "disks", "disks/disk41", "buckets", "buckets/x", "access", "events"]
+)
 def test_text_stays_text(open_page, path):
     """Method: markup in place of every name and message."""
     page = open_page(path, answers=marked(made_up.answers(servers=4)))
@@ -153,14 +158,32 @@ def test_what_needs_the_operator_comes_first(open_page):
 
     answers["status"]["health"]["tolerates"] = -1
     page = open_page(answers=answers)
-    expect(heading(page)).to_have_text("Some objects cannot be read")
+    expect(page.locator(".findings li").first).to_contain_text("Some objects cannot be read")
     expect(page.get_by_text("Do not replace it")).to_be_visible()
     assert "disk replace" not in page.locator("main").inner_text()
 
 
+def test_a_silent_server_is_one_item(open_page):
+    """The first page is amber and counts what is lost. The server has its name."""
+    answers = made_up.answers(trouble=False)
+    lost = {"shards": 250, "bytes": 2**30}
+    disks = answers["status"]["disks"][:24]
+    for disk in disks:
+        made_up.lose(disk, "server4 does not answer")
+    away = {**disks[0], "trouble": "does not answer", "disks": disks, "out_of_reach": lost}
+    answers["status"]["verdict"].update(level="warn", out_of_reach=lost, servers_away=[away])
+    answers["scrub status"]["silent"] = [away]
+    page = open_page(answers=answers)
+    expect(page.locator(".safety.warn")).to_contain_text("about 250 shards (1.0 GiB)")
+    expect(page.locator(".bars li")).to_have_count(6)
+    items = page.locator(".findings li").filter(has_text="does not answer")
+    expect(items).to_have_count(1)
+    expect(items).to_contain_text("node1 does not answer")
+
+
 def test_an_old_state_is_called_old(open_page):
     """If the cluster no longer answers, the page keeps what it knew, and says so."""
-    page = open_page(answers=made_up.answers())
+    page = open_page(answers=made_up.answers(trouble=False))
     expect(heading(page)).to_have_text("All your data is safe")
     page.route("**/command?*", lambda route: route.fulfill(status=502, body="no gateway answers"))
     expect(page.locator(".unknown").first).to_contain_text("no gateway answers")

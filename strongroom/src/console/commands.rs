@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 /// Commands that only read.
 const READS: &[&str] = &[
     "status",
+    "events",
     "rebalance status",
     "scrub status",
     "bucket ls",

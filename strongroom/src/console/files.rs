@@ -25,6 +25,7 @@ const FILES: &[(&str, &str)] = files![
     "pages/access.js",
     "pages/buckets.js",
     "pages/disks.js",
+    "pages/events.js",
     "pages/overview.js",
     "pages/performance.js",
     "pages/servers.js",

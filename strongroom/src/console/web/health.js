@@ -1,5 +1,5 @@
-// Judgements about the cluster: how safe its data is, and what needs the operator. Functions over the answers of
-// commands; an answer that is missing is `undefined`. The limits are those of the alerts in deploy/prometheus.
+// What needs the operator. Functions over the answers of commands; an answer that is missing is `undefined`. The limits
+// are those of the alerts in deploy/prometheus. How safe the data is, `strongroom status` has judged: its `verdict`.
 
 import { bytes, date, duration, percent, plural } from './format.js'
 
@@ -34,42 +34,14 @@ export function domains(disks) {
   return servers.size > 1 ? { kind: 'server', count: servers.size } : { kind: 'disk', count: disks.length }
 }
 
-/** The answer to "Is my data safe?". */
-export function safety(status) {
-  const { health, disks } = status
-  if (!health) {
-    const text = disks.some((disk) => disk.state_text === 'serving')
-      ? 'the metadata servers do not answer'
-      : 'no disk serves'
-    return { level: 'bad', title: 'It is not known whether your data is safe', text: `The state is unknown: ${text}.` }
-  }
-  const { tolerates } = health
-  const uncompared = disks.filter((disk) => disk.uncompared).length
-  const provisional = uncompared
-    ? ` ${plural(uncompared, 'disk is', 'disks are')} still being compared with the metadata.`
-    : ''
-  if (tolerates === null) return { level: 'good', title: 'No data is stored yet', text: 'The cluster is empty.' }
-  if (tolerates < 0) {
-    return {
-      level: 'bad',
-      title: 'Some objects cannot be read',
-      text: `Bring back at least ${plural(-tolerates, 'disk')}. Nothing is lost as long as the disks are.`,
-    }
-  }
-  if (tolerates === 0)
-    return {
-      level: 'warn',
-      title: 'All data is there, but no further disk may fail',
-      text: `Objects would be unreadable without it.${provisional}`,
-    }
-  return {
-    level: 'good',
-    title: 'All your data is safe',
-    text: `${plural(tolerates, 'more disk')} may fail, and every object can still be read.${provisional}`,
-  }
-}
+/** A server as people know it. `of` is anything that has a `node`. */
+export const serverName = (of) => of.node_name ?? of.node_text
 
-/** How many shards are missing, and on how many disks. */
+/** What is on disks that are away. */
+export const lossText = (content) =>
+  content ? `about ${plural(content.shards, 'shard')} (${bytes(content.bytes)})` : 'an unknown number of shards'
+
+/** How many shards wait for a repair, and on how many disks. */
 export function backlog(status) {
   const repairs = status?.health?.repairs ?? []
   return {
@@ -81,7 +53,7 @@ export function backlog(status) {
 function diskFindings(disk, slots, readable) {
   const number = disk.disk_text.replace('disk', '')
   const own = slots?.disks.find((one) => one.disk === disk.disk)
-  const place = [disk.node_text, disk.folder, disk.serial && `serial ${disk.serial}`].filter(Boolean).join(', ')
+  const place = [serverName(disk), disk.folder, disk.serial && `serial ${disk.serial}`].filter(Boolean).join(', ')
   const detail = [disk.why, place].filter(Boolean).join(' · ')
   const found = (level, title, more) => ({ level, title: `${disk.disk_text} ${title}`, detail, disk, ...more })
   const drain = own && !own.draining && own.slots > 0 ? { action: 'drain' } : {}
@@ -94,6 +66,14 @@ function diskFindings(disk, slots, readable) {
     // What only this disk has would be lost for good.
     const wait = { advice: 'Bring it back. Do not replace it: some objects need it.' }
     findings.push(found('bad', `is ${disk.state_text}`, readable ? replace : wait))
+  }
+  if (isLost(disk) && own?.slots === 0 && !own.draining) {
+    findings.push(
+      found('info', `is ${disk.state_text}, and no data depends on it`, {
+        advice: 'Put an empty disk in its place:',
+        command: `strongroom disk replace ${number}`,
+      }),
+    )
   }
   if (disk.state_text === 'read-only')
     findings.push(found('warn', 'takes no writes', { command: `strongroom disk drain ${number}`, ...drain }))
@@ -146,23 +126,25 @@ function fullFindings(status) {
   return []
 }
 
-/** Storage servers and gateways that do not answer: the cluster misses the first, the console the others. */
-function silentFindings(scrubs, servers) {
-  const silent = new Map(
-    (scrubs?.silent ?? []).map(({ node_text, disks }) => [
-      node_text,
-      `${plural(disks.length, 'disk is', 'disks are')} in it.`,
-    ]),
-  )
-  for (const { name, error } of servers ?? []) if (error && !silent.has(name)) silent.set(name, error)
-  return [...silent].map(([name, detail]) => {
-    const number = name.match(/^server(\w+)$/)?.[1]
+/** One item for each server that is away: the cluster misses storage servers, the console also the others. */
+function silentFindings(status, scrubs, servers) {
+  const silent = new Map()
+  const add = (id, name, trouble, detail, level = 'warn') => {
+    const number = id.match(/^server(\w+)$/)?.[1]
     const lost = number && {
       advice: 'Start it again. If it is lost for good, see first what that means:',
       command: `strongroom server revoke ${number} --dry-run`,
     }
-    return { level: 'warn', title: `${name} does not answer`, detail, ...lost }
-  })
+    if (!silent.has(id)) silent.set(id, { level, title: `${name} ${trouble}`, detail, ...lost })
+  }
+  for (const away of status?.verdict.servers_away ?? []) {
+    const detail = `It has ${plural(away.disks.length, 'disk')} with ${lossText(away.out_of_reach)}.`
+    add(away.node_text, serverName(away), away.trouble, detail, 'bad')
+  }
+  for (const one of scrubs?.silent ?? [])
+    add(one.node_text, serverName(one), 'does not answer', `It has ${plural(one.disks.length, 'disk')}.`)
+  for (const { id, name, error } of servers ?? []) if (error) add(id, name, 'does not answer', error)
+  return [...silent.values()]
 }
 
 function metadataFindings(members) {
@@ -170,7 +152,7 @@ function metadataFindings(members) {
     const number = member.node_text.replace('server', '')
     const found = (title, detail, command) => ({
       level: 'warn',
-      title: `Metadata server ${number} ${title}`,
+      title: `Metadata server ${member.node_name ?? number} ${title}`,
       detail,
       command,
     })
@@ -274,20 +256,26 @@ export function findings({ status, slots, scrubs, members, level, servers, liste
     if (status.refused) all.push({ level: 'bad', title: 'Uploads are refused', detail: status.refused })
     // Without an answer of the metadata servers, it is not known.
     const readable = status.health !== null && !(status.health.tolerates < 0)
-    all.push(...status.disks.flatMap((disk) => diskFindings(disk, slots, readable)), ...fullFindings(status))
+    const away = new Set(status.verdict.servers_away.map(({ node_text }) => node_text))
+    const disks = status.disks.filter((disk) => !away.has(disk.node_text))
+    all.push(...disks.flatMap((disk) => diskFindings(disk, slots, readable)), ...fullFindings(status))
     for (const server of status.metadata.filter((server) => server.stopped)) {
-      all.push({ level: 'bad', title: `Metadata server ${server.node} has stopped`, detail: server.stopped })
+      all.push({
+        level: 'bad',
+        title: `Metadata server ${server.node_name ?? server.node} has stopped`,
+        detail: server.stopped,
+      })
     }
     all.push(...(status.warnings ?? []).map((warning) => ({ level: 'warn', ...warning })))
   }
   for (const { disk_text, why } of slots?.waiting ?? [])
     all.push({ level: 'warn', title: `Slots of ${disk_text} cannot move`, detail: why })
-  all.push(...silentFindings(scrubs, servers))
+  all.push(...silentFindings(status, scrubs, servers))
   all.push(...metadataFindings(members ?? []), ...bucketFindings(buckets ?? []))
   for (const server of listed?.filter((server) => server.held && !server.removed) ?? []) {
     all.push({
       level: 'warn',
-      title: `${server.node_text} is kept out since the metadata was restored`,
+      title: `${serverName(server)} is kept out since the metadata was restored`,
       detail: 'If you know it, let it in:',
       command: `strongroom server admit ${server.node_text.replace('server', '')}`,
     })

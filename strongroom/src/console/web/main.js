@@ -5,6 +5,7 @@ import { h, update } from './dom.js'
 import { access } from './pages/access.js'
 import { buckets } from './pages/buckets.js'
 import { disks } from './pages/disks.js'
+import { events } from './pages/events.js'
 import { overview } from './pages/overview.js'
 import { performance } from './pages/performance.js'
 import { servers } from './pages/servers.js'
@@ -16,6 +17,7 @@ const PAGES = [
   ['', 'Overview', overview],
   ['disks', 'Disks', disks],
   ['work', 'Work', work],
+  ['events', 'Events', events],
   ['servers', 'Servers', servers],
   ['performance', 'Performance', performance],
   ['traffic', 'Traffic', traffic],

@@ -4,6 +4,13 @@ import { read } from './cluster.js'
 import { findings } from './health.js'
 import { observe } from './metrics.js'
 
+/** Metrics have servers by their ids. The servers of one machine share its name, so the role follows. */
+function withNames(servers, listed) {
+  const named = (listed ?? []).filter((server) => server.node_name)
+  const names = new Map(named.map((one) => [one.node_text, `${one.node_name}/${one.role?.toLowerCase() ?? 'server'}`]))
+  return servers?.map((server) => ({ ...server, id: server.name, name: names.get(server.name) ?? server.name }))
+}
+
 /** Asks for them, the urgent ones more often. */
 export function needed() {
   const answers = {
@@ -17,7 +24,7 @@ export function needed() {
     operators: read('operator ls', { every: 300 }),
     buckets: read('bucket ls', { every: 60 }),
   }
-  const servers = observe(answers.metrics)
+  const servers = withNames(observe(answers.metrics), answers.listed.value)
   const values = Object.fromEntries(Object.entries(answers).map(([name, { value }]) => [name, value]))
   return { ...answers, servers, findings: findings({ ...values, servers }) }
 }

@@ -3,14 +3,14 @@
 import { drain, scrub, stopDrain } from '../actions.js'
 import { h } from '../dom.js'
 import { bytes, count, date, percent, plural } from '../format.js'
-import { diskLevel, isLost } from '../health.js'
+import { diskLevel, isLost, serverName } from '../health.js'
 import { command, heading, problem, section, share, state, table } from '../ui.js'
 
 const slotsOf = (slots) => new Map(slots?.disks.map((disk) => [disk.disk, disk]))
-const serverOf = (disk) => disk.node_text ?? 'this server'
+const serverOf = (disk) => serverName(disk) ?? 'this server'
 /** The rack of each server that stands in one, from the list of all servers. */
 export const racksOf = (listed) =>
-  new Map((listed ?? []).filter((server) => server.rack).map((server) => [server.node_text, server.rack]))
+  new Map((listed ?? []).filter((server) => server.rack).map((server) => [serverName(server), server.rack]))
 const used = (disk) => disk.used / (disk.used + disk.free || 1)
 
 function stateText(disk, own) {

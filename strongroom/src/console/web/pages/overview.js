@@ -4,14 +4,15 @@ import { drain } from '../actions.js'
 import { chart } from '../chart.js'
 import { h } from '../dom.js'
 import { bytes, count, date, duration, latency, percent, plural, relative } from '../format.js'
-import { backlog, certificates, diskLevel, isServing, lastBackup, safety } from '../health.js'
+import { backlog, certificates, diskLevel, isServing, lastBackup, lossText } from '../health.js'
 import { history } from '../metrics.js'
 import { command, fact, icon, meter, problem, section } from '../ui.js'
 import { diskMap, racksOf } from './disks.js'
+import { latestEvents } from './events.js'
 import { repair } from './work.js'
 
 function safetyBanner(status) {
-  const { level, title, text } = safety(status)
+  const { level, title, text, out_of_reach } = status.verdict
   return h(
     'div',
     { class: `safety ${level}` },
@@ -21,7 +22,9 @@ function safetyBanner(status) {
       {},
       h('h1', { tabindex: -1 }, title),
       h('p', {}, text),
-      status.refused && h('p', {}, h('strong', {}, 'Uploads are refused: '), status.refused),
+      out_of_reach?.shards > 0 &&
+        h('p', {}, h('strong', {}, 'Missing: '), `${lossText(out_of_reach)} on disks that are away.`),
+      status.refused && h('p', {}, h('strong', {}, 'No uploads: '), status.refused),
       backlog(status).shards > 0 && repair(status),
     ),
   )
@@ -41,8 +44,14 @@ function facts(status, buckets) {
       'Space used',
       percent(used, all),
       meter(used, all, used > 0.85 * all ? 'warn' : 'plain'),
-      h('small', {}, `${bytes(all - used)} free`),
+      h('small', {}, `${bytes(all - used)} free on the disks`),
     ),
+    status.capacity &&
+      fact(
+        'Room for objects',
+        bytes(status.capacity.usable_free),
+        h('small', {}, `of ${bytes(status.capacity.usable)} after coding`),
+      ),
     buckets && fact('Stored by users', bytes(stored), h('small', {}, plural(objects, 'object'))),
     fact('Coding', status.profile_text, h('small', {}, 'data + parity')),
   )
@@ -172,6 +181,7 @@ export function overview(state) {
     safetyBanner(status.value),
     facts(status.value, buckets.value),
     needs(findings, state),
+    latestEvents(),
     disks.length > 0 &&
       section(
         h('a', { href: '#/disks' }, 'Disks'),

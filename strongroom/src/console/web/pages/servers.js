@@ -2,7 +2,7 @@
 
 import { h } from '../dom.js'
 import { bytes, count, date, duration, plural, relative } from '../format.js'
-import { certificates } from '../health.js'
+import { certificates, serverName } from '../health.js'
 import { heading, problem, section, state, table } from '../ui.js'
 
 function metadata(members, level) {
@@ -10,7 +10,7 @@ function metadata(members, level) {
   const silent = (member) => member.silent_ms === null || member.silent_ms > 10_000
   const role = (member) => (member.leader ? 'leads' : member.voter ? 'votes' : 'catches up')
   const columns = [
-    { title: 'Server', value: (member) => member.node_text },
+    { title: 'Server', value: serverName },
     {
       title: 'State',
       value: (member) => (silent(member) ? 'silent' : role(member)),
@@ -66,7 +66,7 @@ function processes(metrics, servers, listed) {
       number: true,
     },
   ]
-  const asked = new Set(servers.map((server) => server.name))
+  const asked = new Set(servers.map((server) => server.id))
   const others = (listed ?? []).filter(
     (server) => !server.removed && server.role !== 'Metadata' && !asked.has(server.node_text),
   )
@@ -83,7 +83,7 @@ function processes(metrics, servers, listed) {
       h(
         'p',
         { class: 'quiet' },
-        `Not asked, since the connection file does not name their admin addresses: ${others.map((server) => server.node_text).join(', ')}.`,
+        `Not asked, since the connection file does not name their admin addresses: ${others.map(serverName).join(', ')}.`,
       ),
   ]
 }

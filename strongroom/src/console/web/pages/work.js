@@ -3,7 +3,7 @@
 import { scrub } from '../actions.js'
 import { h } from '../dom.js'
 import { bytes, count, date, duration, plural, relative } from '../format.js'
-import { backlog, lastBackup } from '../health.js'
+import { backlog, lastBackup, lossText } from '../health.js'
 import { history } from '../metrics.js'
 import { command, heading, problem, section, share, state, table } from '../ui.js'
 
@@ -48,11 +48,14 @@ function repairs(status) {
   ]
   const rows = health.repairs.filter((repair) => repair.shards > 0)
   const waiting = health.waiting + health.deletes
+  const { out_of_reach: lost } = status.value.verdict
+  const isLacking = !lost || lost.shards > 0
   return section(
     'Repairs',
+    isLacking && h('p', {}, h('strong', {}, 'Missing: '), `${lossText(lost)} on disks that are away.`),
     rows.length
       ? [repair(status.value), table('repairs', { columns, rows, what: 'repairs', sort: 1, descending: true })]
-      : h('p', {}, 'Nothing is missing.'),
+      : !isLacking && h('p', {}, 'Nothing is missing.'),
     waiting > 0 &&
       h(
         'p',
