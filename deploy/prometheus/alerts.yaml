@@ -29,6 +29,18 @@ groups:
             Stop no server. `strongroom status` shows which disks are away, and how long the repair takes.
           runbook: docs/operating/monitoring.md#status
 
+      - alert: StrongroomRedundancyReduced
+        expr: >-
+          max by (job) (strongroom_health) == 1
+          unless min by (job) (strongroom_data_spare_disks) <= 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The redundancy of {{ $labels.job }} is reduced
+          description: '`strongroom status` shows what is missing, and `strongroom events` since when.'
+          runbook: docs/operating/monitoring.md#health
+
       - alert: StrongroomRepairStuck
         expr: min by (job) (min_over_time(strongroom_data_missing_shards[1d])) > 0
         for: 1h
@@ -91,7 +103,8 @@ groups:
           place: &place >-
             {{ with printf "strongroom_disk_info{job='%s',disk='%s',server!=''}" $labels.job $labels.disk | query -}}
             {{ with first . -}}
-            {{ .Labels.name }} of {{ .Labels.server }}, folder {{ .Labels.folder }}, serial number {{ .Labels.serial }}
+            {{ .Labels.name }} of {{ or .Labels.server_name .Labels.server }}, folder {{ .Labels.folder }}, serial number
+            {{ .Labels.serial }}
             {{- end }}{{ end }}
           runbook: docs/operating/disks.md#replace-a-lost-disk
 
@@ -211,6 +224,11 @@ groups:
           description: >-
             `journalctl -u strongroom` on that machine says why. If no server answers, the monitor's certificate may have
             expired.
+          # Which server that is, as it last said.
+          place: &server >-
+            {{ with printf "last_over_time(strongroom_server_info{job='%s',instance='%s'}[1d])" $labels.job
+            $labels.instance | query -}}
+            {{ with first . }}{{ or .Labels.server_name .Labels.name }}, {{ .Labels.role }}{{ end }}{{ end }}
           runbook: docs/operating/cluster.md#how-many-servers-may-be-away
 
       - alert: StrongroomRequestsFail
@@ -227,6 +245,7 @@ groups:
         annotations:
           summary: The gateway at {{ $labels.instance }} fails {{ $value | humanizePercentage }} of its S3 requests
           description: Run `strongroom status`. If it shows no fault, read `journalctl -u strongroom` on that machine.
+          place: *server
           runbook: docs/operating/cluster.md#what-clients-see
 
       - alert: StrongroomReadsSlow
@@ -240,6 +259,7 @@ groups:
           summary: >-
             One read in a hundred waits {{ $value | humanizeDuration }} for its first byte at {{ $labels.instance }}
           description: '`strongroom disk ls` shows slow disks, `strongroom status` a repair.'
+          place: *server
           runbook: docs/operating/disks.md#states
 
       - alert: StrongroomConnectionsRefused
@@ -250,6 +270,7 @@ groups:
         annotations:
           summary: The gateway at {{ $labels.instance }} refuses connections of an address that has too many
           description: Give its clients a limit on connections, or run another gateway.
+          place: *server
           runbook: docs/operating/cluster.md#what-clients-see
 
       - alert: StrongroomFilesRunOut
@@ -261,6 +282,7 @@ groups:
           summary: >-
             The server at {{ $labels.instance }} uses {{ $value | humanizePercentage }} of the files that it may open
           description: Raise `LimitNOFILE` of its unit, and restart it.
+          place: *server
           runbook: docs/operating/install.md#open-files
 
       - alert: StrongroomEventsNotDelivered
@@ -274,6 +296,7 @@ groups:
           summary: '{{ $value }} events wait for the notification target {{ $labels.target }}'
           description: >-
             It has taken none for an hour. The log of the gateway at {{ $labels.instance }} says what it answers.
+          place: *server
           runbook: docs/stewarding/notifications.md
 
       - alert: StrongroomCertificateExpires
@@ -287,6 +310,7 @@ groups:
             humanizeDuration }}
           description: >-
             `own` should have renewed itself: the log of the server says why it has not. `s3` is the one that you brought.
+          place: *server
           runbook: docs/operating/certificates.md
 
   - name: strongroom-metadata
@@ -299,6 +323,10 @@ groups:
         annotations:
           summary: The disk of metadata server {{ $labels.server }} is almost full
           description: Free space on it. `strongroom server ls` shows its address.
+          place: &member >-
+            {{ with printf "last_over_time(strongroom_server_info{job='%s',server='%s'}[1d])" $labels.job
+            $labels.server | query -}}
+            {{ with first . }}{{ or .Labels.server_name .Labels.name }}, {{ .Labels.role }}{{ end }}{{ end }}
           runbook: docs/operating/metadata.md#what-can-happen-to-a-server
 
       - alert: StrongroomMetadataClockWrong
@@ -309,6 +337,7 @@ groups:
         annotations:
           summary: The clock of metadata server {{ $labels.server }} is {{ $value | humanizeDuration }} off
           description: Set it right. If all servers but the leader are off, it is the leader's clock.
+          place: *member
           runbook: docs/operating/metadata.md#clocks
 
       - alert: StrongroomClusterTimeWrong
@@ -319,6 +348,7 @@ groups:
         annotations:
           summary: Cluster time does not run as the clock of the metadata server at {{ $labels.instance }}
           description: Leases and retention may end early or late. Its log says which clock to look at.
+          place: *server
           runbook: docs/operating/metadata.md#clocks
 
       - alert: StrongroomMetadataRowsDiffer
@@ -331,6 +361,7 @@ groups:
         annotations:
           summary: Metadata server {{ $labels.server }} had other rows than most
           description: '`strongroom metadata status` shows the last audit.'
+          place: *member
           runbook: docs/operating/metadata.md#what-can-happen-to-a-server
 
       - alert: StrongroomMetadataAuditLate
@@ -363,6 +394,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot copy its backups off site'
           description: The server's log says why, and for the leader `strongroom recovery status`. It tries again each minute.
+          place: *server
           runbook: docs/operating/backup.md#copies-off-site
 
       - alert: StrongroomKeptKeysOutdated
@@ -383,4 +415,5 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot send its audit records to the {{ $labels.to }}'
           description: The server's log says why. The records wait in its trail.
+          place: *server
           runbook: docs/stewarding/audit.md

@@ -14,6 +14,9 @@ tests:
         values: 2x290
       - series: strongroom_data_missing_shards{job="strongroom", instance="a"}
         values: 0x290
+      # A few late shards are repaired at once.
+      - series: strongroom_health{job="strongroom", instance="a"}
+        values: 0x3 1 0x285
       - series: strongroom_uploads_refused{job="strongroom", instance="a"}
         values: 0x290
       - series: strongroom_disk_space_bytes{job="strongroom", instance="a", disk="1", state="live"}
@@ -109,6 +112,45 @@ tests:
                 quota.
               runbook: docs/operating/buckets.md#quotas
 
+  - name: a silent server reduces redundancy, and has its name
+    interval: 1m
+    input_series:
+      - series: up{job="strongroom", instance="s"}
+        values: 1x5 0x55
+      - series: strongroom_server_info{job="strongroom", instance="s", server="4", name="server4", role="storage", server_name="node1"}
+        values: 1x5 stale
+      - series: strongroom_health{job="strongroom", instance="g"}
+        values: 0x5 1x55
+      # Later another disk fails, and a critical alert takes over.
+      - series: strongroom_data_spare_disks{job="strongroom", instance="g"}
+        values: 2x5 1x24 0x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="StrongroomServerDown"})
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="StrongroomRedundancyReduced"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="StrongroomServerDown"})
+        eval_time: 50m
+        exp_samples:
+          - labels: '{alertname="StrongroomNoSpareDisk"}'
+            value: 1
+    alert_rule_test:
+      - alertname: StrongroomServerDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: strongroom
+              instance: s
+            exp_annotations:
+              summary: The server at s does not answer
+              description: >-
+                `journalctl -u strongroom` on that machine says why. If no server answers, the monitor's certificate may
+                have expired.
+              place: node1, storage
+              runbook: docs/operating/cluster.md#how-many-servers-may-be-away
+
   - name: a lost disk is named as the next command takes it, with its place
     interval: 1m
     input_series:
@@ -119,7 +161,7 @@ tests:
       # Gateways and storage servers tell the place; one that does not know it leaves it empty.
       - series: strongroom_disk_info{job="strongroom", instance="g", disk="4", name="disk4", server="", folder="", serial=""}
         values: 1x25
-      - series: strongroom_disk_info{job="strongroom", instance="s", disk="4", name="disk4", server="server2", folder="/srv/d0", serial="WX1"}
+      - series: strongroom_disk_info{job="strongroom", instance="s", disk="4", name="disk4", server="server2", folder="/srv/d0", serial="WX1", server_name="node2"}
         values: 1x25
     alert_rule_test:
       - alertname: StrongroomDiskLost
@@ -138,7 +180,7 @@ tests:
               description: >-
                 `strongroom disk ls` says why. Mount it again, or put an empty disk in its place and run
                 `strongroom disk replace 4`.
-              place: disk4 of server2, folder /srv/d0, serial number WX1
+              place: disk4 of node2, folder /srv/d0, serial number WX1
               runbook: docs/operating/disks.md#replace-a-lost-disk
 
   - name: disks fail in other ways
