@@ -181,6 +181,20 @@ def test_a_silent_server_is_one_item(open_page):
     expect(items).to_contain_text("node1 does not answer")
 
 
+def test_healing_says_how_far_it_is_and_why_it_waits(open_page):
+    answers = made_up.answers()
+    waits = {"state": {"rack_away": {"rack": "a"}}, "state_text": "rack a is away"}
+    answers["status"]["health"]["healing"] = {
+        "away": [{"disk_text": f"disk{number}", **waits} for number in [1, 2]],
+        "healing": {"left": 9, "bytes_left": 2**40, "bytes_a_second": 2**30, "seconds_left": 1024},
+    }
+    answers["status"]["shared_servers"] = {"groups": 7, "shards": 2, "servers_needed": 11}
+    page = open_page(answers=answers)
+    expect(page.locator(".safety")).to_contain_text("1.0 TiB to write; 1.0 GiB/s, about 17 minutes")
+    expect(page.locator(".findings .warn", has_text="of 2 disks waits")).to_contain_text("rack a")
+    expect(page.get_by_text("7 groups keep up to 2 shards on one server")).to_be_visible()
+
+
 def test_an_old_state_is_called_old(open_page):
     """If the cluster no longer answers, the page keeps what it knew, and says so."""
     page = open_page(answers=made_up.answers(trouble=False))

@@ -147,6 +147,25 @@ function silentFindings(status, scrubs, servers) {
   return [...silent.values()]
 }
 
+/** One item for all disks that healing treats alike, and one for groups that are laid out as a last resort. */
+function upkeepFindings({ health, shared_servers: shared }) {
+  const away = health?.healing?.away.filter(({ state, state_text }) => state_text && state !== 'healed') ?? []
+  const findings = [...Map.groupBy(away, (disk) => disk.state_text)].map(([detail, disks]) => {
+    const [{ state, disk_text }] = disks
+    const goesOn = state === 'healing' || Boolean(state.not_due)
+    const what = disks.length === 1 ? disk_text : plural(disks.length, 'disk')
+    return { level: goesOn ? 'info' : 'warn', title: `Healing of ${what}${goesOn ? '' : ' waits'}`, detail }
+  })
+  if (shared) {
+    findings.push({
+      level: 'info',
+      title: `${plural(shared.groups, 'group keeps', 'groups keep')} up to ${shared.shards} shards on one server`,
+      detail: `They can spread once there are ${shared.servers_needed} storage servers.`,
+    })
+  }
+  return findings
+}
+
 function metadataFindings(members) {
   return members.flatMap((member) => {
     const number = member.node_text.replace('server', '')
@@ -259,6 +278,7 @@ export function findings({ status, slots, scrubs, members, level, servers, liste
     const away = new Set(status.verdict.servers_away.map(({ node_text }) => node_text))
     const disks = status.disks.filter((disk) => !away.has(disk.node_text))
     all.push(...disks.flatMap((disk) => diskFindings(disk, slots, readable)), ...fullFindings(status))
+    all.push(...upkeepFindings(status))
     for (const server of status.metadata.filter((server) => server.stopped)) {
       all.push({
         level: 'bad',

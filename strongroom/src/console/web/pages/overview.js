@@ -9,7 +9,7 @@ import { history } from '../metrics.js'
 import { command, fact, icon, meter, problem, section } from '../ui.js'
 import { diskMap, racksOf } from './disks.js'
 import { latestEvents } from './events.js'
-import { repair } from './work.js'
+import { healing, repair } from './work.js'
 
 function safetyBanner(status) {
   const { level, title, text, out_of_reach } = status.verdict
@@ -25,6 +25,7 @@ function safetyBanner(status) {
       out_of_reach?.shards > 0 &&
         h('p', {}, h('strong', {}, 'Missing: '), `${lossText(out_of_reach)} on disks that are away.`),
       status.refused && h('p', {}, h('strong', {}, 'No uploads: '), status.refused),
+      healing(status),
       backlog(status).shards > 0 && repair(status),
     ),
   )

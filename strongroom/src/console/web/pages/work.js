@@ -31,6 +31,17 @@ export function repair(status) {
   )
 }
 
+/** How far the disks that are away are rebuilt on the others. */
+export function healing(status) {
+  const progress = status.health?.healing?.healing
+  if (!progress?.left) return false
+  const speed =
+    progress.seconds_left === null
+      ? 'nothing is written now'
+      : `${bytes(progress.bytes_a_second)}/s, about ${duration(progress.seconds_left)} left`
+  return h('p', { class: 'repair' }, h('strong', {}, 'Healing: '), `${bytes(progress.bytes_left)} to write; ${speed}.`)
+}
+
 function repairs(status) {
   const { health } = status.value ?? {}
   if (!health)
@@ -53,6 +64,7 @@ function repairs(status) {
   return section(
     'Repairs',
     isLacking && h('p', {}, h('strong', {}, 'Missing: '), `${lossText(lost)} on disks that are away.`),
+    healing(status.value),
     rows.length
       ? [repair(status.value), table('repairs', { columns, rows, what: 'repairs', sort: 1, descending: true })]
       : !isLacking && h('p', {}, 'Nothing is missing.'),
