@@ -37,6 +37,10 @@ export function domains(disks) {
 /** A server as people know it. `of` is anything that has a `node`. */
 export const serverName = (of) => of.node_name ?? of.node_text
 
+/** Why a disk is not well. The reason may begin with the id of its server. */
+export const whyText = ({ why, node_text, node_name }) =>
+  node_name && why.startsWith(`${node_text} `) ? node_name + why.slice(node_text.length) : why
+
 /** What is on disks that are away. */
 export const lossText = (content) =>
   content ? `about ${plural(content.shards, 'shard')} (${bytes(content.bytes)})` : 'an unknown number of shards'
@@ -54,7 +58,7 @@ function diskFindings(disk, slots, readable) {
   const number = disk.disk_text.replace('disk', '')
   const own = slots?.disks.find((one) => one.disk === disk.disk)
   const place = [serverName(disk), disk.folder, disk.serial && `serial ${disk.serial}`].filter(Boolean).join(', ')
-  const detail = [disk.why, place].filter(Boolean).join(' · ')
+  const detail = [whyText(disk), place].filter(Boolean).join(' · ')
   const found = (level, title, more) => ({ level, title: `${disk.disk_text} ${title}`, detail, disk, ...more })
   const drain = own && !own.draining && own.slots > 0 ? { action: 'drain' } : {}
   const findings = []

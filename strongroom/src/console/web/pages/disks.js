@@ -3,7 +3,7 @@
 import { drain, scrub, stopDrain } from '../actions.js'
 import { h } from '../dom.js'
 import { bytes, count, date, percent, plural } from '../format.js'
-import { diskLevel, isLost, serverName } from '../health.js'
+import { diskLevel, isLost, serverName, whyText } from '../health.js'
 import { command, heading, problem, section, share, state, table } from '../ui.js'
 
 const slotsOf = (slots) => new Map(slots?.disks.map((disk) => [disk.disk, disk]))
@@ -147,7 +147,7 @@ function one(disk, status, slots, scrubs, racks) {
       { class: 'heading' },
       h('h1', { tabindex: -1 }, disk.disk_text, ' ', state(levelOf(disk, own), stateText(disk, own))),
     ),
-    disk.why && h('p', { class: 'why' }, disk.why),
+    disk.why && h('p', { class: 'why' }, whyText(disk)),
     h(
       'dl',
       { class: 'details' },
