@@ -167,8 +167,8 @@ impl Command {
     /// Whether its answers or errors have servers. In those of other commands, `server4` may be a bucket or a user.
     fn shows_servers(&self) -> bool {
         use Command::{
-            Audit, Check, Deploy, Disk, Events, Metadata, Metrics, Rebalance, Recovery, Scrub,
-            Server, Settings, Status, Token, Upgrade,
+            Audit, Check, Deploy, Disk, Events, Maintenance, Metadata, Metrics, Rebalance,
+            Recovery, Repair, Scrub, Server, Settings, Status, Token, Upgrade,
         };
         matches!(
             self,
@@ -177,10 +177,12 @@ impl Command {
                 | Deploy(_)
                 | Disk(_)
                 | Events(_)
+                | Maintenance(_)
                 | Metadata(_)
                 | Metrics(_)
                 | Rebalance(_)
                 | Recovery(_)
+                | Repair(_)
                 | Scrub(_)
                 | Server(_)
                 | Settings(_)

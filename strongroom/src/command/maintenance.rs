@@ -2,12 +2,13 @@
 
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
+use crate::command::client::server_names::{Among, ServerArg};
 use crate::command::downtime::parse_duration;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
-use types::NodeId;
 use types::wire::AdminService;
+use types::wire::admin::ServerRole;
 use types::wire::healing::{Maintenance, MaintenanceScope, Seconds};
 
 #[derive(clap::Args)]
@@ -42,7 +43,7 @@ enum Action {
 struct Scope {
     /// One server, as `server ls` shows it
     #[arg(long, value_name = "SERVER")]
-    server: Option<NodeId>,
+    server: Option<ServerArg>,
     /// All servers of a rack
     #[arg(long, value_name = "NAME")]
     rack: Option<String>,
@@ -51,23 +52,28 @@ struct Scope {
     all: bool,
 }
 
-impl From<Scope> for MaintenanceScope {
-    fn from(scope: Scope) -> Self {
-        match (scope.server, scope.rack) {
-            (Some(server), _) => Self::Server(server),
-            (_, Some(rack)) => Self::Rack(rack),
-            (None, None) => Self::Cluster,
-        }
+impl Scope {
+    fn resolve(self, cluster: &Cluster) -> Result<MaintenanceScope> {
+        Ok(match (self.server, self.rack) {
+            (Some(server), _) => {
+                MaintenanceScope::Server(server.resolve(cluster, Among::Role(ServerRole::Storage))?)
+            }
+            (_, Some(rack)) => MaintenanceScope::Rack(rack),
+            (None, None) => MaintenanceScope::Cluster,
+        })
     }
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
-    let change: Option<(MaintenanceScope, _)> = match options.action {
-        Action::Start { scope, length_ms } => Some((scope.into(), Some(length_ms / 1000))),
-        Action::End { scope } => Some((scope.into(), None)),
+    let cluster = &options.cluster;
+    let change = match options.action {
+        Action::Start { scope, length_ms } => {
+            Some((scope.resolve(cluster)?, Some(length_ms / 1000)))
+        }
+        Action::End { scope } => Some((scope.resolve(cluster)?, None)),
         Action::Ls => None,
     };
-    let status = options.cluster.ask(async |servers: &RemoteMetadata| {
+    let status = cluster.ask(async |servers: &RemoteMetadata| {
         if let Some((scope, seconds)) = &change {
             let set = servers.set_maintenance(scope.clone(), *seconds).await;
             set.with_context(|| format!("changing the maintenance of {scope}"))?;
@@ -75,7 +81,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         let status = servers.healing_status().await;
         status.context("asking what is in maintenance")
     })?;
-    if options.cluster.json {
+    if cluster.json {
         return write_json(&status.maintenance);
     }
     if status.maintenance.is_empty() {

@@ -31,7 +31,7 @@ pub(super) struct Sighting {
 
 impl MetadataServer {
     pub(crate) fn note_sightings(&self, notes: &[DiskCapacityReport]) {
-        let placement = lock(&self.placement).clone().unwrap_or_default();
+        let placement = lock(&self.placement).clone();
         let mut sightings = lock(&self.sightings);
         for note in notes {
             let slots = placement.slots_of(note.disk).len() as u64;

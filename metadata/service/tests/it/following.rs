@@ -66,6 +66,8 @@ impl Cluster {
     async fn report(&self, disk: DiskId) {
         let capacity = if self.large.contains(&disk) { 8 } else { 1 };
         let note = DiskCapacityReport {
+            content: None,
+            full: false,
             disk,
             capacity: Some(ByteCount::new(capacity << 40)),
             failing_seconds: None,
