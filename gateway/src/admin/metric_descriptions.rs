@@ -161,6 +161,18 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "Current requests of gateways and other servers",
     ),
     (
+        "strongroom_shard_connections",
+        "Open connections of gateways and other servers",
+    ),
+    (
+        "strongroom_shard_connections_limit",
+        "The most such connections that are accepted",
+    ),
+    (
+        "strongroom_shard_connections_displaced_total",
+        "Idle connections that were closed to make room for others",
+    ),
+    (
         "strongroom_gateway_requests_total",
         "Answered S3 requests by operation and HTTP status",
     ),
