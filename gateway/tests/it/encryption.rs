@@ -634,8 +634,6 @@ async fn a_lowered_bucket_refuses_its_old_key() {
     let begin = ask("POST", "/lowered/key").query("uploads", "");
     assert_eq!(begin.send(at).await.code(), "KMS.NotFoundException");
     assert_eq!(put().send(at).await.code(), "KMS.NotFoundException");
-    // The first one still takes a data key that the gateway got under the old label, and is told to try again.
-    for status in [503, 200] {
-        assert_eq!(put().header(SSE, "AES256").send(at).await.status, status);
-    }
+    // It takes none of the data keys that the gateway got under the old label.
+    assert_eq!(put().header(SSE, "AES256").send(at).await.status, 200);
 }
