@@ -49,9 +49,10 @@ async fn commands_lead_from_a_loss_to_its_repair() {
         fs::create_dir_all(format!("{folder}/lost+found")).unwrap();
         cluster.storage[0].start().unwrap();
         let mut message = (None, String::new());
-        wait_until("its folder is reported as empty", SOON, || {
+        // Disks report their content every few seconds.
+        wait_until("its folder is empty, and its shard is missed", SOON, || {
             message = run(&cluster, &["status"]);
-            message.1.contains("it is empty")
+            message.1.contains("it is empty") && message.1.contains("missing  about 1 shard ")
         });
         let number = name.trim_start_matches("disk");
         let next = format!("strongroom disk replace {number}");
@@ -60,8 +61,7 @@ async fn commands_lead_from_a_loss_to_its_repair() {
             "{message:?}"
         );
         assert!(
-            message.1.contains("CRITICAL: Uploads are refused")
-                && message.1.contains("missing  about 1 shard "),
+            message.1.contains("CRITICAL: Uploads are refused"),
             "{message:?}"
         );
         let metrics = run(&cluster, &["metrics"]).1;
