@@ -72,6 +72,12 @@ async fn commands_lead_from_a_loss_to_its_repair() {
             );
         }
 
+        // The leader looks every few seconds, and would miss a disk that comes and goes in between.
+        wait_until("the loss is an event", SOON, || {
+            let events = run(&cluster, &["events"]).1;
+            let is_loss = |line: &str| line.contains("failure") && line.contains(name);
+            events.lines().any(is_loss)
+        });
         let (code, text) = run(&cluster, &["disk", "replace", name]);
         assert_eq!(code, Some(0), "{text}");
         wait_until("everything is there again", SOON, || {
