@@ -59,7 +59,7 @@ fn bursts_of_many_gateways_fail_no_request() {
 }
 
 #[test]
-#[ignore = "takes two idle cores for half a minute, and 5000 open files"]
+#[ignore = "fails with Busy: on one thread, such a burst outlasts the wait for memory"]
 fn bursts_of_64_gateways_fail_no_request() {
     let failures = run(bursts(
         64,
