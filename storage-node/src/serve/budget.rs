@@ -1,6 +1,6 @@
 //! Memory for the bodies of requests and responses. It is reserved before it is used. When many gateways
-//! send at once, requests wait for it briefly, in the order of their arrival for each disk. After that the answer
-//! is `Busy`, and the caller uses other disks.
+//! send at once, requests wait for it, in the order of their arrival for each disk. If their line stands still, the
+//! answer is `Busy`, and the caller uses other disks. A line that moves is only a burst, which other disks have too.
 //!
 //! A shard's memory is held until its disk writes it, even if the client is gone. So a disk that hangs
 //! returns nothing. Therefore a disk gets more only while it holds no more than is free. One that hangs
@@ -10,11 +10,15 @@
 use crate::lock;
 use bytes::Bytes;
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 use types::{ByteCount, DiskId};
+
+/// In a line that moves, a request waits at most this many times as long as in one that stands still.
+const LONGEST_WAIT_FACTOR: u32 = 5;
 
 /// A limited number of bytes.
 pub(super) struct MemoryBudget {
@@ -27,8 +31,14 @@ struct Shared {
     freed: Notify,
 }
 
-/// Who holds it is the next to get memory.
-type Line = tokio::sync::Mutex<()>;
+/// The requests that wait for one disk.
+#[derive(Default)]
+struct Line {
+    /// Who holds it is the next to get memory.
+    front: tokio::sync::Mutex<()>,
+    /// When the last one got memory.
+    moved: Mutex<Option<Instant>>,
+}
 
 struct BudgetState {
     free: usize,
@@ -76,17 +86,26 @@ impl MemoryBudget {
             *known = Arc::downgrade(&line);
             line
         };
-        let in_turn = async {
-            let _first = line.lock().await;
+        let mut in_turn = pin!(async {
+            let _first = line.front.lock().await;
             loop {
                 let freed = self.shared.freed.notified();
                 if let Some(reservation) = self.take(&mut lock(&self.shared.state), bytes, disk) {
+                    *lock(&line.moved) = Some(Instant::now());
                     return reservation;
                 }
                 freed.await;
             }
-        };
-        timeout(self.wait, in_turn).await.ok()
+        });
+        let mut since = Instant::now();
+        let latest = since + self.wait * LONGEST_WAIT_FACTOR;
+        loop {
+            let until = latest.min(since + self.wait);
+            if let Ok(reservation) = timeout_at(until, &mut in_turn).await {
+                return Some(reservation);
+            }
+            since = lock(&line.moved).filter(|moved| *moved > since && until < latest)?;
+        }
     }
 
     fn take(
@@ -180,6 +199,19 @@ mod tests {
         assert!(large.now_or_never().flatten().is_some());
         assert!(small.now_or_never().flatten().is_some());
         assert!(stuck.await.is_none());
+    }
+
+    /// Method: each request holds all the memory for most of the wait.
+    #[tokio::test(start_paused = true)]
+    async fn a_line_that_moves_is_waited_for_longer() {
+        let budget = MemoryBudget::new(ByteCount::new(1), WAIT);
+        let request = async |_| {
+            let reservation = budget.reserve(1, None).await;
+            tokio::time::sleep(WAIT * 9 / 10).await;
+            reservation.is_some()
+        };
+        let served = futures::future::join_all((0..8).map(request)).await;
+        assert_eq!(served, [true, true, true, true, true, true, false, false]);
     }
 
     /// Memory stays reserved until the last part of the bytes is dropped.

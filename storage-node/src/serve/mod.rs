@@ -8,7 +8,7 @@
 //!
 //! The service behind it decides everything; this module only adds limits. The number of connections is limited,
 //! and each has one request in progress. Memory for bodies is reserved from two budgets, one for each direction,
-//! before a body or a disk is read. If a budget is used up, a request waits briefly, and then gets `Busy`. The same holds for a disk
+//! before a body or a disk is read. If a budget is used up, a request waits in line, and at last gets `Busy`. The same holds for a disk
 //! that already has more than is free, so that one that hangs does not take the memory of the others. A connection
 //! that is too slow is closed. A response holds its memory until it is sent, but nothing of the disk.
 
@@ -51,7 +51,8 @@ pub struct ServeLimits {
     pub receive_memory: ByteCount,
     /// Memory for responses that are being read from disks or sent.
     pub send_memory: ByteCount,
-    /// How long a request waits for either. It is shorter than the time after which gateways take a disk for silent.
+    /// How long a request waits for either while none ahead of it is served. It is shorter than the time after which
+    /// gateways take a disk for silent. Five times as long, the longest wait, is shorter than their timeout.
     pub memory_wait: Duration,
     /// Limits of connections and of their speed.
     pub bulk: BulkLimits,

@@ -59,7 +59,7 @@ fn bursts_of_many_gateways_fail_no_request() {
 }
 
 #[test]
-#[ignore = "fails with Busy: on one thread, such a burst outlasts the wait for memory"]
+#[ignore = "sends 8 GiB"]
 fn bursts_of_64_gateways_fail_no_request() {
     let failures = run(bursts(
         64,
