@@ -3,8 +3,8 @@
 //!
 //! There is no rate to configure. Work is done in pieces. Without client requests, many pieces run at once, and
 //! each may be large: the disks are as busy as they can be. With client requests, the storage server runs one small
-//! piece at a time, followed by a pause as long as the piece took. So the slower the machine, the longer the pauses,
-//! and a client waits for one small piece at most.
+//! piece at a time in each of its lanes, followed by a pause as long as the piece took. So the slower the machine, the
+//! longer the pauses, and a client waits for one small piece at most. A lane takes an eighth of four cores at most.
 //!
 //! Pauses have a maximum, so that background work makes progress under any load.
 
@@ -33,9 +33,15 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pieces that may run at once without client requests: more than there ever are.
 const MAX_CONCURRENT: u32 = 1 << 10;
 
+/// A server has a lane for this many of its cores, and at least one.
+const CORES_PER_LANE: usize = 4;
+const MAX_LANES: u32 = 16;
+
 /// Throttles the background work of one storage server.
 #[derive(Debug)]
 pub(crate) struct BackgroundThrottle {
+    /// Pieces that may run at once while there are client requests.
+    lanes: u32,
     /// Number of client requests so far.
     foreground_requests: AtomicU64,
     /// The number of requests when it was last read, and since when it has been the same.
@@ -47,16 +53,22 @@ pub(crate) struct BackgroundThrottle {
 
 impl Default for BackgroundThrottle {
     fn default() -> Self {
+        Self::for_cores(std::thread::available_parallelism().map_or(1, usize::from))
+    }
+}
+
+impl BackgroundThrottle {
+    fn for_cores(cores: usize) -> Self {
+        let lanes = u32::try_from(cores / CORES_PER_LANE).unwrap_or(MAX_LANES);
         Self {
+            lanes: lanes.clamp(1, MAX_LANES),
             foreground_requests: AtomicU64::new(0),
             last_foreground: Mutex::new((0, Instant::now())),
             permits: Semaphore::new(MAX_CONCURRENT as usize),
             next_start: Mutex::new(Instant::now()),
         }
     }
-}
 
-impl BackgroundThrottle {
     pub(crate) fn count_foreground_request(&self) {
         self.foreground_requests.fetch_add(1, Ordering::Relaxed);
     }
@@ -71,11 +83,29 @@ impl BackgroundThrottle {
         }
     }
 
-    /// Runs a piece of background work when it may run. While there are client requests, no other piece runs
-    /// beside it, and a pause follows. Pieces must not be nested.
+    /// Runs a piece of background work when it may run. While there are client requests, no other piece runs in its
+    /// lane, and a pause follows. Pieces must not be nested.
     pub(crate) async fn run_piece<T>(&self, work: impl Future<Output = T>) -> T {
+        self.run_as_one_of(self.lanes, work).await
+    }
+
+    /// The same for a piece that reads other disks to rebuild a shard. All lanes would read from the same few disks, so
+    /// for spinning disks it takes all of them.
+    pub(crate) async fn run_rebuild_piece<T>(
+        &self,
+        class: DiskClass,
+        work: impl Future<Output = T>,
+    ) -> T {
+        let at_once = match class {
+            DiskClass::Spinning => 1,
+            _ => self.lanes,
+        };
+        self.run_as_one_of(at_once, work).await
+    }
+
+    async fn run_as_one_of<T>(&self, at_once: u32, work: impl Future<Output = T>) -> T {
         let count = match self.is_foreground_active() {
-            true => MAX_CONCURRENT,
+            true => MAX_CONCURRENT / at_once,
             false => 1,
         };
         let permit = self
@@ -90,12 +120,12 @@ impl BackgroundThrottle {
             return work.await;
         };
         if self.is_foreground_active() {
-            self.pause_after(began.elapsed()).await;
+            self.pause_after(began.elapsed() / at_once).await;
         }
         done
     }
 
-    /// Pauses after a piece of work that took this long.
+    /// Pauses after a piece of work that took as much time as this in all lanes.
     async fn pause_after(&self, took: Duration) {
         let due = {
             let mut due = lock(&self.next_start);
@@ -159,7 +189,7 @@ mod tests {
     /// and a pause follows each.
     #[tokio::test(start_paused = true)]
     async fn pauses_follow_the_requests_of_others() {
-        let throttle = BackgroundThrottle::default();
+        let throttle = BackgroundThrottle::for_cores(2);
         assert_eq!(take(&throttle, 20, PIECE, false).await, PIECE);
         assert_eq!(throttle.blocks_per_piece(DiskClass::Flash), u32::MAX);
         throttle.count_foreground_request();
@@ -174,10 +204,35 @@ mod tests {
         assert_eq!(throttle.blocks_per_piece(DiskClass::Spinning), u32::MAX);
     }
 
+    /// Each lane works half of the time. Rebuilding for spinning disks gains nothing from lanes.
+    #[tokio::test(start_paused = true)]
+    async fn a_large_server_works_in_several_lanes() {
+        for (class, at_once) in [(DiskClass::Flash, 8), (DiskClass::Spinning, 1)] {
+            let throttle = BackgroundThrottle::for_cores(32);
+            throttle.count_foreground_request();
+            let (began, running) = (Instant::now(), AtomicU64::new(0));
+            let piece = async || {
+                let beside = running.fetch_add(1, Ordering::Relaxed);
+                tokio::time::sleep(PIECE).await;
+                running.fetch_sub(1, Ordering::Relaxed);
+                throttle.count_foreground_request();
+                beside + 1
+            };
+            let pieces = (0..400).map(|_| throttle.run_rebuild_piece(class, piece()));
+            let most = join_all(pieces).await.into_iter().max();
+            assert_eq!(most, Some(u64::from(at_once)));
+            let (took, expected) = (began.elapsed(), 400 * (1 + PAUSE_FACTOR) * PIECE / at_once);
+            assert!(
+                took.abs_diff(expected) <= MAX_CATCH_UP,
+                "{class:?}: {took:?}"
+            );
+        }
+    }
+
     /// Work makes progress under any load: the pause after a very long piece is no longer than others.
     #[tokio::test(start_paused = true)]
     async fn no_load_holds_work_up_for_good() {
-        let throttle = BackgroundThrottle::default();
+        let throttle = BackgroundThrottle::for_cores(2);
         throttle.count_foreground_request();
         let slow = Duration::from_secs(1);
         assert_eq!(take(&throttle, 5, slow, true).await, 5 * (slow + MAX_PAUSE));
@@ -186,7 +241,7 @@ mod tests {
     /// A piece that waits for a disk that hangs delays others for a limited time.
     #[tokio::test(start_paused = true)]
     async fn a_piece_that_hangs_gives_its_turn_back() {
-        let throttle = BackgroundThrottle::default();
+        let throttle = BackgroundThrottle::for_cores(2);
         let hangs = throttle.run_piece(std::future::pending::<()>());
         let others = async {
             throttle.count_foreground_request();
@@ -202,7 +257,7 @@ mod tests {
     /// Pauses that are too short for a timer are added up, and amount to the right share of the time.
     #[tokio::test(start_paused = true)]
     async fn short_pauses_are_saved_up() {
-        let throttle = BackgroundThrottle::default();
+        let throttle = BackgroundThrottle::for_cores(2);
         throttle.count_foreground_request();
         let mut worked = Duration::ZERO;
         let began = Instant::now();

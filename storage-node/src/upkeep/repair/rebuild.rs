@@ -186,13 +186,11 @@ impl ShardRebuilder {
         let (wanted, rows) = (lost.wanted, lost.blocks(lost.wanted));
         let mut digest = blake3::Hasher::new();
         let mut payload = Vec::with_capacity(lost.description.payload_length(wanted).as_usize());
-        let mut first = 0;
+        let (class, mut first) = (lost.group.profile.class(), 0);
         while first < rows {
-            let count = throttle
-                .blocks_per_piece(lost.group.profile.class())
-                .min(rows - first);
+            let count = throttle.blocks_per_piece(class).min(rows - first);
             let read = throttle
-                .run_piece(self.read_blocks(lost, wanted, first, count))
+                .run_rebuild_piece(class, self.read_blocks(lost, wanted, first, count))
                 .await;
             let blocks = read.inspect_err(|why| {
                 if *why == SourceError::Unavailable {
@@ -299,11 +297,9 @@ impl ShardRebuilder {
         let coder = self.coder(lost.group.profile);
         let mut decoder = ShardDecoder::new(lost, from, &coder);
         let rows = decoder.rows();
-        let mut first = 0;
+        let (class, mut first) = (lost.group.profile.class(), 0);
         while first < rows {
-            let count = throttle
-                .blocks_per_piece(lost.group.profile.class())
-                .min(rows - first);
+            let count = throttle.blocks_per_piece(class).min(rows - first);
             let piece = async {
                 let read = from
                     .iter()
@@ -321,7 +317,7 @@ impl ShardRebuilder {
                 }
                 Ok(())
             };
-            if let Err(unusable) = throttle.run_piece(piece).await {
+            if let Err(unusable) = throttle.run_rebuild_piece(class, piece).await {
                 return DecodeOutcome::BadSources(unusable);
             }
             first += count;
