@@ -18,6 +18,7 @@ pub mod check;
 pub mod explore;
 pub mod fence;
 pub mod keys;
+pub mod recoding;
 pub mod scene;
 pub mod step;
 pub mod world;

@@ -2,6 +2,7 @@
 
 mod data_path;
 mod key_rules;
+mod recoding_rules;
 
 use std::fmt::Debug;
 
