@@ -30,7 +30,7 @@ pub mod trace;
 pub use calls::channel::{Body, Channel, empty_body, full_body};
 pub use calls::listener::Listener;
 pub use calls::parts::{PartError, PartReader, PartWriter, ReceiverClosed, part_channel};
-pub use connection::accept::ConnectionSource;
+pub use connection::accept::{ConnectionSource, listen_tcp};
 pub use connection::addresses::{
     AddressBook, AddressResolver, FallbackAddresses, TransportStream, connect_tcp,
 };
@@ -44,3 +44,10 @@ pub use service::{
 
 pub use hyper::body::Incoming;
 pub use hyper::{Method, StatusCode};
+
+/// Locks a mutex, also after a panic: no change under a lock of this crate can be left half done.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner)
+}

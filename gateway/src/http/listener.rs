@@ -162,8 +162,7 @@ impl HttpListener {
             address,
             source,
         };
-        let socket = TcpListener::bind(address).await.map_err(failed)?;
-        let address = socket.local_addr().map_err(failed)?;
+        let (socket, address) = rpc::listen_tcp(address).map_err(failed)?;
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new())
             .header_read_timeout(limits.head_timeout)

@@ -1,14 +1,19 @@
 //! The open connections of a listener: how many each caller may have, and which idle one gives way.
 //!
-//! Half of the listener's connections are divided equally among its callers, and each answer tells its caller the number.
-//! The other half is for callers that do not know it yet. Callers of earlier builds ignore it, so when seven eighths of all
-//! connections are open, the one that has been idle longest is closed.
+//! A quarter of the listener's connections are divided equally among its callers, and each answer tells its caller the
+//! number. More would only let more shards wait in the kernel, which drops packets when its memory for TCP runs short. Very
+//! many callers may have up to half; the rest is for callers that do not know their number yet. Callers of earlier builds
+//! ignore it, so when seven eighths of all connections are open, the one that has been idle longest is closed.
 
+use crate::lock;
 use ca::Identity;
 use metrics::{Counter, Gauge, counter, gauge};
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
+
+/// With fewer connections, a caller's small reads would often wait behind its uploads.
+const ENOUGH_FOR_A_CALLER: usize = 16;
 
 pub(super) struct Callers {
     most: usize,
@@ -95,7 +100,8 @@ impl Seat {
             *standing = Standing::Idle(number);
             self.callers.make_room(&mut state);
         }
-        (self.callers.most / 2 / state.by_caller.len()).max(1)
+        let of_half = self.callers.most / 2 / state.by_caller.len();
+        (of_half / 2).max(of_half.min(ENOUGH_FOR_A_CALLER)).max(1)
     }
 
     /// Waits until the connection is to be closed, after the answer that it may be sending.
@@ -133,10 +139,6 @@ impl Drop for Seat {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -154,14 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn callers_share_half_of_the_connections() {
-        let callers = Callers::new(64);
+    fn callers_share_a_quarter_of_the_connections_or_half() {
+        let callers = Callers::new(96);
         let own = [1, 1].map(|node| callers.seat(gateway(node)));
-        assert_eq!(own[0].end_request(), 32);
+        assert_eq!(own[0].end_request(), 24);
         let others = [2, 3, 4].map(|node| callers.seat(gateway(node)));
-        assert_eq!(own[1].end_request(), 8);
+        assert_eq!(own[1].end_request(), 12);
         drop(others);
-        assert_eq!(own[1].end_request(), 32);
+        assert_eq!(own[1].end_request(), 24);
     }
 
     #[test]

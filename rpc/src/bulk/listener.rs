@@ -3,7 +3,7 @@
 use super::callers::Callers;
 use super::{ALLOWED_CONNECTIONS, ALPN_HTTP_1_1, READ_BYTES, WRITE_BYTES};
 use crate::connection::accept::{
-    ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, bind,
+    ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, listen_tcp,
 };
 use crate::connection::addresses::TransportStream;
 use crate::connection::throughput::{MinThroughput, StallGuard};
@@ -71,7 +71,7 @@ impl BulkListener {
         service: Arc<dyn Service>,
         limits: BulkLimits,
     ) -> io::Result<Self> {
-        let (socket, address) = bind(address).await?;
+        let (socket, address) = listen_tcp(address)?;
         Ok(Self::open(socket, address, tls, service, limits))
     }
 

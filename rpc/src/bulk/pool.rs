@@ -14,11 +14,12 @@ use super::exchange::{AttemptError, BulkRequest, Connection, Sink};
 use super::turns::Turns;
 use crate::connection::addresses::AddressResolver;
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
+use crate::lock;
 use crate::trace;
 use bytes::Bytes;
 use ca::{Credentials, Identity};
 use hyper::StatusCode;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
@@ -162,7 +163,7 @@ impl ConnectionPool {
     /// The idle connection that was used last. So connections that are not needed grow old and are closed.
     fn take_idle(&self) -> Option<Connection> {
         loop {
-            let (mut connection, since) = self.lock().pop()?;
+            let (mut connection, since) = lock(&self.idle).pop()?;
             if since.elapsed() < self.limits.idle && connection.is_open() {
                 return Some(connection);
             }
@@ -170,7 +171,7 @@ impl ConnectionPool {
     }
 
     fn put_back(&self, connection: Connection) {
-        let mut idle = self.lock();
+        let mut idle = lock(&self.idle);
         let too_old = |since: &Instant| since.elapsed() >= self.limits.idle;
         idle.retain(|(_, since)| !too_old(since));
         idle.push((connection, Instant::now()));
@@ -185,9 +186,5 @@ impl ConnectionPool {
             Ok(connected) => connected.map_err(|error| error_with_causes(&error)),
             Err(_) => Err("connecting takes too long".to_owned()),
         }
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<(Connection, Instant)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,6 +1,7 @@
 //! How many calls to one server run at a time: as many as the server allows this caller.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use crate::lock;
+use std::sync::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Calls at a time before the server's first answer.
@@ -45,13 +46,13 @@ impl Turns {
     }
 
     pub(super) fn allowed(&self) -> usize {
-        self.counts().allowed
+        lock(&self.counts).allowed
     }
 
     /// Takes note of what an answer allows. A server of an earlier build names no number.
     pub(super) fn allow(&self, connections: Option<usize>) {
         let allowed = connections.map_or(self.most, |allowed| allowed.max(1).min(self.most));
-        let mut counts = self.counts();
+        let mut counts = lock(&self.counts);
         counts.allowed = allowed;
         if allowed > counts.existing {
             self.free.add_permits(allowed - counts.existing);
@@ -60,15 +61,11 @@ impl Turns {
             counts.existing -= self.free.forget_permits(counts.existing - allowed);
         }
     }
-
-    fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let mut counts = self.turns.counts();
+        let mut counts = lock(&self.turns.counts);
         if counts.existing > counts.allowed
             && let Some(permit) = self.permit.take()
         {

@@ -10,6 +10,7 @@ use crate::calls::http2::{ExchangeError, Http2Client};
 use crate::connection::CHANNEL_BINDING_LABEL;
 use crate::connection::addresses::AddressResolver;
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
+use crate::lock;
 use crate::service::PROOF_HEADER;
 use crate::trace;
 use bytes::Bytes;
@@ -20,7 +21,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::{Method, Request, StatusCode};
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tracing::{Instrument, Span};
 
@@ -97,7 +98,7 @@ impl Channel {
 
     /// Whether there is a connection, as far as this end has noticed.
     pub fn is_connected(&self) -> bool {
-        let state = self.state();
+        let state = lock(&self.state);
         let connection = state.connection.as_ref();
         connection.is_some_and(|connection| !connection.is_closed())
     }
@@ -151,14 +152,14 @@ impl Channel {
     /// Drops the connection, so that the next call makes a new one. For callers that have reason to think that it is
     /// dead.
     pub fn disconnect(&self) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.connection = None;
         state.connecting = None;
     }
 
     async fn connection(&self) -> Result<Connection, Arc<str>> {
         let (attempt, connecting) = {
-            let mut state = self.state();
+            let mut state = lock(&self.state);
             let open = state.connection.as_ref();
             if let Some(open) = open.filter(|connection| !connection.is_closed()) {
                 return Ok(open.clone());
@@ -174,7 +175,7 @@ impl Channel {
             }
         };
         let connected = connecting.await;
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         let current = state.connecting.as_ref().map(|(number, _)| *number);
         if current == Some(attempt) {
             state.connecting = None;
@@ -216,9 +217,5 @@ impl Channel {
         let ended = connect
             .map(|joined| joined.unwrap_or_else(|error| Err(error_with_causes(&error).into())));
         ended.boxed().shared()
-    }
-
-    fn state(&self) -> std::sync::MutexGuard<'_, ChannelState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

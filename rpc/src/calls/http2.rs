@@ -7,6 +7,7 @@
 use crate::Body;
 use crate::calls::{CONNECTION_WINDOW, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, STREAM_WINDOW};
 use crate::connection::dial::error_with_causes;
+use crate::lock;
 use bytes::{Bytes, BytesMut};
 use h2::client::{Builder, ResponseFuture, SendRequest};
 use h2::{Ping, PingPong, Reason, SendStream};
@@ -15,7 +16,7 @@ use http_body::Body as _;
 use http_body_util::BodyExt;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -113,7 +114,7 @@ impl Http2Client {
         let (head, mut body) = response.into_parts();
         let mut bytes = BytesMut::new();
         loop {
-            *self.liveness.heard() = Instant::now();
+            *lock(&self.liveness.heard) = Instant::now();
             let data = match body.data().await {
                 Some(Ok(data)) => data,
                 // This reset only stops the request after an early answer (RFC 9113, section 8.1).
@@ -142,20 +143,16 @@ impl Liveness {
     /// Asks a silent server for a sign of life. Returns when it gives none.
     async fn until_silent(&self, mut pings: PingPong) {
         loop {
-            let heard = *self.heard();
+            let heard = *lock(&self.heard);
             sleep_until(heard + KEEP_ALIVE_INTERVAL).await;
-            if *self.heard() != heard {
+            if *lock(&self.heard) != heard {
                 continue;
             }
             match timeout(KEEP_ALIVE_TIMEOUT, pings.ping(Ping::opaque())).await {
-                Ok(Ok(_)) => *self.heard() = Instant::now(),
+                Ok(Ok(_)) => *lock(&self.heard) = Instant::now(),
                 Ok(Err(_)) | Err(_) => return,
             }
         }
-    }
-
-    fn heard(&self) -> MutexGuard<'_, Instant> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::calls::{CONNECTION_WINDOW, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, STREAM_WINDOW};
 use crate::connection::accept::{
-    ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, bind,
+    ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, listen_tcp,
 };
 use crate::connection::addresses::TransportStream;
 use crate::service::Service;
@@ -32,7 +32,7 @@ impl Listener {
         tls: MutualTls,
         service: Arc<dyn Service>,
     ) -> io::Result<Self> {
-        let (socket, address) = bind(address).await?;
+        let (socket, address) = listen_tcp(address)?;
         Ok(Self::open(socket, address, tls, service))
     }
 

@@ -17,7 +17,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
@@ -29,6 +29,10 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait after a connection could not be accepted. That happens when the process has no file descriptors
 /// left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Connections that may wait to be accepted, as far as `net.core.somaxconn` allows. Beyond the usual 128, the kernel drops
+/// them, and their callers try again after one second, three and seven.
+const BACKLOG: u32 = 4096;
 
 /// Where connections arrive.
 pub trait ConnectionSource: Send + Sync + 'static {
@@ -47,9 +51,18 @@ impl ConnectionSource for TcpListener {
     }
 }
 
-/// A socket, and its address with the port that the system chose.
-pub(crate) async fn bind(address: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
-    let socket = TcpListener::bind(address).await?;
+/// A listening socket with room for a burst of new connections, and its address with the port that the system chose.
+///
+/// # Errors
+/// When the address is in use.
+pub fn listen_tcp(address: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    let socket = socket.listen(BACKLOG)?;
     let address = socket.local_addr()?;
     Ok((socket, address))
 }
@@ -240,5 +253,19 @@ impl AuthenticatedCaller {
             .serve_while_admitted(&self.certificate, connection)
             .await;
         served.unwrap_or(Ok(())).map_err(io::Error::other)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Method: nobody accepts, so a connection beyond the backlog is never established.
+    #[tokio::test]
+    async fn a_burst_of_connections_finds_room() {
+        let (_socket, address) = listen_tcp(([127, 0, 0, 1], 0).into()).unwrap();
+        let connect = |_| std::net::TcpStream::connect_timeout(&address, Duration::from_secs(20));
+        let connections: io::Result<Vec<_>> = (0..300).map(connect).collect();
+        assert_eq!(connections.unwrap().len(), 300);
     }
 }

@@ -9,14 +9,23 @@ use rpc::bulk::{BulkLimits, PoolLimits};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_storage_node::ServeLimits;
+use tokio::runtime::Builder;
 use types::wire::ShardStore;
 use types::{ByteCount, NodeId};
 
-/// Each gateway sends two bursts of 128 requests, half of them uploads of `bytes`. Returns the failures.
+/// Each gateway sends two bursts of 128 requests, half of them uploads of `bytes`. The gateways share one thread, and the
+/// server has another. Returns the failures.
 async fn bursts(gateways: u64, bytes: usize, limits: ServeLimits, pool: PoolLimits) -> Vec<String> {
-    let (certificates, fake) = (ClusterCertificates::new(), Fake::new());
+    let (certificates, fake) = (Arc::new(ClusterCertificates::new()), Fake::new());
     fake.answers.add_permits(1 << 20);
-    let server = certificates.serve(fake, limits).await;
+    let own_thread = Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .unwrap();
+    let serving = Arc::clone(&certificates);
+    let server = own_thread.spawn(async move { serving.serve(fake, limits).await });
+    let server = server.await.unwrap();
     let put = shard(DISK, 1, bytes, 0);
     let gateway = |number| {
         let own = certificates.of(CLUSTER, Role::Gateway, NodeId::new(100 + number));
@@ -36,6 +45,7 @@ async fn bursts(gateways: u64, bytes: usize, limits: ServeLimits, pool: PoolLimi
         })
     };
     let ended = join_all((0..gateways).map(gateway)).await;
+    own_thread.shutdown_background();
     ended.into_iter().flat_map(|one| one.unwrap().0).collect()
 }
 

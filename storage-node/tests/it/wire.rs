@@ -68,7 +68,8 @@ pub(crate) async fn eventually(mut holds: impl FnMut() -> bool) {
 /// Content of a fake disk. Every block is different.
 fn content(first: u32, blocks: u32) -> Bytes {
     let of_block = |block: u32| vec![u8::try_from(block % 251).unwrap(); FRAMED_BLOCK_BYTES];
-    (first..first + blocks).flat_map(of_block).collect()
+    let blocks: Vec<_> = (first..first + blocks).map(of_block).collect();
+    blocks.concat().into()
 }
 
 impl ShardStore for Fake {
