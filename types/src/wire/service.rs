@@ -85,7 +85,7 @@ macro_rules! service {
         )+}
 
         #[doc = concat!("The calls of [`", stringify!($service), "`].")]
-        #[allow(non_camel_case_types, unused_imports)]
+        #[allow(non_camel_case_types, unused_imports, reason = "the types are named after the calls, which need not use the imports")]
         pub mod $calls {
             use super::*;
             use $crate::codec;
@@ -180,7 +180,7 @@ macro_rules! service {
             }; };
             (scoped by $limits:ident) => { const _: () = {
                 use $crate::wire::{$calls as calls, metadata::MetadataFuture};
-                #[allow(unused_mut)]
+                #[allow(unused_mut, reason = "a scope changes only some arguments")]
                 impl $crate::wire::$service for $limits {$(
                     fn $name(&self, $(mut $argument: calls::$name::$argument),*) -> MetadataFuture<'_, calls::$name::Answer> {
                         Box::pin(async move { $crate::scoped_call!(self, $name($($argument),*), $($scope)+) })
