@@ -72,14 +72,6 @@ fn seeded(mut command: Command, seed: Option<u64>) -> Result<()> {
     outcome
 }
 
-/// Replaces a lost disk of a cluster with 4 GiB of objects.
-pub(crate) fn repair() -> Result<()> {
-    let mut command = system("survive::repair::a_lost_disk_is_repaired")?;
-    command.env("STRONGROOM_REPAIR_MIB", "4096");
-    let (_, outcome) = run::run_counted(&mut command);
-    outcome
-}
-
 /// One whole-system test, with its output.
 fn system(test: &str) -> Result<Command> {
     build::program()?;

@@ -78,6 +78,12 @@ impl Joined {
         sum_in(self.command(&["metrics"])?.stdout, name)
     }
 
+    /// A metric of the storage servers: the sum over them and its labels.
+    pub fn storage_metric(&self, name: &str) -> Result<f64> {
+        let of = |server| sum_in(self.command_at(server, &["metrics"])?.stdout, name);
+        self.storage.iter().map(of).sum()
+    }
+
     /// The file in which all servers log.
     pub fn log(&self) -> &Path {
         &self.log

@@ -21,6 +21,7 @@
 //! epochs.rs     the read cache while a data set is read again and again
 //! audit.rs      what labels, TLS and the audit cost
 //! beside.rs     this build beside another one
+//! repair.rs     healing, alone and beside readers
 //! training.rs   what a training job gets
 //! workload.rs   the requests that guide the optimiser of a release
 //! ```
@@ -42,6 +43,7 @@ mod lost;
 mod minio;
 mod programs;
 mod ratios;
+mod repair;
 mod rows;
 mod run;
 mod s3;
@@ -55,7 +57,7 @@ pub(crate) mod workload;
 
 use crate::run as command;
 use crate::workspace::Workspace;
-use crate::{build, features, soak};
+use crate::{build, features};
 use anyhow::Result;
 use clap::Subcommand;
 use std::path::PathBuf;
@@ -86,8 +88,8 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
-    /// Replace a lost disk with 4 GiB of objects in the cluster, and measure the repair and the reads beside it
-    Repair,
+    /// Lose a server of a cluster of processes, and measure healing and the reads beside it
+    Repair(repair::Options),
     /// Measure GET and PUT on Strongroom as processes and in one, the reference, the disk, SeaweedFS, MinIO and Garage in turns
     S3(s3::Options),
     /// Measure how much of slow links a cluster uses, beside plain TCP, and how users share it; needs root
@@ -128,7 +130,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         }
         Bench::Hop { options } => example("hop", &options),
         Bench::Metadata { options } => program("metadata", &options),
-        Bench::Repair => soak::repair(),
+        Bench::Repair(options) => repair::run(&options),
         Bench::S3(options) if options.short => {
             build::program()?;
             short(&Workspace::read()?, options.keep)

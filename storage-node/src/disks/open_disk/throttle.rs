@@ -4,7 +4,7 @@
 //! There is no rate to configure. Work is done in pieces. Without client requests, many pieces run at once, and
 //! each may be large: the disks are as busy as they can be. With client requests, the storage server runs one small
 //! piece at a time in each of its lanes, followed by a pause as long as the piece took. So the slower the machine, the
-//! longer the pauses, and a client waits for one small piece at most. A lane takes an eighth of four cores at most.
+//! longer the pauses, and a client waits for one small piece at most. The lanes take an eighth of the cores at most.
 //!
 //! Pauses have a maximum, so that background work makes progress under any load.
 
