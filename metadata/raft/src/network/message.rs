@@ -20,7 +20,7 @@
 //! The messages mirror openraft's types, as the stored records do. So an upgrade of openraft that renames a field does
 //! not make servers of two builds misunderstand each other.
 
-use crate::type_config::{Entry, LogId, LogPosition, StoredEntry, StoredVote, TypeConfig};
+use crate::type_config::{Entry, LogId, LogPosition, StoredEntry, StoredVote, TypeConfig, Vote};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -75,12 +75,14 @@ impl From<&AppendEntriesRequest<TypeConfig>> for AppendCall {
 }
 
 impl From<AppendCall> for AppendEntriesRequest<TypeConfig> {
+    /// Ignores a commit of a later leader than the sender (`docs/design/raft.md`, "Version of openraft").
     fn from(append: AppendCall) -> Self {
+        let vote = Vote::from(append.vote);
         Self {
-            vote: append.vote.into(),
+            vote,
             prev_log_id: ids(append.behind),
             entries: append.entries.into_iter().map(Entry::from).collect(),
-            leader_commit: ids(append.committed),
+            leader_commit: ids(append.committed).filter(|id| id.leader_id <= vote.leader_id),
         }
     }
 }
@@ -315,7 +317,7 @@ pub(crate) struct LogRestart {
 mod tests {
     use super::*;
     use crate::peers::audit_records::AuditDigest;
-    use crate::type_config::{EncodedProposal, Membership, Payload, Vote};
+    use crate::type_config::{EncodedProposal, Membership, Payload};
     use openraft::BasicNode;
     use serde::de::DeserializeOwned;
     use std::collections::{BTreeMap, BTreeSet};
@@ -337,6 +339,20 @@ mod tests {
             index,
         }
         .into()
+    }
+
+    /// A follower would take its entries of the earlier term for committed, though they were replaced.
+    #[test]
+    fn a_commit_of_a_later_term_than_its_sender_is_ignored() {
+        for (term, expected) in [(2, None), (3, Some(id(5))), (4, Some(id(5)))] {
+            let call = AppendCall {
+                vote: (&Vote::new_committed(term, 2)).into(),
+                behind: None,
+                entries: Vec::new(),
+                committed: Some(id(5).into()),
+            };
+            assert_eq!(AppendEntriesRequest::from(call).leader_commit, expected);
+        }
     }
 
     /// Every message survives the conversion to openraft's types and back, and its encoding stays the same.
