@@ -1,22 +1,12 @@
-//! A state machine without a log, one with a log in memory, and commands for the tests.
+//! A state machine with disks, groups and a bucket, and commands for the tests.
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use metadata_raft::time::wall_now;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use strongroom_metadata::command::{
-    ClusterCommand, Commit, CommittedLocation, Delete, GroupSummary, MAX_COMMAND_BYTES, MakeBucket,
-    NamespaceCommand, RaiseLevel, Tick,
+    ClusterCommand, Commit, CommittedLocation, Delete, GroupSummary, MakeBucket, NamespaceCommand,
 };
 use strongroom_metadata::disk_weights::DiskWeights;
 use strongroom_metadata::racks::Racks;
-use strongroom_metadata::store::InMemory;
-use strongroom_metadata::{
-    Command, LogError, Proposal, ReplicatedLog, Reply, RowRead, Store, Txn, apply, feature_level,
-    group_planner,
-};
-use tempfile::TempDir;
+use strongroom_metadata::{Reply, group_planner};
 use types::Label;
 use types::block::{SEAL_OVERHEAD, SEGMENT_BYTES};
 use types::id::{
@@ -26,108 +16,9 @@ use types::name::{BucketName, ObjectKey};
 use types::placement::{Disk, Epoch, GroupMember, Slot};
 use types::profile::{DiskClass, Profile};
 use types::size::ByteCount;
-use types::wire::metadata::{CreateBucket, WallTime, WriteLease, WrittenRun};
+use types::wire::metadata::{CreateBucket, WriteLease, WrittenRun};
 
-/// Rows, and code that applies proposals to them.
-pub(crate) struct Machine {
-    pub(crate) store: Store,
-    applied: Mutex<u64>,
-    _folder: TempDir,
-}
-
-impl Machine {
-    pub(crate) fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        // Others test how rows are stored.
-        let (store, _) = Store::open_with(&InMemory, folder.path()).unwrap();
-        Self {
-            store,
-            applied: Mutex::new(0),
-            _folder: folder,
-        }
-    }
-
-    /// A machine at this build's feature level.
-    pub(crate) fn raised() -> Self {
-        Self::raised_to(feature_level::KNOWN)
-    }
-
-    fn raised_to(level: u32) -> Self {
-        let machine = Self::new();
-        let raised = machine.apply(Command::Raise(RaiseLevel { level }));
-        assert_eq!(raised, Reply::Done);
-        machine
-    }
-
-    pub(crate) fn apply(&self, command: Command) -> Reply {
-        self.apply_all([command]).remove(0)
-    }
-
-    /// Applies commands as one batch.
-    pub(crate) fn apply_all(&self, commands: impl IntoIterator<Item = Command>) -> Vec<Reply> {
-        let mut applied = self.applied.lock().unwrap();
-        let mut txn = self.store.begin();
-        let mut replies = Vec::new();
-        for command in commands {
-            *applied += 1;
-            let wall = WallTime(*applied);
-            replies.push(apply(&mut txn, &Proposal { wall, command }).unwrap());
-        }
-        let changes = txn.into_changes();
-        self.store.commit(changes, &applied.to_be_bytes()).unwrap();
-        replies
-    }
-
-    /// Applies a command from a proposer whose clock shows `wall`.
-    pub(crate) fn apply_at(&self, wall: WallTime, command: NamespaceCommand) -> Reply {
-        let command = Command::Namespace(command);
-        let mut txn = self.store.begin();
-        let reply = apply(&mut txn, &Proposal { wall, command }).unwrap();
-        self.commit(txn);
-        reply
-    }
-
-    /// Changes rows without a command.
-    pub(crate) fn write(&self, change: impl FnOnce(&mut Txn<'_>)) {
-        let mut txn = self.store.begin();
-        change(&mut txn);
-        self.commit(txn);
-    }
-
-    fn commit(&self, txn: Txn<'_>) {
-        let mut applied = self.applied.lock().unwrap();
-        *applied += 1;
-        let changes = txn.into_changes();
-        self.store.commit(changes, &applied.to_be_bytes()).unwrap();
-    }
-
-    pub(crate) fn cluster(&self, command: ClusterCommand) -> Reply {
-        self.apply(Command::Cluster(command))
-    }
-
-    pub(crate) fn namespace(&self, command: NamespaceCommand) -> Reply {
-        self.apply(Command::Namespace(command))
-    }
-
-    pub(crate) fn tick(&self, elapsed_ms: u64) -> u64 {
-        let mut from_ms = 0;
-        loop {
-            match self.apply(Command::Tick(Tick {
-                from_ms,
-                elapsed_ms,
-            })) {
-                Reply::Time { now_ms } => return now_ms,
-                Reply::Refused(strongroom_metadata::Refusal::TimeMoved { now_ms }) => {
-                    from_ms = now_ms;
-                }
-                other => panic!("{other:?}"),
-            }
-        }
-    }
-}
-
-/// A log of one server in memory. It applies proposals one by one.
-pub(crate) struct MemoryLog(pub(crate) Machine, pub(crate) Outage);
+pub(crate) use memory_log::{Machine, MemoryLog, Outage};
 
 /// A server that was started on a [`MemoryLog`].
 pub(crate) trait OverMemoryLog {
@@ -137,96 +28,6 @@ pub(crate) trait OverMemoryLog {
 impl OverMemoryLog for strongroom_metadata::MetadataServer {
     fn memory_log(&self) -> &MemoryLog {
         self.log_as().expect("its log is in memory")
-    }
-}
-
-/// When the log stops answering: after this many more proposals. It does not apply what it does not answer.
-#[derive(Default)]
-pub(crate) struct Outage(Mutex<Option<usize>>, AtomicBool, SetClock, AtomicBool);
-
-/// By how much the wall clock is wrong, and by how much it will be once the other servers' clocks have confirmed it.
-#[derive(Default)]
-struct SetClock {
-    wrong_ms: AtomicU64,
-    later_ms: AtomicU64,
-}
-
-impl Outage {
-    pub(crate) fn after(&self, proposals: usize) {
-        *self.0.lock().unwrap() = Some(proposals);
-    }
-
-    pub(crate) fn ends(&self) {
-        *self.0.lock().unwrap() = None;
-    }
-
-    /// Whether this server believes that another one leads.
-    pub(crate) fn follow(&self, follows: bool) {
-        self.3.store(follows, Ordering::Relaxed);
-    }
-
-    /// Whether the clocks of other servers contradict this one's.
-    pub(crate) fn contradict_clock(&self, contradicted: bool) {
-        self.1.store(contradicted, Ordering::Relaxed);
-    }
-
-    /// Sets the wall clock forward as soon as the other servers' clocks have confirmed it.
-    pub(crate) fn set_clock_once_confirmed(&self, by_ms: u64) {
-        self.2.later_ms.store(by_ms, Ordering::Relaxed);
-    }
-
-    /// Counts a proposal. Returns whether it is answered.
-    fn answers(&self) -> bool {
-        match &mut *self.0.lock().unwrap() {
-            None => true,
-            Some(0) => false,
-            Some(left) => {
-                *left -= 1;
-                true
-            }
-        }
-    }
-}
-
-impl ReplicatedLog for MemoryLog {
-    fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Reply, LogError>> {
-        // As in a real log, the proposal is encoded and decoded again.
-        let stored = types::codec::encode(&proposal);
-        assert!(stored.len() <= MAX_COMMAND_BYTES);
-        let proposal: Proposal = types::codec::decode(&stored).unwrap();
-        Box::pin(async move {
-            // Lets simultaneous proposals go first.
-            tokio::task::yield_now().await;
-            if self.1.answers() {
-                Ok(self.0.apply(proposal.command))
-            } else {
-                Err(LogError::Unavailable("an outage".to_owned()))
-            }
-        })
-    }
-
-    fn linearizable(&self, read: RowRead) -> BoxFuture<'_, Result<(), LogError>> {
-        Box::pin(async move {
-            read(&self.0.store);
-            Ok(())
-        })
-    }
-
-    fn leads(&self) -> bool {
-        !self.1.3.load(Ordering::Relaxed)
-    }
-
-    fn wall_is_confirmed(&self) -> BoxFuture<'_, bool> {
-        let contradicted = self.1.1.load(Ordering::Relaxed);
-        let clock = &self.1.2;
-        let set = clock.later_ms.swap(0, Ordering::Relaxed);
-        clock.wrong_ms.fetch_add(set, Ordering::Relaxed);
-        Box::pin(std::future::ready(!contradicted))
-    }
-
-    fn wall_now(&self) -> WallTime {
-        let wrong_ms = self.1.2.wrong_ms.load(Ordering::Relaxed);
-        WallTime(wall_now().0 + wrong_ms)
     }
 }
 
