@@ -7,6 +7,7 @@ use super::sightings::{Sighting, Sightings};
 use super::transitions::UnsettledStates;
 use crate::server::{MetadataServer, lock};
 use crate::upkeep::placement_index::PlacementIndex;
+use futures::future::BoxFuture;
 use metadata_raft::RaftNode;
 use metadata_state::apply::MAX_NOTED;
 use metadata_state::command::ClusterCommand;
@@ -31,21 +32,42 @@ const CONTENT_FRACTION: u64 = 100;
 
 /// Watches the cluster whenever this server leads.
 pub(crate) async fn run(server: Weak<MetadataServer>, node: Weak<RaftNode>) {
+    let members = || {
+        let node = node.upgrade()?;
+        Some((node.leadership().term, node.members()))
+    };
+    watch_while_leading(server, &members).await;
+}
+
+impl MetadataServer {
+    /// Records events for a server whose log is not Raft's, and which therefore has no registrar to do it. Ends with
+    /// the server.
+    pub fn watch_without_peers(&self) -> BoxFuture<'static, ()> {
+        let server = Arc::downgrade(&self.shared());
+        Box::pin(watch_while_leading(server, &|| Some((0, Vec::new()))))
+    }
+}
+
+/// `members` returns the term and the metadata servers, or `None` once the log has stopped.
+async fn watch_while_leading(
+    server: Weak<MetadataServer>,
+    members: &(dyn Fn() -> Option<(u64, Vec<MetadataMember>)> + Sync),
+) {
     let mut watch = Watch::default();
     let mut term = None;
     loop {
         tokio::time::sleep(ROUND).await;
-        let (Some(server), Some(node)) = (server.upgrade(), node.upgrade()) else {
+        let (Some(server), Some((now_in, members))) = (server.upgrade(), members()) else {
             return;
         };
-        let leads_in = server.log.leads().then(|| node.leadership().term);
+        let leads_in = server.log.leads().then_some(now_in);
         let led_in = std::mem::replace(&mut term, leads_in);
         if led_in.is_some() && led_in != leads_in {
             watch = Watch::default();
             *lock(&server.sightings) = Sightings::default();
         }
         if leads_in.is_some()
-            && let Err(error) = watch.round(&server, node.members()).await
+            && let Err(error) = watch.round(&server, members).await
         {
             tracing::debug!(%error, "events are recorded later");
         }
