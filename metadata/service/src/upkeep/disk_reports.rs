@@ -1,6 +1,6 @@
 //! What the leader has heard from disks, and which of them may therefore take slots.
 
-use crate::upkeep::disks_of_servers::disks_of_removed_servers;
+use crate::upkeep::disks_of_servers::removed_servers;
 use crate::upkeep::following::{LayoutMemory, LayoutRules};
 use crate::upkeep::healing::HealingMemory;
 use crate::upkeep::placement_index::PlacementIndex;
@@ -9,7 +9,7 @@ use metadata_state::placement::move_planner;
 use metadata_state::placement::move_planner::{BlockReason, SlotLayout};
 use metadata_state::placement::racks::Racks;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BALANCING, DISKS, DRAINS, REPLACEMENTS};
+use metadata_state::tables::{BALANCING, DRAINS, REPLACEMENTS};
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -62,11 +62,19 @@ pub(super) struct MoveGoals {
 }
 
 impl MoveGoals {
-    pub(super) fn read(store: &Store, dying: &BTreeSet<DiskId>) -> Result<Self, StoreError> {
-        let out_of_reach = disks_of_removed_servers(store)?;
-        let disks = DISKS.scan(store, &[]).map(|row| row.map(|(_, disk)| disk));
+    /// Reads no row for a disk that is neither drained nor replaced.
+    pub(super) fn read(
+        store: &Store,
+        placement: &PlacementIndex,
+        dying: &BTreeSet<DiskId>,
+    ) -> Result<Self, StoreError> {
+        let out_of_reach = removed_servers(store)?;
+        let replaced = REPLACEMENTS.entries(store, &[]).map(|row| Ok(row?.0));
+        let replaced: BTreeSet<DiskId> = replaced.collect::<Result<_, StoreError>>()?;
+        let drains = DRAINS.entries(store, &[]).map(|row| Ok(row?.0));
+        let drains: BTreeSet<DiskId> = drains.collect::<Result<_, StoreError>>()?;
         let mut wanted = Self {
-            disks: disks.collect::<Result<_, _>>()?,
+            disks: placement.disks.clone(),
             racks: Racks::read(store)?,
             balance: BALANCING.contains(store, &())?,
             rules: LayoutRules::read(store)?,
@@ -74,12 +82,12 @@ impl MoveGoals {
         };
         for disk in &wanted.disks {
             // The slots of a lost disk go to its replacement.
-            if REPLACEMENTS.contains(store, &disk.id)? {
+            if replaced.contains(&disk.id) {
                 continue;
             }
-            if dying.contains(&disk.id) || DRAINS.contains(store, &disk.id)? {
+            if dying.contains(&disk.id) || drains.contains(&disk.id) {
                 wanted.drained.insert(disk.id);
-            } else if !out_of_reach.contains(&disk.id) {
+            } else if !out_of_reach.contains(&disk.node) {
                 wanted.takers.insert(disk.id);
             }
         }

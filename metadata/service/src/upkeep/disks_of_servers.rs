@@ -10,6 +10,15 @@ use types::id::{DiskId, NodeId};
 /// # Errors
 /// When the store is broken.
 pub(crate) fn disks_of_removed_servers(store: &Store) -> Result<BTreeSet<DiskId>, StoreError> {
+    let removed = removed_servers(store)?;
+    match removed.is_empty() {
+        true => Ok(BTreeSet::new()),
+        false => disks_in(store, |node| removed.contains(&node)),
+    }
+}
+
+/// Servers that were removed or are locked out.
+pub(super) fn removed_servers(store: &Store) -> Result<BTreeSet<NodeId>, StoreError> {
     let mut removed = BTreeSet::new();
     for row in NODES.entries(store, &[]) {
         let (node, row) = row?;
@@ -17,7 +26,7 @@ pub(crate) fn disks_of_removed_servers(store: &Store) -> Result<BTreeSet<DiskId>
             removed.insert(node);
         }
     }
-    disks_in(store, |node| removed.contains(&node))
+    Ok(removed)
 }
 
 pub(super) fn disks_in(

@@ -20,7 +20,9 @@ pub(crate) struct PlacementIndex {
     slots: HashMap<DiskId, Vec<(GroupId, Slot)>>,
     /// Groups in which a slot is moving to another disk.
     pub(crate) moving: Vec<GroupId>,
-    disks: Vec<Disk>,
+    /// The same, by the disk that the slot is moving to.
+    incoming: BTreeSet<(DiskId, GroupId)>,
+    pub(super) disks: Vec<Disk>,
     pub(super) progress: IndexProgress,
     /// Changes are known from this version on.
     history_from: u64,
@@ -94,6 +96,12 @@ impl PlacementIndex {
     /// The slots of a disk, by group. A disk has at most one slot of a group.
     pub(crate) fn slots_of(&self, disk: DiskId) -> &[(GroupId, Slot)] {
         self.slots.get(&disk).map_or(&[], Vec::as_slice)
+    }
+
+    /// The groups in which a slot is moving to a disk.
+    pub(super) fn moving_to(&self, disk: DiskId) -> impl Iterator<Item = &Group> {
+        let all = (disk, GroupId::new(0))..=(disk, GroupId::new(u64::MAX));
+        self.incoming.range(all).map(|(_, id)| &self.groups[id])
     }
 
     pub(crate) fn disks_with_slots(&self) -> impl Iterator<Item = DiskId> {
@@ -171,7 +179,10 @@ impl PlacementIndex {
                 self.slots.remove(&member.disk);
             }
         }
-        self.moving.retain(|group| *group != id);
+        if let Some(moving) = group.moving {
+            self.moving.retain(|group| *group != id);
+            self.incoming.remove(&(moving.to, id));
+        }
     }
 
     fn insert(&mut self, group: Group) {
@@ -180,7 +191,8 @@ impl PlacementIndex {
             let slots = self.slots.entry(member.disk).or_default();
             slots.insert(slots.partition_point(|held| held.0 < id), (id, slot));
         }
-        if group.moving.is_some() {
+        if let Some(moving) = group.moving {
+            self.incoming.insert((moving.to, id));
             let at = self.moving.partition_point(|other| *other < id);
             self.moving.insert(at, id);
         }

@@ -89,7 +89,7 @@ fn read_wanted(
     let moving = placement.moving.iter();
     let moving = moving.map(|group| Ok((*group, GROUP_EPOCHS.get(store, group)?)));
     let moving = moving.collect::<Result<_, StoreError>>()?;
-    Ok(Some((MoveGoals::read(store, dying)?, moving)))
+    Ok(Some((MoveGoals::read(store, placement, dying)?, moving)))
 }
 
 impl MetadataServer {
@@ -275,9 +275,8 @@ impl MetadataServer {
             .insert(disk, (Instant::now(), room));
         let tasks = self.read_placed(move |store, placement| {
             let mut tasks = Vec::new();
-            for group in placement.moving.iter().map(|id| &placement.groups[id]) {
-                let moving = group.moving.filter(|moving| moving.to == disk);
-                let Some(SlotMove { slot, .. }) = moving else {
+            for group in placement.moving_to(disk) {
+                let Some(SlotMove { slot, .. }) = group.moving else {
                     continue;
                 };
                 let seen = GROUP_EPOCHS.get(store, &group.id)?;
@@ -325,7 +324,9 @@ impl MetadataServer {
         self.require_slot_moves().await?;
         if drain {
             // Slots that cannot leave a dying disk do not matter here.
-            let read = |store: &Store, _: &PlacementIndex| MoveGoals::read(store, &BTreeSet::new());
+            let read = |store: &Store, placement: &PlacementIndex| {
+                MoveGoals::read(store, placement, &BTreeSet::new())
+            };
             let (placement, mut wanted) = self.read_with_placement(read).await?;
             wanted.takers = &wanted.takers - &lock(&self.disk_reports).dying();
             wanted.drained.insert(disk);
@@ -395,10 +396,10 @@ impl MetadataServer {
     /// When the service does not answer.
     pub async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
         let dying = lock(&self.disk_reports).dying();
-        let read = move |store: &Store, _: &PlacementIndex| {
+        let read = move |store: &Store, placement: &PlacementIndex| {
             let drains = DRAINS.entries(store, &[]).map(|row| Ok(row?.0));
             let drains: BTreeSet<DiskId> = drains.collect::<Result<_, StoreError>>()?;
-            Ok((MoveGoals::read(store, &dying)?, drains))
+            Ok((MoveGoals::read(store, placement, &dying)?, drains))
         };
         let (placement, (wanted, drains)) = self.read_with_placement(read).await?;
         let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());

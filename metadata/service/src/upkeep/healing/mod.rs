@@ -232,7 +232,8 @@ impl MetadataServer {
 
     async fn move_goals(&self) -> Result<MoveGoals, MetadataError> {
         let dying = lock(&self.disk_reports).dying();
-        self.read(move |store| MoveGoals::read(store, &dying)).await
+        self.read_placed(move |store, placement| MoveGoals::read(store, placement, &dying))
+            .await
     }
 
     /// `None` means never.

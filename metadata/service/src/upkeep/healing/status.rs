@@ -50,7 +50,7 @@ impl MetadataServer {
     ) -> Result<Option<HealingStatus>, MetadataError> {
         let dying = lock(&self.disk_reports).dying();
         let read = move |store: &Store, placement: &PlacementIndex| {
-            let goals = MoveGoals::read(store, &dying)?;
+            let goals = MoveGoals::read(store, placement, &dying)?;
             Ok((Outages::read(store, placement)?, goals))
         };
         let (placement, (mut outages, goals)) = self.read_with_placement(read).await?;
