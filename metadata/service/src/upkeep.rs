@@ -11,6 +11,7 @@ pub(crate) mod disks_of_servers;
 mod following;
 pub(crate) mod healing;
 pub(crate) mod health;
+mod listed_groups;
 mod placed_reads;
 pub(crate) mod placement_index;
 pub(crate) mod repair_tally;
@@ -21,11 +22,13 @@ mod table_updates;
 pub(crate) mod unreadable_objects;
 
 use crate::server::MetadataServer;
+use listed_groups::ListedGroups;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     BLOBS, DELETION_HOLD, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey,
 };
+use repair_tally::END;
 use std::collections::BTreeSet;
 use types::id::{ChunkId, DiskId, GroupId};
 use types::placement::{Group, GroupTable, Slot};
@@ -47,17 +50,19 @@ impl MetadataServer {
     ) -> Result<Vec<DeleteTask>, MetadataError> {
         self.read_placed(move |store, placement| {
             let mut tasks = Vec::new();
-            let held = DELETION_HOLD.contains(store, &())?;
-            if held
-                || SHARD_DELETIONS
-                    .scan(store, &[])
-                    .next()
-                    .transpose()?
-                    .is_none()
-            {
+            if DELETION_HOLD.contains(store, &())? {
                 return Ok(tasks);
             }
+            let mut listed = ListedGroups::new(|from: GroupId| {
+                let row = SHARD_DELETIONS
+                    .entries_between(store, &from.bytes(), &END)
+                    .next();
+                Ok(row.transpose()?.map(|((group, _, _), _)| group))
+            });
             for (group, slot) in from_group(placement.slots_of(disk), after) {
+                if !listed.has_rows(group)? {
+                    continue;
+                }
                 let Group { epoch, moving, .. } = placement.groups[&group];
                 // The disk that takes over the slot may have copied the shard already, so it gets the task.
                 if moving.is_some_and(|moving| moving.slot == slot) {

@@ -126,7 +126,7 @@ pub(super) struct TallyBuilder {
 }
 
 /// After every key of a table.
-const END: [u8; 32] = [0xff; 32];
+pub(super) const END: [u8; 32] = [0xff; 32];
 
 impl TallyBuilder {
     pub(super) fn new() -> Self {

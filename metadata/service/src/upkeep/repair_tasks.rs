@@ -4,11 +4,12 @@
 //! pages, and no read delays `apply` for long. Beyond the first page the tally says which groups are worth reading. It
 //! may be some seconds old.
 
+use super::listed_groups::ListedGroups;
 use super::placement_index::PlacementIndex;
 use super::slot_moves::closing_epoch;
 use crate::server::MetadataServer;
 use crate::upkeep::first_behind;
-use crate::upkeep::repair_tally::{PAGE_ROWS, RepairTally};
+use crate::upkeep::repair_tally::{END, PAGE_ROWS, RepairTally};
 use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{ClusterCommand, EndMove};
 use metadata_state::store::{Store, StoreError};
@@ -87,15 +88,20 @@ impl RepairSearch {
         mut rows_left: usize,
     ) -> Result<Self, StoreError> {
         let (first_group, mut from) = self.from;
-        let empty = REPAIRS.scan(store, &[]).next().transpose()?.is_none();
+        let mut listed = ListedGroups::new(|from: GroupId| {
+            let row = REPAIRS.entries_between(store, &from.bytes(), &END).next();
+            Ok(row.transpose()?.map(|((group, _, _), _)| group))
+        });
         let is_lost = REPLACEMENTS.contains(store, &self.disk)?;
         for (group, slot) in placement.slots_of(self.disk).iter().copied() {
+            if group < first_group || !listed.has_rows(group)? {
+                continue;
+            }
             let known = self.tally.as_ref();
             let lacks = known.is_none_or(|tally| tally.has_repairs(group, slot));
             // Reports about a moving slot are refused. Its new disk gets the task once it has the slot.
             let moving = placement.groups[&group].moving;
-            let skipped = !lacks || moving.is_some_and(|moving| moving.slot == slot);
-            if empty || group < first_group || skipped {
+            if !lacks || moving.is_some_and(|moving| moving.slot == slot) {
                 continue;
             }
             if group > first_group {
