@@ -51,15 +51,18 @@ impl MetadataServer {
         }
         let server = self.shared();
         run_to_completion(async move {
-            let tally = Arc::new(server.build_tally().await?);
+            let tally = Arc::new(server.build_tally(held.as_deref()).await?);
             *held = Some(tally.clone());
             Ok(tally)
         })
         .await
     }
 
-    async fn build_tally(&self) -> Result<RepairTally, MetadataError> {
-        let mut count = TallyBuilder::new();
+    async fn build_tally(
+        &self,
+        earlier: Option<&RepairTally>,
+    ) -> Result<RepairTally, MetadataError> {
+        let mut count = TallyBuilder::new(earlier);
         while !count.done() {
             count = self
                 .read_placed(move |store, placement| count.page(store, placement))

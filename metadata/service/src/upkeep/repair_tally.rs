@@ -18,6 +18,10 @@ const KEPT: Duration = Duration::from_secs(1);
 
 const KEPT_FACTOR: u32 = 10;
 
+/// Groups that were found to have a living run are looked at again at about this rate, in groups a second. Until then
+/// they count as having one, which errs on the safe side.
+const USED_GROUPS_PER_SECOND: usize = 250;
+
 /// If the first this many runs of a group are dead, the group counts as having a living one. That errs on the safe
 /// side.
 const RUNS_LOOKED_AT: usize = 1024;
@@ -36,6 +40,8 @@ pub(crate) struct RepairTally {
     lacked: BTreeMap<GroupId, BTreeSet<SlotSet>>,
     /// Groups with a living run.
     used: BTreeSet<GroupId>,
+    /// When all of them were last looked at.
+    used_counted: Instant,
     deletes: u64,
     waiting: u64,
 }
@@ -129,14 +135,19 @@ pub(super) struct TallyBuilder {
 pub(super) const END: [u8; 32] = [0xff; 32];
 
 impl TallyBuilder {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(earlier: Option<&RepairTally>) -> Self {
+        let earlier = earlier.filter(|earlier| {
+            let seconds = earlier.used.len() / USED_GROUPS_PER_SECOND;
+            earlier.used_counted.elapsed() < Duration::from_secs(seconds as u64)
+        });
         Self {
             tally: RepairTally {
                 counted: Instant::now(),
                 took: Duration::ZERO,
                 repairs: BTreeMap::new(),
                 lacked: BTreeMap::new(),
-                used: BTreeSet::new(),
+                used: earlier.map(|it| it.used.clone()).unwrap_or_default(),
+                used_counted: earlier.map_or_else(Instant::now, |it| it.used_counted),
                 deletes: 0,
                 waiting: 0,
             },
@@ -243,6 +254,9 @@ impl TallyBuilder {
         let mut looked_at = 0;
         for id in placement.groups.range(GroupId::new(from)..) {
             let (id, _) = id;
+            if self.tally.used.contains(id) {
+                continue;
+            }
             if looked_at >= PAGE_ROWS {
                 self.from = id.bytes();
                 return Ok(looked_at);

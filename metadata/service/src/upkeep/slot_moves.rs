@@ -41,23 +41,29 @@ use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{DiskCapacityReport, MoveTask};
 
 const ROUND: Duration = Duration::from_secs(1);
+/// A round takes time for each group. So while the table stays the same and no slot has arrived, rounds are a second
+/// apart for each so many groups, up to [`LONGEST_REST`].
+const GROUPS_PER_ROUND: usize = 250;
+const LONGEST_REST: Duration = Duration::from_secs(5);
 /// A disk's capacity counts as changed when it differs by this fraction, since others may write to its file system.
 const RESIZE_FRACTION: u64 = 8;
 
 /// Carries out the moves while this server leads.
 pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
-    let mut leads_since = None;
+    let (mut leads_since, mut last_round) = (None, None);
     let work = async {
         loop {
             tokio::time::sleep(ROUND).await;
             if !server.log.leads() {
-                leads_since = None;
+                (leads_since, last_round) = (None, None);
                 *lock(&server.disk_reports) = DiskReports::default();
                 continue;
             }
             let since = *leads_since.get_or_insert_with(Instant::now);
             lock(&server.disk_reports).leads_since = Some(since);
-            if let Err(error) = server.move_round(since).await {
+            if server.is_round_due(&mut last_round).await
+                && let Err(error) = server.move_round(since).await
+            {
                 tracing::debug!(%error, "slots go to other disks later");
             }
         }
@@ -93,6 +99,22 @@ fn read_wanted(
 }
 
 impl MetadataServer {
+    /// `last` is when the last round began, and with which version of the table.
+    async fn is_round_due(&self, last: &mut Option<(Instant, u64)>) -> bool {
+        let table =
+            self.read_placed(|_, placement| Ok((placement.version, placement.groups.len())));
+        let Ok((version, groups)) = table.await else {
+            return true;
+        };
+        let rest = Duration::from_secs((groups / GROUPS_PER_ROUND) as u64).min(LONGEST_REST);
+        let rests = last.is_some_and(|(at, known)| known == version && at.elapsed() < rest)
+            && lock(&self.disk_reports).arrived.is_empty();
+        if !rests {
+            *last = Some((Instant::now(), version));
+        }
+        !rests
+    }
+
     /// Continues the moves under way, ends those that are complete or no longer wanted, and begins new ones.
     async fn move_round(&self, leads_since: Instant) -> Result<(), MetadataError> {
         let healing = self.healing_round().await?;
@@ -102,16 +124,16 @@ impl MetadataServer {
             read_wanted(store, placement, &dying, looks)
         };
         let (placement, wanted) = self.read_with_placement(read).await?;
+        lock(&self.disk_reports)
+            .arrived
+            .retain(|group, _| placement.moving.binary_search(group).is_ok());
         let Some((mut wanted, moving)) = wanted else {
             return Ok(());
         };
         self.follow_cluster(&placement, &mut wanted).await;
         let (mut open, mut ends) = (Vec::new(), Vec::new());
         {
-            let mut movers = lock(&self.disk_reports);
-            movers
-                .arrived
-                .retain(|group, _| placement.moving.contains(group));
+            let movers = lock(&self.disk_reports);
             for (id, seen) in &moving {
                 let group = &placement.groups[id];
                 let Some(moving) = group.moving else { continue };
