@@ -7,6 +7,7 @@
 mod chunk_coverage;
 mod disk_replacement;
 pub(crate) mod disk_reports;
+mod disk_space;
 pub(crate) mod disks_of_servers;
 mod following;
 pub(crate) mod healing;

@@ -1,5 +1,6 @@
 //! What the leader has heard from disks, and which of them may therefore take slots.
 
+use crate::upkeep::disk_space::DiskSpace;
 use crate::upkeep::disks_of_servers::removed_servers;
 use crate::upkeep::following::{LayoutMemory, LayoutRules};
 use crate::upkeep::healing::HealingMemory;
@@ -37,6 +38,7 @@ pub(crate) struct DiskReports {
     /// When each disk last asked for slots, and how many it had room for.
     pub(super) heard: HashMap<DiskId, (Instant, u32)>,
     pub(super) layout: LayoutMemory,
+    pub(super) space: DiskSpace,
     pub(super) capacities: HashMap<DiskId, ByteCount>,
     /// Disks that refuse writes: when that was last reported, and for how long it had lasted then.
     pub(super) failing: HashMap<DiskId, (Instant, Duration)>,

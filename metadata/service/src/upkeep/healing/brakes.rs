@@ -3,9 +3,9 @@
 //! A brake keeps moves from beginning. Moves that are under way go on. A disk that an operator has drained or replaced
 //! waits for nothing but a pause.
 
-use super::disk_space::DiskSpace;
 use super::outages::Outages;
 use crate::upkeep::disk_reports::MoveGoals;
+use crate::upkeep::disk_space::DiskSpace;
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::placement::racks::Rack;
 use std::collections::{BTreeMap, BTreeSet};

@@ -103,9 +103,10 @@ impl MetadataServer {
             return Ok(Succession::Swap);
         };
         let slots = placement.slots_of(lost);
-        let memory = &lock(&self.disk_reports).healing;
+        let reports = lock(&self.disk_reports);
+        let memory = &reports.healing;
         let is_healing = slots.iter().any(|(it, _)| memory.spare.contains_key(it));
-        let is_large = memory.space.bytes_left_on(lost, &placement) >= TOO_MUCH_FOR_ONE_DISK;
+        let is_large = reports.space.bytes_left_on(lost, &placement) >= TOO_MUCH_FOR_ONE_DISK;
         let is_due = self.heal_after().is_some_and(|after| away_for >= after);
         Ok(if is_due && is_healing || is_large {
             Succession::HealAndBalance

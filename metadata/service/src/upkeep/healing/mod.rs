@@ -14,12 +14,10 @@
 //! | `outages` | reads the rows that healing goes by |
 //! | `brakes` | decides which absent disks may be healed |
 //! | `plan` | decides which slots move now |
-//! | `disk_space` | what storage servers report; estimates sizes |
 //! | `status`, `controls` | what operators see, and what they set |
 
 mod brakes;
 mod controls;
-mod disk_space;
 mod outages;
 mod plan;
 mod status;
@@ -27,7 +25,6 @@ mod status;
 use super::disk_reports::{DiskReports, MoveGoals};
 use super::placement_index::PlacementIndex;
 use crate::server::{MetadataServer, lock};
-use disk_space::DiskSpace;
 use metadata_state::apply::MAX_ABSENCES;
 use metadata_state::command::{ClusterCommand, HealingCommand};
 use metadata_state::placement::move_planner::SlotLayout;
@@ -45,14 +42,13 @@ use types::wire::metadata::MetadataError;
 pub(super) use controls::Succession;
 
 /// A disk that has been silent for this long is absent. It has missed two reports.
-const ABSENT_AFTER: Duration = Duration::from_secs(15);
+pub(super) const ABSENT_AFTER: Duration = Duration::from_secs(15);
 /// While healing can begin nothing and no slot moves, it looks again after this time.
 const REST: Duration = Duration::from_secs(5);
 
 /// What a leader remembers for healing.
 #[derive(Debug, Default)]
 pub(crate) struct HealingMemory {
-    space: DiskSpace,
     /// The absent disks, as of the last round.
     away: Vec<DiskId>,
     /// Those of them that have no slots left.
@@ -106,13 +102,14 @@ impl MetadataServer {
         }
         let has_changed = self.note_absences(&placement, &mut outages).await?;
         let is_needed = {
-            let memory = &mut lock(&self.disk_reports).healing;
+            let reports = &mut *lock(&self.disk_reports);
+            let memory = &mut reports.healing;
             let has_no_slots = |disk: &DiskId| placement.slots_of(*disk).is_empty();
             memory.away = outages.absent.keys().copied().collect();
             memory.healed = memory.away.iter().copied().filter(has_no_slots).collect();
             let has_work = memory.healed.len() < memory.away.len()
                 || !outages.replaced.is_empty()
-                || memory.space.sole_copies().next().is_some();
+                || reports.space.sole_copies().next().is_some();
             if !has_work {
                 (memory.spare, memory.blocked) = Default::default();
             }
@@ -181,7 +178,7 @@ impl MetadataServer {
             verdicts.states.retain(|disk, _| !swapping.contains(disk));
             let mut takers = reports.takers(&goals.takers).ready;
             takers.retain(|disk| !away.contains(disk));
-            let sole_copies = reports.healing.space.sole_copies();
+            let sole_copies = reports.space.sole_copies();
             let sole_copies = sole_copies.filter(|copy| takers.contains(&copy.disk));
             let sole_copies: Vec<_> = sole_copies.collect();
             for disk in &goals.disks {
@@ -255,7 +252,7 @@ impl MetadataServer {
             blind_for: reports.blind_for(),
             goals,
             placement,
-            space: &reports.healing.space,
+            space: &reports.space,
         })
     }
 

@@ -3,7 +3,7 @@
 //! The groups with the least redundancy come first. A group moves one slot at a time, and is closed meanwhile.
 
 use super::brakes::Verdicts;
-use super::disk_space::KeptSlot;
+use crate::upkeep::disk_space::KeptSlot;
 use metadata_state::placement::move_planner::{PlannedMove, SlotLayout};
 use metadata_state::placement::target_disks::choose_targets;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -1,11 +1,11 @@
 //! What operators see of healing, moves and repairs: what waits and why, the bytes left, the rate and the time left.
 
 use super::brakes::Verdicts;
-use super::disk_space::{DiskSpace, mean_slot_bytes};
 use super::outages::Outages;
 use super::plan::BlockedSlots;
 use crate::server::{MetadataServer, lock};
 use crate::upkeep::disk_reports::MoveGoals;
+use crate::upkeep::disk_space::{DiskSpace, mean_slot_bytes};
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::store::Store;
 use metadata_state::tables::REPAIR_PACE;
@@ -25,13 +25,13 @@ impl MetadataServer {
     ) -> Result<RepairOrders, MetadataError> {
         crate::upkeep::bounded(disks.len())?;
         let pace = self.read(|store| REPAIR_PACE.get(store, &())).await?;
-        let memory = &mut lock(&self.disk_reports).healing;
+        let mut reports = lock(&self.disk_reports);
         for report in disks {
-            memory.space.note(report);
+            reports.space.note(report);
         }
         Ok(RepairOrders {
             pace: pace.unwrap_or_default(),
-            away: memory.away.clone(),
+            away: reports.healing.away.clone(),
         })
     }
 
@@ -78,12 +78,12 @@ impl MetadataServer {
             })
         });
         let away = away.collect();
-        let [healing, moves] = slot_progress(&placement, &goals, &verdicts.due, &memory.space);
+        let [healing, moves] = slot_progress(&placement, &goals, &verdicts.due, &reports.space);
         let status = HealingStatus {
             away,
             healing,
             moves,
-            repairs: repair_progress(repairs, &outages, &memory.space),
+            repairs: repair_progress(repairs, &outages, &reports.space),
             pace: outages.pace,
             maintenance: outages.maintenance,
         };

@@ -3,7 +3,7 @@
 //! An absent disk reports nothing. Its slots are as large as the other slots of their groups, so their sizes are
 //! estimated from the other disks.
 
-use super::ABSENT_AFTER;
+use super::healing::ABSENT_AFTER;
 use crate::upkeep::placement_index::PlacementIndex;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
