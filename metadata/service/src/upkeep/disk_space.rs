@@ -1,18 +1,34 @@
 //! What storage servers last reported about their disks, and the sizes that follow from it.
 //!
-//! An absent disk reports nothing. Its slots are as large as the other slots of their groups, so their sizes are
-//! estimated from the other disks.
+//! A disk reports its space every few seconds, and counts the bytes of each slot every hour. An absent disk reports
+//! nothing. Its slots are as large as the other slots of their groups, so their sizes are taken from the other disks.
 
 use super::healing::ABSENT_AFTER;
+use crate::server::{MetadataServer, lock};
 use crate::upkeep::placement_index::PlacementIndex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use tokio::time::Instant;
-use types::id::DiskId;
+use types::ByteCount;
+use types::id::{DiskId, GroupId};
 use types::placement::Group;
 use types::wire::healing::{DiskProgress, SoleCopy};
+use types::wire::metadata::MetadataError;
+use types::wire::upkeep_news::{MAX_SLOT_SIZES, SlotSizes};
 
 #[derive(Debug, Default)]
-pub(super) struct DiskSpace(BTreeMap<DiskId, (Instant, DiskProgress)>);
+pub(super) struct DiskSpace {
+    reports: BTreeMap<DiskId, (Instant, DiskProgress)>,
+    counts: HashMap<DiskId, SlotCount>,
+    /// Tells storage servers this leader's memory from an earlier one.
+    id: Option<u64>,
+}
+
+/// The bytes in the slots of a disk, when it last counted them.
+#[derive(Debug)]
+struct SlotCount {
+    slots: BTreeMap<GroupId, ByteCount>,
+    sum: u64,
+}
 
 /// Shards that a disk has kept from a slot that it no longer holds.
 #[derive(Clone, Copy, Debug)]
@@ -21,19 +37,40 @@ pub(super) struct KeptSlot {
     pub(super) copy: SoleCopy,
 }
 
+impl MetadataServer {
+    pub(crate) async fn note_slot_sizes(
+        &self,
+        disks: Vec<SlotSizes>,
+    ) -> Result<u64, MetadataError> {
+        super::bounded(disks.len())?;
+        if let Some(long) = disks.iter().find(|disk| disk.slots.len() > MAX_SLOT_SIZES) {
+            let text = format!("{} reports more than {MAX_SLOT_SIZES} slots", long.disk);
+            return Err(MetadataError::Malformed(text));
+        }
+        let space = &mut lock(&self.disk_reports).space;
+        for SlotSizes { disk, slots } in disks {
+            let sizes = slots.iter().map(|(_, size)| size.get());
+            let sum = sizes.fold(0, u64::saturating_add);
+            let slots = slots.into_iter().collect();
+            space.counts.insert(disk, SlotCount { slots, sum });
+        }
+        Ok(*space.id.get_or_insert_with(|| self.log.wall_now().0))
+    }
+}
+
 impl DiskSpace {
     pub(super) fn note(&mut self, report: DiskProgress) {
-        self.0.insert(report.disk, (Instant::now(), report));
+        self.reports.insert(report.disk, (Instant::now(), report));
     }
 
     /// A disk's report, unless it is old.
     pub(super) fn of(&self, disk: DiskId) -> Option<&DiskProgress> {
-        let (at, report) = self.0.get(&disk)?;
+        let (at, report) = self.reports.get(&disk)?;
         (at.elapsed() < ABSENT_AFTER).then_some(report)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &DiskProgress> {
-        self.0.keys().filter_map(|disk| self.of(*disk))
+        self.reports.keys().filter_map(|disk| self.of(*disk))
     }
 
     pub(super) fn sole_copies(&self) -> impl Iterator<Item = KeptSlot> {
@@ -64,20 +101,52 @@ impl DiskSpace {
         self.slot_bytes(group, placement).saturating_sub(copied)
     }
 
+    /// The counted bytes in a slot of each group. `None` until all these disks have counted, if they have slots.
+    pub(super) fn counted_slots(
+        &self,
+        placement: &PlacementIndex,
+        disks: &BTreeSet<DiskId>,
+    ) -> Option<HashMap<GroupId, ByteCount>> {
+        let mut bytes: HashMap<GroupId, ByteCount> = HashMap::new();
+        for disk in disks {
+            let count = self.counts.get(disk);
+            if count.is_none() && !placement.slots_of(*disk).is_empty() {
+                return None;
+            }
+            // A slot that has moved away since counts too: its new disk may not have counted it yet.
+            for (group, size) in count.into_iter().flat_map(|count| &count.slots) {
+                // Some slots of a group may lack shards, or were counted earlier.
+                let most = bytes.entry(*group).or_default();
+                *most = (*most).max(*size);
+            }
+        }
+        Some(bytes)
+    }
+
+    /// The bytes in a slot of a group now: the counted ones, and a share of what its disks have got since.
     fn slot_bytes(&self, group: &Group, placement: &PlacementIndex) -> u64 {
-        let reports = group.members.iter().filter_map(|it| self.of(it.disk));
-        let sizes = reports.map(|report| mean_slot_bytes(report, placement));
-        let (sum, count) = sizes.fold((0_u64, 0), |(sum, count), size| {
-            (sum.saturating_add(size), count + 1)
-        });
-        sum.checked_div(count).unwrap_or(0)
+        let (mut counted, mut since, mut disks) = (0, 0_u64, 0);
+        for report in group.members.iter().filter_map(|it| self.of(it.disk)) {
+            let count = self.counts.get(&report.disk);
+            let size = count.and_then(|count| count.slots.get(&group.id));
+            counted = size.map_or(counted, |size| size.get().max(counted));
+            let sum = count.map_or(0, |count| count.sum);
+            since = since.saturating_add(mean_bytes_beyond(sum, report, placement));
+            disks += 1;
+        }
+        counted.saturating_add(since.checked_div(disks).unwrap_or(0))
     }
 }
 
 /// What one slot of a disk holds on average.
 pub(super) fn mean_slot_bytes(report: &DiskProgress, placement: &PlacementIndex) -> u64 {
+    mean_bytes_beyond(0, report, placement)
+}
+
+/// What a disk holds beyond the `counted` bytes, divided among its slots.
+fn mean_bytes_beyond(counted: u64, report: &DiskProgress, placement: &PlacementIndex) -> u64 {
     let arriving = report.copied.iter().map(|(_, bytes)| bytes.get());
     let held = arriving.fold(report.used.get(), u64::saturating_sub);
     let slots = placement.slots_of(report.disk).len() as u64;
-    held.checked_div(slots).unwrap_or(0)
+    held.saturating_sub(counted).checked_div(slots).unwrap_or(0)
 }
