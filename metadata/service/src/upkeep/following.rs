@@ -18,12 +18,10 @@ use metadata_state::placement::move_planner::{self, MoveRules, PlannedMove, Slot
 use metadata_state::placement::racks::Racks;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BALANCING_STOPPED, DELETION_HOLD, LAYOUTS};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId, NodeId};
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep_news::{MAX_SLOT_SIZES, SlotSizes};
 use types::{ByteCount, Profile};
 
 /// How often the leader looks at a layout in which nothing moves.
@@ -74,9 +72,6 @@ impl LayoutRules {
 /// What a leader remembers for this.
 #[derive(Debug, Default)]
 pub(super) struct LayoutMemory {
-    slot_sizes: HashMap<DiskId, Vec<(GroupId, ByteCount)>>,
-    /// Tells storage servers this leader's memory from an earlier one.
-    id: Option<u64>,
     looked: Option<Instant>,
     /// And since when they are so.
     surroundings: Option<(Surroundings, Instant)>,
@@ -143,28 +138,6 @@ impl LayoutMemory {
         automatic.retain(|id| wanted.rules.moves_slots() && goes_on(id));
         automatic.clone()
     }
-
-    /// The bytes in a slot of each group. `None` until all these disks have reported, if they have slots.
-    fn slot_bytes(
-        &self,
-        placement: &PlacementIndex,
-        disks: &BTreeSet<DiskId>,
-    ) -> Option<HashMap<GroupId, ByteCount>> {
-        let mut bytes: HashMap<GroupId, ByteCount> = HashMap::new();
-        for disk in disks {
-            let reported = self.slot_sizes.get(disk);
-            if reported.is_none() && !placement.slots_of(*disk).is_empty() {
-                return None;
-            }
-            // A slot that has moved away since counts too: its new disk may not have counted it yet.
-            for (group, size) in reported.into_iter().flatten() {
-                // Some slots of a group may lack shards, or were counted earlier.
-                let most = bytes.entry(*group).or_default();
-                *most = (*most).max(*size);
-            }
-        }
-        Some(bytes)
-    }
 }
 
 /// The disk that a moving slot leaves.
@@ -185,21 +158,6 @@ impl DiskReports {
 }
 
 impl MetadataServer {
-    pub(crate) async fn note_slot_sizes(
-        &self,
-        disks: Vec<SlotSizes>,
-    ) -> Result<u64, MetadataError> {
-        super::bounded(disks.len())?;
-        if let Some(long) = disks.iter().find(|disk| disk.slots.len() > MAX_SLOT_SIZES) {
-            let text = format!("{} reports more than {MAX_SLOT_SIZES} slots", long.disk);
-            return Err(MetadataError::Malformed(text));
-        }
-        let memory = &mut lock(&self.disk_reports).layout;
-        let sizes = disks.into_iter().map(|disk| (disk.disk, disk.slots));
-        memory.slot_sizes.extend(sizes);
-        Ok(*memory.id.get_or_insert_with(|| self.log.wall_now().0))
-    }
-
     /// Notes what has changed in the cluster, completes `wanted` with that, and adds the groups that are missing.
     pub(super) async fn follow_cluster(&self, placement: &PlacementIndex, wanted: &mut MoveGoals) {
         if !wanted.rules.follows {
@@ -265,7 +223,7 @@ impl MetadataServer {
         let (heard, nobody) = (ready | full, BTreeSet::new());
         let mut weights = self.weights(&wanted.disks);
         let reports = lock(&self.disk_reports);
-        let bytes = reports.layout.slot_bytes(placement, &heard);
+        let bytes = reports.space.counted_slots(placement, &heard);
         let is_automatic = !wanted.balance
             && wanted.rules.moves_slots()
             && reports.layout.is_calm
