@@ -9,6 +9,7 @@
 //! Recording never fails a caller: an event that cannot be written is only in the server's own log. Below its feature
 //! level there is no log of events.
 
+mod healing_waits;
 mod observations;
 mod operator_changes;
 pub(crate) mod sightings;

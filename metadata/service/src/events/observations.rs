@@ -1,5 +1,6 @@
 //! What the leader watches, and the words for each state. This module does no I/O.
 
+use super::healing_waits;
 use super::transitions::Observation;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,6 +74,7 @@ impl Scene {
             self.add_server(node, &disks, &mut all);
         }
         all.push(self.data());
+        all.push(self.healing());
         all.push(match self.slots_move {
             true => Observation::in_state("moves", "on", Action, "slots are moving to other disks"),
             false => Observation::normal("moves", Action, "no more slots are moving")
@@ -158,12 +160,21 @@ impl Scene {
         })
     }
 
+    fn knows_all_disks(&self) -> bool {
+        let mut disks = self.disks.values();
+        disks.all(|(_, presence)| *presence != Presence::Unknown)
+    }
+
+    fn healing(&self) -> Observation {
+        let away = self.health.healing.as_ref().map(|status| &status.away[..]);
+        match self.knows_all_disks() {
+            true => healing_waits::observe(away.unwrap_or_default()).lasting(WORK_SETTLES),
+            false => Observation::unknown(healing_waits::SUBJECT),
+        }
+    }
+
     fn data(&self) -> Observation {
-        if self
-            .disks
-            .values()
-            .any(|(_, presence)| *presence == Presence::Unknown)
-        {
+        if !self.knows_all_disks() {
             return Observation::unknown("data");
         }
         let away = self.silent_disks();
