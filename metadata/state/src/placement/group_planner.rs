@@ -71,7 +71,16 @@ pub fn plan_groups(
     }
     let most = Together::least(disks, profile, racks);
     if !weights.are_alike() || racks.are_named() {
-        let spread = Spread { racks, most };
+        // Equal servers take turns. Otherwise a group may leave some out, and give up several slots when one is added.
+        let mut sizes = by_node.values().map(Vec::len);
+        let are_equal =
+            weights.are_alike() && sizes.all(|size| size * by_node.len() == usable.len());
+        let first_on_server = if are_equal { 1 } else { most.on_server };
+        let spread = Spread {
+            racks,
+            most,
+            first_on_server,
+        };
         return Ok(plan_weighted(&usable, width, &spread, weights));
     }
     let mut groups = Vec::new();
@@ -98,15 +107,17 @@ pub fn plan_groups(
 struct Spread<'r> {
     racks: &'r Racks,
     most: Together,
+    /// A server gets more disks of a group than this only if no other server can take one.
+    first_on_server: usize,
 }
 
 impl Spread<'_> {
     /// Whether a disk may be in a group with these.
-    fn allows(&self, chosen: &[&Disk], disk: &Disk) -> bool {
+    fn allows(&self, chosen: &[&Disk], disk: &Disk, most_on_server: usize) -> bool {
         let rack = |disk: &Disk| self.racks.of(disk.node);
         let on_server = chosen.iter().filter(|other| other.node == disk.node);
         let in_rack = chosen.iter().filter(|other| rack(other) == rack(disk));
-        on_server.count() < self.most.on_server && in_rack.count() < self.most.in_rack
+        on_server.count() < most_on_server && in_rack.count() < self.most.in_rack
     }
 }
 
@@ -130,8 +141,10 @@ fn plan_weighted(
     for group in 1..=groups {
         let mut chosen: Vec<&Disk> = Vec::with_capacity(width);
         while chosen.len() < width {
-            let mut ranks = ranked.iter();
-            let next = ranks.find(|(_, disk)| spread.allows(&chosen, disk));
+            let next = (spread.first_on_server..=spread.most.on_server).find_map(|on_server| {
+                let mut ranks = ranked.iter();
+                ranks.find(|(_, disk)| spread.allows(&chosen, disk, on_server))
+            });
             let (rank, _) = next.expect("so many fit");
             let rank = *rank;
             chosen.extend(ranked.remove(&rank));
