@@ -5,9 +5,9 @@
 //! do some steps twice.
 //!
 //! All disks together rebuild a large disk much sooner than its successor alone. So the request may leave the slots to
-//! healing. The leader then ends the replacement, and the successor gets only the slots that healing cannot move.
+//! healing. The leader then ends the replacement, and the successor gets only the slots that healing cannot move. It
+//! gets its share as any new disk does (`following.rs`).
 
-use super::healing::Succession;
 use crate::server::{MetadataServer, lock, run_to_completion, unexpected_reply};
 use metadata_state::apply::MAX_SWAPS;
 use metadata_state::command::{ClusterCommand, Command, MemberSwap, NamespaceCommand};
@@ -32,15 +32,11 @@ impl MetadataServer {
     pub(crate) async fn replace_disk(&self, lost: DiskId, new: Disk) -> Result<(), MetadataError> {
         self.cluster(ClusterCommand::BeginReplacement { lost, new })
             .await?;
-        let succession = self.succession(lost).await?;
-        if succession != Succession::HealAndBalance {
-            let turn = Arc::clone(&self.replacing).lock_owned().await;
-            run_to_completion(self.shared().swap_all(lost, turn)).await?;
+        if self.is_left_to_healing(lost).await? {
+            return Ok(());
         }
-        match succession {
-            Succession::Swap => Ok(()),
-            _ => self.balance(true).await,
-        }
+        let turn = Arc::clone(&self.replacing).lock_owned().await;
+        run_to_completion(self.shared().swap_all(lost, turn)).await
     }
 
     /// Ends a replacement in the background, unless one is being ended.

@@ -19,17 +19,6 @@ use types::wire::metadata::MetadataError;
 /// One new disk rebuilds less than this within minutes, or some hours under load.
 const TOO_MUCH_FOR_ONE_DISK: u64 = 256 * GIB;
 
-/// How the successor of a lost disk gets its share of the slots.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::upkeep) enum Succession {
-    /// It gets the slots of the lost disk.
-    Swap,
-    /// It gets the slots that healing has left, and rebalancing brings more.
-    SwapAndBalance,
-    /// All disks heal the lost one, and rebalancing brings slots to the successor.
-    HealAndBalance,
-}
-
 impl MetadataServer {
     /// Declares a maintenance that ends after so many seconds of cluster time, or ends it now.
     ///
@@ -94,13 +83,14 @@ impl MetadataServer {
         self.propose_healing(HealingCommand::Limit { limit }).await
     }
 
-    pub(in crate::upkeep) async fn succession(
+    /// Whether all disks should heal a replaced one. Otherwise its successor gets the slots that it still has.
+    pub(in crate::upkeep) async fn is_left_to_healing(
         &self,
         lost: DiskId,
-    ) -> Result<Succession, MetadataError> {
+    ) -> Result<bool, MetadataError> {
         let (placement, outages) = self.read_with_placement(Outages::read).await?;
         let Some(away_for) = outages.away_for(lost) else {
-            return Ok(Succession::Swap);
+            return Ok(false);
         };
         let slots = placement.slots_of(lost);
         let reports = lock(&self.disk_reports);
@@ -108,13 +98,7 @@ impl MetadataServer {
         let is_healing = slots.iter().any(|(it, _)| memory.spare.contains_key(it));
         let is_large = reports.space.bytes_left_on(lost, &placement) >= TOO_MUCH_FOR_ONE_DISK;
         let is_due = self.heal_after().is_some_and(|after| away_for >= after);
-        Ok(if is_due && is_healing || is_large {
-            Succession::HealAndBalance
-        } else if is_due || slots.is_empty() {
-            Succession::SwapAndBalance
-        } else {
-            Succession::Swap
-        })
+        Ok(is_due && is_healing || is_large)
     }
 
     /// Whether a disk is absent, and other disks have all its slots.

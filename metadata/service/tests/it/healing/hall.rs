@@ -11,13 +11,16 @@ use types::placement::{Disk, Group, GroupTable, Slot};
 use types::profile::DiskClass;
 use types::size::GIB;
 use types::wire::healing::{DiskProgress, HealingState, SoleCopy};
-use types::wire::upkeep::MoveTask;
+use types::wire::upkeep::{DiskCapacityReport, MoveTask};
+use types::wire::upkeep_news::SlotSizes;
 use types::wire::{MetadataService, UpkeepService};
 use types::{BlobId, ByteCount, ChunkId, DiskId, GroupId, NodeId};
 
 pub(super) const HEAL_AFTER: u64 = 40;
 /// Seconds after which a disk that has gone is due, with some to spare.
 pub(super) const DUE: u64 = HEAL_AFTER + 20;
+/// Seconds after which the layout follows a change.
+pub(super) const CALM: u64 = 100;
 const BLOB: BlobId = BlobId::new(1);
 
 pub(super) struct Hall {
@@ -119,6 +122,27 @@ impl Hall {
         machine.write(|txn| REPAIRS.put(txn, &key, &row));
     }
 
+    /// All disks that are there count their slots, and find so many bytes in each.
+    pub(super) async fn count_slots(&self, bytes: impl Fn(GroupId) -> u64) {
+        let groups = self.groups().await;
+        for disk in self.disks.iter().map(|disk| disk.id) {
+            let held = groups.iter().filter(|group| group.contains_disk(disk));
+            let slots = held.map(|group| (group.id, ByteCount::new(bytes(group.id))));
+            let slots = slots.collect();
+            if !self.away.contains(&disk) {
+                let noted = self.server.note_slot_sizes(vec![SlotSizes { disk, slots }]);
+                noted.await.unwrap();
+            }
+        }
+    }
+
+    /// The leader forgets all that is not in the rows.
+    pub(super) async fn change_leader(&self) {
+        self.server.memory_log().1.follow(true);
+        self.pass(2).await;
+        self.server.memory_log().1.follow(false);
+    }
+
     pub(super) async fn table(&self) -> GroupTable {
         self.server.group_table(0).await.unwrap().unwrap()
     }
@@ -194,6 +218,14 @@ impl Hall {
             sole_copies: self.sole_copies.get(&disk).cloned().unwrap_or_default(),
         };
         self.server.note_progress(vec![progress]).await.unwrap();
+        let capacity = DiskCapacityReport {
+            disk,
+            capacity: Some(ByteCount::new(100 * GIB)),
+            failing_seconds: None,
+            content: None,
+            full: false,
+        };
+        self.server.note_disks(vec![capacity]).await.unwrap();
         for task in tasks.into_iter().filter(|_| self.copies) {
             self.server.moved(disk, task).await.unwrap();
         }

@@ -4,7 +4,7 @@ mod brakes;
 mod hall;
 
 use crate::fixture::{Machine, OverMemoryLog};
-use hall::{DUE, HEAL_AFTER, Hall};
+use hall::{CALM, DUE, HEAL_AFTER, Hall};
 use std::collections::BTreeSet;
 use strongroom_metadata::command::{ClusterCommand, Command, HealingCommand, RaiseLevel, Tick};
 use strongroom_metadata::{Refusal, Reply};
@@ -94,21 +94,16 @@ async fn a_disk_that_comes_back_counts_at_once() {
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_goes_on() {
     let mut hall = Hall::new(7, 1, None).await;
-    let change_leader = async |hall: &Hall| {
-        hall.server.memory_log().1.follow(true);
-        hall.pass(2).await;
-        hall.server.memory_log().1.follow(false);
-    };
     hall.lose_server(0);
     hall.copies = false;
     hall.pass(HEAL_AFTER + 10).await;
-    change_leader(&hall).await;
+    hall.change_leader().await;
     hall.pass(13).await;
     assert_eq!(hall.moving().await, 0);
     hall.pass(9).await;
     let moving = hall.table().await;
     assert!(hall.moving().await > 0);
-    change_leader(&hall).await;
+    hall.change_leader().await;
     hall.pass(10).await;
     assert_eq!(hall.table().await, moving);
 }
@@ -164,12 +159,14 @@ async fn a_new_disk_takes_one_command() {
         let new = hall.new_disk(hall.nodes[0]).await;
         hall.server.replace_disk(lost, new.clone()).await.unwrap();
         assert_eq!(hall.slots_of(new.id).await, 0);
+        // An operator's balancing has no tolerance, and would move slots between all other disks too.
+        assert!(!hall.server.slots().await.unwrap().balancing);
         hall.copies = true;
         hall.until_healed(lost).await;
-        hall.pass(DUE).await;
+        hall.count_slots(|_| 0).await;
+        hall.pass(CALM + DUE).await;
         assert!(hall.table().await.disks.iter().all(|disk| disk.id != lost));
         assert!(hall.slots_of(new.id).await > 90);
-        assert!(!hall.server.slots().await.unwrap().balancing);
     }
 }
 
