@@ -1,6 +1,8 @@
 //! Disks that stay away are healed: when, in which order, and what a disk that comes back changes.
 
 mod brakes;
+mod cost;
+mod events;
 mod hall;
 
 use crate::fixture::{Machine, OverMemoryLog};
@@ -106,6 +108,42 @@ async fn a_new_leader_goes_on() {
     hall.change_leader().await;
     hall.pass(10).await;
     assert_eq!(hall.table().await, moving);
+}
+
+/// A disk is lost and the leader changes while a new server is being filled. The new leader keeps those moves until
+/// healing needs their groups, heals, and then finishes the filling.
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_heals_in_the_middle_of_automatic_moves() {
+    let mut hall = Hall::new(8, 1, None).await;
+    let node = hall.server.admit_node().await.unwrap();
+    let new = hall.new_disk(node).await;
+    hall.server.admit_disk(new.clone()).await.unwrap();
+    hall.copies = false;
+    hall.count_slots(|_| 0).await;
+    hall.pass(CALM).await;
+    let filling = hall.table().await;
+    let lost = hall.lose_server(0);
+    // Whether the moving slot of a group with the lost disk is that disk's.
+    let heals = |group: &Group| {
+        let moving = group.moving.filter(|_| group.contains_disk(lost))?;
+        Some(group.members[usize::from(moving.slot.0)].disk == lost)
+    };
+    assert!(filling.groups.iter().any(|it| heals(it) == Some(false)));
+
+    hall.change_leader().await;
+    hall.count_slots(|_| 0).await;
+    hall.pass(HEAL_AFTER).await;
+    assert_eq!(hall.table().await, filling);
+    hall.pass(DUE).await;
+    let healing: BTreeSet<bool> = hall.groups().await.iter().filter_map(heals).collect();
+    assert_eq!(healing, [true].into());
+
+    hall.copies = true;
+    hall.until_healed(lost).await;
+    hall.pass(CALM + DUE).await;
+    assert_eq!(hall.moving().await, 0);
+    let share = hall.groups().await.len() * 6 / 8;
+    assert!(hall.slots_of(new.id).await.abs_diff(share) <= 2);
 }
 
 /// A slot whose data cannot be read stays with its absent disk. A healed disk that comes back with the shards gets it
