@@ -90,6 +90,12 @@ pub(crate) enum Bench {
     },
     /// Lose a server of a cluster of processes, and measure healing and the reads beside it
     Repair(repair::Options),
+    /// Simulate 1 000 disks around the real metadata service: rebuilds, growth, an idle hour, five years of failures
+    Fleet {
+        /// Options of `benches/fleet`: --seed, --servers, --years, --without-healing, --verbose, and which figures
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
     /// Measure GET and PUT on Strongroom as processes and in one, the reference, the disk, SeaweedFS, MinIO and Garage in turns
     S3(s3::Options),
     /// Measure how much of slow links a cluster uses, beside plain TCP, and how users share it; needs root
@@ -131,6 +137,13 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Hop { options } => example("hop", &options),
         Bench::Metadata { options } => program("metadata", &options),
         Bench::Repair(options) => repair::run(&options),
+        Bench::Fleet { options } => {
+            let mut run = command::cargo("run");
+            command::run(
+                run.args(["--release", "-p", "strongroom-fleet", "--"])
+                    .args(options),
+            )
+        }
         Bench::S3(options) if options.short => {
             build::program()?;
             short(&Workspace::read()?, options.keep)
