@@ -14,6 +14,7 @@ mod healing;
 mod lifecycle;
 mod namespace;
 mod policies;
+mod recoding;
 mod relabel;
 pub mod request_digest;
 mod upload;
@@ -37,6 +38,7 @@ pub use namespace::{
     SetTags,
 };
 pub use policies::{PolicyCommand, RoleCommand, SealedPolicy};
+pub use recoding::RecodeCommand;
 pub use relabel::RelabelBucket;
 pub use upload::{CommitPart, CompleteUpload, CreateUpload};
 pub use version::{DeleteVersion, SetObjectLock};

@@ -45,6 +45,7 @@
 //!         tenants, users and roles may have weights and ceilings
 //!         disks that stay away are healed; there may be maintenance; moves and repairs may be paused and limited
 //!         servers may have names; there is a log of events, and the content of each disk is noted
+//!         stored blobs may get another profile
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -154,6 +155,8 @@ pub const HEALING: u32 = 8;
 pub const SERVER_NAMES: u32 = 8;
 /// There is a log of events, and the content of each disk is noted.
 pub const EVENTS: u32 = 8;
+/// Stored blobs may get another profile.
+pub const RECODING: u32 = types::wire::recoding::FEATURE_LEVEL;
 
 /// The level of the cluster half.
 ///

@@ -19,6 +19,7 @@ pub mod metadata;
 pub mod named_keys;
 pub mod origin;
 pub mod policies;
+pub mod recoding;
 pub mod recovery;
 pub mod redundancy;
 pub mod roles;
@@ -41,6 +42,7 @@ pub use downtime::{DowntimeService, downtime_calls};
 pub use events::{EventLog, event_calls};
 pub use labels::{LabelNames, label_calls};
 pub use metadata::{MetadataService, metadata_calls};
+pub use recoding::{Recodings, recoding_calls};
 pub use recovery::{Recovery, recovery_calls};
 pub use scrub::ScrubService;
 pub use shard_store::ShardStore;
@@ -70,6 +72,7 @@ pub fn all_calls() -> impl Iterator<Item = &'static CallSpec> {
         recovery_calls::CALLS,
         trail_calls::CALLS,
         event_calls::CALLS,
+        recoding_calls::CALLS,
         enrolment_calls::CALLS,
     ];
     services.into_iter().flatten()

@@ -41,6 +41,7 @@ pub use crate::apply::namespace::blobs::MAX_COMMIT_ROWS;
 pub use crate::apply::namespace::closings::MAX_LOCK_CHANGES;
 pub use crate::apply::namespace::key_rotation::MAX_LIVE_KEKS;
 pub use crate::apply::namespace::reclaim::{BLOBS_PER_COMMAND, ROWS_PER_COMMAND, forgettable_runs};
+pub use crate::apply::namespace::recoding;
 pub use crate::apply::namespace::repairs::RUNS_PER_WALK;
 pub use crate::apply::namespace::request_deduplication::{MAX_UNANSWERED, known_reply};
 pub use crate::apply::namespace::runs::MAX_RUNS;

@@ -18,6 +18,7 @@ mod object_lock;
 mod objects;
 mod past_versions;
 pub(crate) mod reclaim;
+pub mod recoding;
 pub(crate) mod repairs;
 pub(crate) mod request_deduplication;
 pub(crate) mod runs;
@@ -219,6 +220,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceComman
             dropped_before_ms,
         } => datasets::clear(txn, *dataset, *dropped_before_ms),
         NamespaceCommand::ForgetCopies { from } => copy_records::forget(txn, from),
+        NamespaceCommand::Recode(command) => recoding::apply(txn, wall, command),
         NamespaceCommand::SetObjectLock(set) => {
             let asked = RequestDigest::set_object_lock(set);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {

@@ -1,6 +1,8 @@
 //! Commands of the namespace half: sessions, buckets, objects.
 
-use super::{CommitPart, CompleteUpload, CreateUpload, DeleteVersion, Expire, SetObjectLock};
+use super::{
+    CommitPart, CompleteUpload, CreateUpload, DeleteVersion, Expire, RecodeCommand, SetObjectLock,
+};
 use crate::command::arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
 use crate::tables::{LockRow, SealedRow, SealedTags, SweepKind};
 use bytes::Bytes;
@@ -217,6 +219,8 @@ pub enum NamespaceCommand {
         /// The row key at which it begins.
         from: Bytes,
     },
+    /// Gives stored blobs another profile.
+    Recode(RecodeCommand),
 }
 
 /// What the namespace knows about a group.

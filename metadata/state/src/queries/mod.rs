@@ -15,6 +15,8 @@ pub mod manifest;
 pub mod object_list;
 pub mod object_lookup;
 pub mod policies;
+pub mod recoding;
+pub mod recoding_walk;
 pub mod ring_seals;
 pub mod sharing_rules;
 pub mod stale_rows;

@@ -19,6 +19,7 @@ mod lifecycle;
 mod namespace;
 mod object_lock;
 mod policies;
+mod recoding;
 mod recovery;
 mod sealed_account;
 mod sealed_row;
@@ -72,6 +73,10 @@ pub use namespace::{
 };
 pub use object_lock::{LockRow, RetentionRow};
 pub use policies::{PolicyRow, RoleRow, UserGroupRow};
+pub use recoding::{
+    QueuedBlobRow, QueuedVersionRow, RecodeTotalsRow, RecodingId, RecodingPosition, RecodingRow,
+    RecodingWalk, RetiredBlobRow,
+};
 pub use recovery::RecoveryRow;
 pub use sealed_account::SealedAccount;
 pub use sealed_row::SealedRow;
@@ -300,6 +305,21 @@ pub const LAST_GUARDS: Table<VersionId, GuardsRow> = Table::new(0x74, "last guar
 pub const FENCED_UPLOADS: Table<BucketId, FencedUploadsRow> = Table::new(0x75, "fenced uploads");
 /// Which versions were copied into which.
 pub const COPIES: Table<CopyKey, CopyRow> = Table::new(0x76, "copies");
+
+/// Recodings, by their bucket or data set version.
+pub const RECODINGS: Table<BucketId, RecodingRow> = Table::new(0x77, "recodings");
+/// Blobs that wait for another profile.
+pub const RECODE_QUEUE: Table<BlobId, QueuedBlobRow> = Table::new(0x78, "recode queue");
+/// Blobs that were taken out of the queue because their recoding has failed.
+pub const RECODE_FAILURES: Table<BlobId, QueuedBlobRow> = Table::new(0x79, "recode failures");
+/// Object versions whose parts are still to be queued.
+pub const RECODE_VERSIONS: Table<VersionId, QueuedVersionRow> = Table::new(0x7a, "recode versions");
+/// Present unless the three tables above and the next one are empty.
+pub const RECODE_TOTALS: Table<(), RecodeTotalsRow> = Table::new(0x7b, "recode totals");
+/// Former locations of recoded blobs. The order of their ids is that of the switches.
+pub const RETIRED_BLOBS: Table<BlobId, RetiredBlobRow> = Table::new(0x7c, "retired blobs");
+/// The same by the blob that was recoded.
+pub const RETIRED_OF: Table<(BlobId, BlobId), ()> = Table::new(0x7d, "retired of");
 
 /// What a restore has to know about a bucket's past.
 pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");

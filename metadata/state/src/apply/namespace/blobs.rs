@@ -95,7 +95,25 @@ pub(in crate::apply) fn write_blob(
     if let CommittedLocation::Inline { sealed } = new.place {
         INLINE_BLOBS.put(txn, &blob, sealed);
     }
-    if let BlobRowLocation::Runs { runs, .. } = &place {
+    write_runs(txn, blob, &place, born);
+    let row = BlobRow {
+        length: new.length,
+        references: 1,
+        generation: 1,
+        place,
+        condemned: None,
+    };
+    BLOBS.put(txn, &blob, &row);
+}
+
+/// Enters the runs of a location in their groups as those of `blob`, with a repair for each missing slot.
+pub(in crate::apply) fn write_runs(
+    txn: &mut Txn<'_>,
+    blob: BlobId,
+    place: &BlobRowLocation,
+    born: u64,
+) {
+    if let BlobRowLocation::Runs { runs, .. } = place {
         for run in runs {
             let last = run.first_chunk.plus(u64::from(run.chunks) - 1);
             let first = run.first_chunk;
@@ -115,14 +133,6 @@ pub(in crate::apply) fn write_blob(
             }
         }
     }
-    let row = BlobRow {
-        length: new.length,
-        references: 1,
-        generation: 1,
-        place,
-        condemned: None,
-    };
-    BLOBS.put(txn, &blob, &row);
 }
 
 /// Removes one reference. A blob without references is dead. Changes at most two rows.

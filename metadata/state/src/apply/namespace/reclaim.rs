@@ -11,7 +11,7 @@
 //! answers for it.
 
 use super::repairs::check_report_count;
-use super::{deletion_hold, past_versions};
+use super::{deletion_hold, past_versions, recoding};
 use crate::apply::ApplyResult;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
@@ -79,6 +79,9 @@ fn condemn_blob(
                 }
             }
         }
+    }
+    if !recoding::release_retired_of(txn, id, rows_left)? {
+        return Ok(false);
     }
     DEAD_BLOBS.delete(txn, &(died_ms, id));
     CONDEMNED_BLOBS.put(txn, &(died_ms, id), &());
