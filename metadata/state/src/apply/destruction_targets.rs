@@ -16,6 +16,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, command: DeleteTarget) -> ApplyResult {
     let due = cluster::destruction::due_target(txn, command.number)?;
     let Some(target) = due else {
         namespace::target_deletion::forget_answers(txn)?;
+        namespace::recoding::rewind_walks(txn)?;
         return Ok(Reply::Done);
     };
     if namespace::target_deletion::delete(txn, &target)? {

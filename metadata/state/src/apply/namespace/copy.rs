@@ -53,6 +53,7 @@ pub(in crate::apply) fn copy_object(
     let born = next_revision(txn)?;
     // Written first, because an object that is copied onto itself is replaced.
     write_blob_rows(txn, &blobs);
+    super::recoding::catch_copied_blobs(txn, copy.bucket, blobs.into_keys())?;
     versions::end_current(txn, rules, &key, born)?;
     let version = VersionRow {
         born,
@@ -107,6 +108,7 @@ pub(in crate::apply) fn copy_part(
     let born = next_revision(txn)?;
     // Written first, because the replaced part may refer to the same blobs.
     write_blob_rows(txn, &blobs);
+    super::recoding::catch_copied_blobs(txn, copy.bucket, blobs.into_keys())?;
     let row = part_row(&pieces, &copy.wraps, &copy.sealed, born, wall);
     uploads::put_part(txn, copy.upload, copy.number, &row)?;
     let to = (copy.bucket, &copy.key, copy.upload);

@@ -2,7 +2,7 @@
 
 use super::blobs::{self, MAX_COMMIT_ROWS, NewBlob};
 use super::versions::VersionRules;
-use super::{copy_records, object_lock, tags, usage, versions};
+use super::{copy_records, object_lock, recoding, tags, usage, versions};
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{Commit, Delete, ExpectedVersion};
@@ -27,6 +27,7 @@ pub(in crate::apply) fn commit(txn: &mut Txn<'_>, wall: WallTime, commit: &Commi
     let born = next_revision(txn)?;
     versions::end_current(txn, rules, &key, born)?;
     blobs::write_blob(txn, &new_blob(commit), place, born);
+    recoding::catch_new_blob(txn, &bucket.bucket, commit.blob, &commit.place)?;
     let version = VersionRow {
         born,
         superseded: None,

@@ -5,6 +5,7 @@
 
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
+use crate::queries::recoding::is_kept_whole;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -119,7 +120,7 @@ fn run_of(blob: &mut BlobRow, group: GroupId, first: ChunkId) -> Option<&mut Chu
 /// Which blobs' runs are recorded.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RecordScope {
-    /// Blobs with references.
+    /// Blobs with references, and retired ones.
     Living,
     /// Those, and dead blobs that somebody may still read.
     Readable,
@@ -142,7 +143,7 @@ impl RepairRecorder {
         let Some(mut blob) = BLOBS.get(txn, &row.blob)? else {
             return Ok(());
         };
-        let dead = blob.references == 0 && of == RecordScope::Living;
+        let dead = of == RecordScope::Living && !is_kept_whole(txn, row.blob, &blob)?;
         if row.condemned || blob.condemned.is_some() || dead {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use super::blobs::{self, MAX_COMMIT_ROWS, NewBlob};
 use super::objects::check_expected_version;
 use super::sessions::cluster_time_ms;
 use super::versions::VersionRules;
-use super::{copy_records, object_lock, tags, usage, versions};
+use super::{copy_records, object_lock, recoding, tags, usage, versions};
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{CommitPart, CompleteUpload, CreateUpload};
@@ -88,7 +88,7 @@ pub(in crate::apply) fn commit_part(
     wall: WallTime,
     part: &CommitPart,
 ) -> ApplyResult {
-    blobs::writable_bucket(txn, part.bucket, part.kek_version)?;
+    let bucket = blobs::writable_bucket(txn, part.bucket, part.kek_version)?;
     let (upload_key, _) = find(txn, part.bucket, &part.key, part.upload)?;
     let max_rows = rows_left(txn, part.upload, part.number)?;
     let new = NewBlob {
@@ -102,6 +102,7 @@ pub(in crate::apply) fn commit_part(
     usage::put_part(txn, &upload_key, (part.upload, part.number), part.length)?.write(txn);
     let born = next_revision(txn)?;
     blobs::write_blob(txn, &new, place, born);
+    recoding::catch_new_blob(txn, &bucket.bucket, part.blob, &part.place)?;
     let row = PartRow {
         born,
         modified: wall,
