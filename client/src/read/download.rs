@@ -240,14 +240,14 @@ impl DownloadReader {
     }
 
     /// A new reader for the remaining bytes, which holds no memory.
-    fn restarted(self) -> Self {
+    fn restarted(mut self) -> Self {
         let from = self.remaining.start;
         tracing::debug!(
             from,
             "the client did not take bytes in time; they are read again later"
         );
-        let extents = self.extents.restart_from(from);
-        Self::new(self.context, extents, self.remaining)
+        self.extents.restart_from(from);
+        Self::new(self.context, self.extents, self.remaining)
     }
 
     async fn next_piece(&mut self) -> Result<Option<Bytes>, GetError> {
@@ -305,8 +305,10 @@ impl DownloadReader {
     }
 
     /// Starts reads while the window has room and enough memory is free. Waits for memory or further extents only if
-    /// nothing is in flight. Afterwards something is in flight, unless everything was read.
+    /// nothing is in flight. Afterwards something is in flight, unless everything was read. Once the extents have expired,
+    /// the reads in flight end, and the rest of the range is looked up again.
     async fn read_ahead(&mut self) -> Result<(), GetError> {
+        let mut is_renewed = false;
         loop {
             let idle = self.reads.is_empty() && self.current.is_none();
             let room = self.window.saturating_sub(self.in_flight);
@@ -327,8 +329,17 @@ impl DownloadReader {
             } else {
                 return Ok(());
             };
-            if let Some((_, PlannedRead::Disk(_))) = &self.next {
-                self.extents.ensure_valid().await?;
+            // One read follows each lookup, however long that took. Otherwise a download might never get on.
+            if matches!(self.next, Some((_, PlannedRead::Disk(_))))
+                && self.extents.has_expired()
+                && !std::mem::take(&mut is_renewed)
+            {
+                if !idle {
+                    return Ok(());
+                }
+                self.extents.restart_from(self.remaining.start);
+                (self.plan, self.next, is_renewed) = (None, None, true);
+                continue;
             }
             let (extent, planned) = self.next.take().expect("it was just planned");
             self.in_flight += bytes;

@@ -12,8 +12,8 @@
 //! - All lookups are about the version that the first one found, even if the object was replaced since.
 //! - Extents are in order and without a gap. An answer that does not continue where the previous one ended is refused.
 //! - An early lookup that fails is repeated when its extents are needed. Only then is an error reported.
-//! - Extents are read only as long as the answer allows. After that, the same version is looked up again, because its
-//!   bytes are removed from the disks some time after it was replaced or deleted.
+//! - Extents are read only as long as the answer allows. After that, they are looked up again, because their bytes are
+//!   removed from the disks some time after the version was replaced, deleted or recoded.
 
 use crate::KnownBucket;
 use crate::context::ClientContext;
@@ -76,13 +76,18 @@ pub(crate) struct ExtentWindow {
 
 /// Until when extents of a version may be read. `None`: without a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Validity(Option<Instant>);
+struct Validity(Option<Instant>);
 
 impl Validity {
     /// As the answer to a lookup that was sent at `sent` says.
     fn of(found: &LocatedObject, sent: Instant) -> Self {
         let valid_for = Duration::from_millis(found.valid_for_ms);
         Self((found.valid_for_ms > 0).then(|| sent + valid_for))
+    }
+
+    /// The one that ends first.
+    fn and(self, other: Self) -> Self {
+        Self(self.0.into_iter().chain(other.0).min())
     }
 
     fn is_over(self) -> bool {
@@ -230,15 +235,12 @@ impl ExtentWindow {
         Ok((range, extents))
     }
 
-    /// The rest of the range from `start` on, without any known extents.
-    pub(crate) fn restart_from(self, start: u64) -> Self {
-        Self {
-            ready: VecDeque::new(),
-            unknown: start..self.unknown.end,
-            lookup: None,
-            early_lookup_failed: false,
-            ..self
-        }
+    /// Forgets the known extents, and goes on with the rest of the range from `start` on.
+    pub(crate) fn restart_from(&mut self, start: u64) {
+        self.ready.clear();
+        self.unknown.start = start;
+        (self.lookup, self.early_lookup_failed) = (None, false);
+        self.valid = Validity(None);
     }
 
     /// The next extents, as far as they are known.
@@ -251,20 +253,21 @@ impl ExtentWindow {
         self.unknown.is_empty()
     }
 
-    /// Looks the version up again if its known extents may not be read any more.
-    pub(crate) async fn ensure_valid(&mut self) -> Result<(), GetError> {
-        self.valid = self.renewed_validity().await?;
-        Ok(())
+    /// Whether some of the extents that were looked up since the last restart may not be read any more.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.valid.is_over()
     }
 
-    /// Until when the known extents may be read, after another lookup if that time is over.
-    pub(crate) async fn renewed_validity(&self) -> Result<Validity, GetError> {
-        if !self.valid.is_over() {
-            return Ok(self.valid);
+    /// The extents of the whole range, from another lookup. `None` if the known ones may still be read.
+    pub(crate) async fn renewed(
+        &self,
+        range: &Range<u64>,
+    ) -> Result<Option<Vec<Arc<Extent>>>, GetError> {
+        if !self.has_expired() || range.is_empty() {
+            return Ok(None);
         }
-        let sent = Instant::now();
-        let found = self.object.look_up(LookupRange::Nothing, self.version);
-        Ok(Validity::of(&found.await?, sent))
+        let found = self.object.look_up_next(self.version, range.clone());
+        Ok(Some(found.await?.extents))
     }
 
     /// The next extent. `Later` only if `wait` is false.
@@ -306,7 +309,7 @@ impl ExtentWindow {
 
     fn append(&mut self, found: FoundExtents) {
         self.unknown.start = found.end;
-        self.valid = found.valid;
+        self.valid = self.valid.and(found.valid);
         self.ready.extend(found.extents);
         self.early_lookup_failed = false;
     }

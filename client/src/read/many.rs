@@ -162,8 +162,9 @@ impl Client {
         let mut pieces = vec![Vec::new(); ranges.len()];
         let mut reads = Vec::new();
         for (number, located) in ranges.iter().enumerate() {
-            located.extents.renewed_validity().await?;
-            for extent in located.extents.ready() {
+            let renewed = located.extents.renewed(&located.range).await?;
+            let known = located.extents.ready().filter(|_| renewed.is_none());
+            for extent in known.chain(renewed.iter().flatten()) {
                 plan_extent(&self.context, extent, |read, source| {
                     let first_piece = pieces[number].len();
                     pieces[number].resize(first_piece + read.blocks, Bytes::new());
