@@ -32,8 +32,10 @@ use crate::storage::snapshot::{SnapshotError, SnapshotFile, SnapshotStore};
 use disk::{DiskIo, EngineChoice};
 use folder::{is_name, sweep, unfinished};
 use futures::future::BoxFuture;
+use metadata_state::queries::recoding::first_unissued_chunk;
 use metadata_state::restore::restored_rows::RestoreRowsError;
 use metadata_state::store::StoreError;
+use metadata_state::tables::REVISION;
 use seal::{Provider, RingKey, StorageKey};
 use std::fs;
 use std::io::{self, Write};
@@ -41,6 +43,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use types::wire::metadata::WallTime;
+use types::wire::recoding::BackupSpan;
 use types::wire::recovery::RecoveryKeyId;
 use types::{ByteCount, ClusterId};
 
@@ -155,10 +158,10 @@ impl RaftNode {
             let left = under.to_owned();
             let swept = BlockingMode::Offload.run(move || sweep(&left)).await;
             swept.map_err(io_error_at(under))??;
-            let current = self.take_current_snapshot(SNAPSHOT_TIMEOUT).await?;
+            let (current, span) = self.take_current_snapshot(SNAPSHOT_TIMEOUT).await?;
             fs::create_dir_all(&folder).map_err(io_error_at(&folder))?;
             let backup = open(folder_disk(&folder)?, provider, ring, cluster).await?;
-            let mut about = write_onto(&backup, &current, ring, cluster).await?;
+            let mut about = write_onto(&backup, &current, span, ring, cluster).await?;
             if let Some(attachments) = attachments {
                 about.written = Some(attachments.written);
                 about.is_unreleased = attachments.is_unreleased;
@@ -198,14 +201,25 @@ impl RaftNode {
         })
     }
 
-    /// A snapshot file with everything that is applied now, or more.
+    /// A snapshot file with everything that is applied now, or more, and which locations of blobs it may name.
     async fn take_current_snapshot(
         &self,
         patience: Duration,
-    ) -> Result<Arc<SnapshotFile>, LogError> {
+    ) -> Result<(Arc<SnapshotFile>, BackupSpan), BackupError> {
+        let unreadable = |error: StoreError| LogError::Unavailable(error.to_string());
+        // The snapshot lies between these two reads.
+        let revision = REVISION
+            .get(&*self.applied_rows(), &())
+            .map_err(unreadable)?;
         take_snapshot(&self.raft, &self.snapshots, &self.room, patience).await?;
         let current = self.snapshots.current().await;
-        current.ok_or_else(|| LogError::Unavailable("there is no snapshot".into()))
+        let current =
+            current.ok_or_else(|| LogError::Unavailable("there is no snapshot".into()))?;
+        let span = BackupSpan {
+            revision: revision.unwrap_or(0),
+            unissued: first_unissued_chunk(&*self.applied_rows()).map_err(unreadable)?,
+        };
+        Ok((current, span))
     }
 
     /// Writes the snapshot of a backup to an otherwise empty disk. The caller keeps the description with it.
@@ -220,9 +234,9 @@ impl RaftNode {
         cluster: ClusterId,
     ) -> BoxFuture<'a, Result<BackupDescription, BackupError>> {
         Box::pin(async move {
-            let current = self.take_current_snapshot(self.patience).await?;
+            let (current, span) = self.take_current_snapshot(self.patience).await?;
             let backup = open(disk, provider, ring, cluster).await?;
-            write_onto(&backup, &current, ring, cluster).await
+            write_onto(&backup, &current, span, ring, cluster).await
         })
     }
 }
@@ -230,6 +244,7 @@ impl RaftNode {
 async fn write_onto(
     backup: &SnapshotStore,
     current: &Arc<SnapshotFile>,
+    span: BackupSpan,
     ring: &RingKey,
     cluster: ClusterId,
 ) -> Result<BackupDescription, BackupError> {
@@ -241,6 +256,7 @@ async fn write_onto(
         written: None,
         recovery_key: None,
         is_unreleased: false,
+        span: Some(span),
     })
 }
 

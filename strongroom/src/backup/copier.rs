@@ -226,6 +226,7 @@ mod tests {
             written: None,
             recovery_key: None,
             is_unreleased: false,
+            span: None,
         };
         let (name, written) = (name.to_owned(), WallTime(entry));
         let stored = StoredBackup {

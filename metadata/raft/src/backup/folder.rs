@@ -5,9 +5,10 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
-use types::ClusterId;
 use types::wire::metadata::WallTime;
+use types::wire::recoding::BackupSpan;
 use types::wire::recovery::{BackupSummary, RecoveryKeyId};
+use types::{ChunkId, ClusterId};
 
 /// The file with the [`BackupDescription`].
 pub const DESCRIPTION_FILE: &str = "about";
@@ -35,6 +36,8 @@ pub struct BackupDescription {
     pub recovery_key: Option<RecoveryKeyId>,
     /// Whether it is of a restored cluster whose deletions were still held. That restore may have been a mistake.
     pub is_unreleased: bool,
+    /// Which locations of blobs it may name. `None` for a backup of an earlier build.
+    pub span: Option<BackupSpan>,
 }
 
 impl BackupDescription {
@@ -56,6 +59,8 @@ impl BackupDescription {
             (lines.clone()).find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
         };
         let written = value("written").map(str::parse).transpose().ok()?;
+        let number = |name| value(name)?.parse::<u64>().ok();
+        let span = number("revision").zip(number("chunks").map(ChunkId::new));
         Some(Self {
             cluster: ClusterId::parse(value("cluster")?)?,
             ring: value("ring")?.parse().ok()?,
@@ -63,6 +68,7 @@ impl BackupDescription {
             written: written.map(WallTime),
             recovery_key: value("recovery").map(str::parse).transpose().ok()?,
             is_unreleased: value("deletions") == Some("held"),
+            span: span.map(|(revision, unissued)| BackupSpan { revision, unissued }),
         })
     }
 
@@ -78,6 +84,10 @@ impl BackupDescription {
         }
         if self.is_unreleased {
             text.push_str("deletions held\n");
+        }
+        if let Some(BackupSpan { revision, unissued }) = self.span {
+            let unissued = unissued.get();
+            writeln!(text, "revision {revision}\nchunks {unissued}").expect("a string takes text");
         }
         text
     }
@@ -185,6 +195,7 @@ mod tests {
             written: None,
             recovery_key: None,
             is_unreleased: false,
+            span: None,
         };
         let text = about.text();
         let stored = golden::check(env!("CARGO_MANIFEST_DIR"), "backup-about", text.as_bytes());
@@ -211,6 +222,14 @@ mod tests {
         let stored = String::from_utf8(stored).unwrap();
         assert_eq!(BackupDescription::parse(&stored), Some(later));
         assert!(stored.starts_with(&text), "earlier builds read four lines");
+
+        let (revision, unissued) = (40, ChunkId::new(65_537));
+        let span = Some(BackupSpan { revision, unissued });
+        let spanned = BackupDescription { span, ..later };
+        let (name, text) = ("backup-about-with-span", spanned.text());
+        let stored = golden::check(env!("CARGO_MANIFEST_DIR"), name, text.as_bytes());
+        let stored = String::from_utf8(stored).unwrap();
+        assert_eq!(BackupDescription::parse(&stored), Some(spanned));
     }
 
     /// Complete backups are found in the order in which they were written. Unfinished ones and other folders are not.

@@ -1,13 +1,15 @@
 //! What is being recoded, and which blobs still wait for that.
 
+use crate::apply::first_unissued_id;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BLOBS, BUCKETS, BlobRow, CLOCK, DATASETS, DROPPED_DATASETS, QueuedBlobRow, RECODE_FAILURES,
-    RECODE_QUEUE, RECODE_TOTALS, RECODINGS, RETIRED_BLOBS, RecodeTotalsRow, RecodingId,
-    RecodingRow, RecodingWalk,
+    BLOBS, BUCKETS, BlobRow, CLOCK, DATASETS, DROPPED_DATASETS, NAMESPACE_COUNTERS,
+    NAMESPACE_INCARNATION, NamespaceIdKind, QueuedBlobRow, RECODE_FAILURES, RECODE_QUEUE,
+    RECODE_TOTALS, RECODINGS, RETIRED_BLOBS, RecodeTotalsRow, RecodingId, RecodingRow,
+    RecodingWalk,
 };
-use types::id::{BlobId, BucketId};
+use types::id::{BlobId, BucketId, ChunkId};
 
 /// While this many blobs and versions wait, only the walks over data set versions add more.
 pub const MAX_QUEUED: u64 = 16_384;
@@ -102,4 +104,14 @@ pub fn is_expired(rows: &impl Rows, id: BucketId, row: &RecodingRow) -> Result<b
 /// When the store is broken.
 pub fn is_kept_whole(rows: &impl Rows, id: BlobId, blob: &BlobRow) -> Result<bool, StoreError> {
     Ok(blob.references > 0 || RETIRED_BLOBS.contains(rows, &id)?)
+}
+
+/// The first chunk id that no lease has had yet.
+///
+/// # Errors
+/// When the store is broken.
+pub fn first_unissued_chunk(rows: &impl Rows) -> Result<ChunkId, StoreError> {
+    let next = NAMESPACE_COUNTERS.get(rows, &NamespaceIdKind::Chunk)?;
+    let incarnation = NAMESPACE_INCARNATION.get(rows, &())?.unwrap_or(0);
+    Ok(ChunkId::new(first_unissued_id(incarnation, next)))
 }
