@@ -16,7 +16,7 @@ const RESTOCK_INTERVAL: Duration = Duration::from_secs(5);
 const FAILURE_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs `work`, which never ends by itself, until `stop` is true.
-async fn until_stopped(mut stop: watch::Receiver<bool>, work: impl Future<Output = ()>) {
+pub(crate) async fn until_stopped(mut stop: watch::Receiver<bool>, work: impl Future<Output = ()>) {
     tokio::select! {
         _ = stop.wait_for(|stop| *stop) => {}
         () = work => {}

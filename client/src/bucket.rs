@@ -2,7 +2,6 @@
 
 use crate::Client;
 use crate::error::{BucketError, GetError, PutError};
-use std::sync::atomic::Ordering;
 use types::label::Label;
 use types::wire::metadata::{
     Bucket, BucketSetting, CreateBucket, DeleteBucket, MetadataError, SetBucketSetting,
@@ -53,16 +52,7 @@ impl Client {
     /// # Errors
     /// When the metadata service does not answer.
     pub async fn has_feature_level(&self, level: u32) -> Result<bool, BucketError> {
-        let (known, metadata) = (&self.context.feature_level, &self.context.metadata);
-        if known.load(Ordering::Relaxed) < level {
-            match metadata.call(|| metadata.feature_level()).await {
-                Ok(reported) => _ = known.fetch_max(reported, Ordering::Relaxed),
-                // Its build is older than every level that is asked for.
-                Err(MetadataError::NoSuchCall) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(known.load(Ordering::Relaxed) >= level)
+        Ok(self.context.has_feature_level(level).await?)
     }
 
     /// Deletes an empty bucket.

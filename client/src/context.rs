@@ -20,7 +20,7 @@ use crate::session::named_keys::NamedKeyCache;
 use crate::session::recalled_buckets::BucketMemory;
 use erasure::ErasureCoder;
 use std::collections::HashMap;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -97,6 +97,20 @@ impl ClientContext {
             .entry(profile)
             .or_insert_with(|| Arc::new(ErasureCoder::new(profile)));
         Arc::clone(coder)
+    }
+
+    /// Whether the cluster has reached a feature level. Once it has, this needs no call.
+    pub(crate) async fn has_feature_level(&self, level: u32) -> Result<bool, MetadataError> {
+        let (known, metadata) = (&self.feature_level, &self.metadata);
+        if known.load(Ordering::Relaxed) < level {
+            match metadata.call(|| metadata.feature_level()).await {
+                Ok(reported) => _ = known.fetch_max(reported, Ordering::Relaxed),
+                // Its build is older than every level that is asked for.
+                Err(MetadataError::NoSuchCall) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(known.load(Ordering::Relaxed) >= level)
     }
 
     /// 64 random bits for a decision.

@@ -127,6 +127,8 @@ enum Command {
     Rebalance(command::rebalance::Options),
     /// Show the progress of healing, moves and repairs; pause or limit them
     Repair(command::repair::Options),
+    /// Give stored objects another coding, such as 8+3 in place of 4+2
+    Recode(command::recode::Options),
     /// Keep a server, a rack or the cluster from being healed while it is away on purpose
     Maintenance(command::maintenance::Options),
     /// Compare what the disks hold with what the metadata says they should
@@ -167,7 +169,7 @@ impl Command {
     /// Whether its answers or errors have servers. In those of other commands, `server4` may be a bucket or a user.
     fn shows_servers(&self) -> bool {
         use Command::{
-            Audit, Check, Deploy, Disk, Events, Maintenance, Metadata, Metrics, Rebalance,
+            Audit, Check, Deploy, Disk, Events, Maintenance, Metadata, Metrics, Rebalance, Recode,
             Recovery, Repair, Scrub, Server, Settings, Status, Token, Upgrade,
         };
         matches!(
@@ -181,6 +183,7 @@ impl Command {
                 | Metadata(_)
                 | Metrics(_)
                 | Rebalance(_)
+                | Recode(_)
                 | Recovery(_)
                 | Repair(_)
                 | Scrub(_)
@@ -237,6 +240,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Share(options) => command::share::run(options),
         Command::Disk(options) => command::disk::run(options),
         Command::Rebalance(options) => command::rebalance::run(options),
+        Command::Recode(options) => command::recode::run(options),
         Command::Repair(options) => command::repair::run(options),
         Command::Maintenance(options) => command::maintenance::run(options),
         Command::Check(options) => command::check::run(options),

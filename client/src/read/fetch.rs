@@ -103,7 +103,7 @@ pub(crate) async fn fetch_blocks(
 }
 
 /// After a failure, tries again with a newer group table, if there is one.
-async fn fetch_from_disks(
+pub(super) async fn fetch_from_disks(
     context: &ClientContext,
     chunk: &ChunkLocation<'_>,
     read: &ShardRead,

@@ -7,7 +7,7 @@
 //!
 //! `many` reads many small ranges together. `read_cache` keeps what was read, and `in_flight` shares what is being read.
 //!
-//! No byte is returned before its segment's tag was checked.
+//! No plaintext is returned before its segment's tag was checked. `sealed_blob` reads for recoding, and opens nothing.
 
 mod availability;
 mod chunk_reader;
@@ -21,5 +21,6 @@ pub(crate) mod in_flight;
 pub(crate) mod many;
 mod plan;
 pub(crate) mod read_cache;
+pub(crate) mod sealed_blob;
 mod source_choice;
 mod stripe;

@@ -142,6 +142,17 @@ impl ChunkBuilder {
         self.segments += 1;
     }
 
+    /// Adds a segment that is sealed already.
+    pub(crate) fn push_sealed(&mut self, sealed: &[u8]) {
+        let block = self.segments * FRAMED_BLOCK_BYTES;
+        assert_eq!(self.framed.len(), block, "nothing follows a short segment");
+        self.last_plain = sealed.len() - NONCE_BYTES - TAG_BYTES;
+        self.framed.extend_from_slice(sealed);
+        self.framed.extend_from_slice(&[0; CHECKSUM_BYTES]);
+        self.begins = self.framed.len();
+        self.segments += 1;
+    }
+
     /// Whether less than a part of the chunk has come since the last call. False for the first call.
     pub(crate) fn is_stalled(&mut self) -> bool {
         let length = self.framed.len();

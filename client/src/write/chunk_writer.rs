@@ -25,7 +25,7 @@ use crate::write::chunk_builder::{ChunkBuilder, EncodedChunk, memory_footprint};
 use crate::write::quorum;
 use crate::write::quorum::{ShardState, WriteDecision, decide};
 use crate::write::runs::WrittenChunk;
-use erasure::ErasureCoder;
+use erasure::{ChunkLayout, ErasureCoder};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::sync::Arc;
@@ -33,6 +33,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use types::id::{BlobId, ChunkId, DiskId};
 use types::placement::Group;
+use types::profile::Profile;
 use types::shard::ShardKey;
 use types::wire::shard_store::{self, PutShard};
 
@@ -49,6 +50,42 @@ pub(crate) struct UploadContext {
     pub(crate) session: Arc<Session>,
     pub(crate) blob: BlobId,
     pub(crate) coder: Arc<ErasureCoder>,
+    pub(crate) redundancy: Redundancy,
+}
+
+/// How many shards of each chunk have to be durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Redundancy {
+    /// The write quorum, or the minimum if no group does better. A fallback profile may be used.
+    Quorum,
+    /// All of them, in the blob's own profile: the chunk replaces bytes that are stored already.
+    Full,
+}
+
+impl UploadContext {
+    /// A group for a chunk of the blob's profile.
+    pub(crate) fn choose_group(
+        &self,
+        chunk: &ChunkLayout,
+        tried: &FailedPlacements,
+    ) -> Option<Group> {
+        let (groups, random) = (&self.context.groups, || self.context.random());
+        match self.redundancy {
+            Redundancy::Quorum => groups.choose_group(chunk, tried, random),
+            Redundancy::Full => {
+                let uses = |slot| chunk.blocks(slot) > 0;
+                groups.choose_group_of_profile(chunk.profile(), uses, tried, 0, random)
+            }
+        }
+    }
+
+    /// How many durable shards end the search for a group, and how many will do if no group has more.
+    fn quorums(&self, profile: Profile) -> (usize, usize) {
+        match self.redundancy {
+            Redundancy::Quorum => (profile.write_quorum(), profile.min_write_quorum()),
+            Redundancy::Full => (profile.total_shards(), profile.total_shards()),
+        }
+    }
 }
 
 /// Where a chunk is sent to.
@@ -99,6 +136,7 @@ pub(crate) async fn write_chunk(
     let mut all_full = true;
     loop {
         let profile = target.group.profile;
+        let (wanted, least) = shared.quorums(profile);
         let attempt = send_shards(&shared, &coded, &target).await;
         all_full &= attempt.is_full;
         let durable = quorum::count_durable(&attempt.shards);
@@ -118,11 +156,11 @@ pub(crate) async fn write_chunk(
                 failed_groups: tried.groups.clone(),
             }
         };
-        if let WriteDecision::Written(missing) = decide(&attempt.shards, profile.write_quorum()) {
+        if let WriteDecision::Written(missing) = decide(&attempt.shards, wanted) {
             return Ok(written(missing));
         }
         tracing::debug!(group = %target.group.id, chunk = %target.chunk, durable, "a chunk did not reach its write quorum");
-        if let WriteDecision::Written(missing) = decide(&attempt.shards, profile.min_write_quorum())
+        if let WriteDecision::Written(missing) = decide(&attempt.shards, least)
             && best.as_ref().is_none_or(|(most, _)| *most < durable)
         {
             best = Some((durable, written(missing)));
@@ -196,7 +234,7 @@ async fn choose_next_target(
         }
         None => {
             let wanted = layout.with_profile(shared.coder.profile());
-            context.groups.choose_group(&wanted, tried, random)
+            shared.choose_group(&wanted, tried)
         }
     };
     let Some(group) = group else {
@@ -273,7 +311,10 @@ async fn send_shards(
 
     let sent = Instant::now();
     let mut limit = sent + context.config.shard_timeout;
-    let mut needed = quorum::awaited_shards(profile, suspects);
+    let mut needed = match shared.redundancy {
+        Redundancy::Quorum => quorum::awaited_shards(profile, suspects),
+        Redundancy::Full => profile.total_shards(),
+    };
     loop {
         match decide(&shards, needed) {
             // The minimum quorum is reached, or a fallback profile does not need the disks that this group waits for. A

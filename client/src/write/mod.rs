@@ -7,11 +7,11 @@
 //! A chunk counts as written only when its write quorum is durable. Nothing is visible before the commit.
 
 pub(crate) mod chunk_builder;
-mod chunk_writer;
+pub(crate) mod chunk_writer;
 pub(crate) mod commit;
 mod copy;
 pub(crate) mod multipart;
-mod pipeline;
+pub(crate) mod pipeline;
 mod quorum;
 mod runs;
 mod shard_hasher;

@@ -20,7 +20,7 @@ use types::profile::Profile;
 use types::wire::metadata::{MetadataError, WrittenLocation};
 
 /// How many chunks of one upload are coded and sent while the next one is filled.
-const MAX_CHUNKS_IN_FLIGHT: usize = 2;
+pub(crate) const MAX_CHUNKS_IN_FLIGHT: usize = 2;
 
 /// The full chunks of one upload.
 pub(crate) struct ChunkPipeline {
@@ -138,8 +138,10 @@ impl ChunkPipeline {
         let layout = filling.layout();
         let context = self.context();
         let groups = &context.groups;
-        let choose =
-            || groups.choose_group(&layout, &FailedPlacements::default(), || context.random());
+        let choose = || {
+            self.shared
+                .choose_group(&layout, &FailedPlacements::default())
+        };
         if let Some(group) = choose() {
             return Ok(group);
         }

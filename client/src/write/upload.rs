@@ -22,7 +22,7 @@ use crate::task::OwnedTask;
 use crate::write::chunk_builder::{
     ChunkBuilder, PARTS_PER_CHUNK, full_chunk_footprint, memory_footprint,
 };
-use crate::write::chunk_writer::UploadContext;
+use crate::write::chunk_writer::{Redundancy, UploadContext};
 use crate::write::commit::{StoredObject, UncommittedBlob};
 use crate::write::pipeline::ChunkPipeline;
 use bytes::Bytes;
@@ -111,6 +111,7 @@ impl Upload {
                 session,
                 blob: issued.blob,
                 coder: context.coder(bucket.profile),
+                redundancy: Redundancy::Quorum,
             };
             Ok(Self {
                 context,

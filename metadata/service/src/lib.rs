@@ -63,10 +63,11 @@ pub use endpoint::replica_supervisor::ReplicaSupervisor;
 pub use endpoint::request_router::RequestRouter;
 pub use keyring::Keyring;
 pub use known_settings::KnownSettings;
+pub use leader::recoding::BackupCensus;
 pub use objects::tags::{MAX_BUCKET_TAG_BYTES, MAX_TAGS};
 pub use objects::write::{MAX_ATTRIBUTES, MAX_LABEL_IDS, MAX_OWNER, MAX_SEALED};
 pub use registrar::bootstrap::BootstrapError;
-pub use registrar::{Registrar, RegistrarConfig};
+pub use registrar::{OffSiteBackups, Registrar, RegistrarConfig};
 pub use server::{MetadataServer, Pace, ServerConfig};
 
 pub use metadata_raft as raft;
@@ -80,7 +81,7 @@ pub use metadata_state::placement::{
 };
 pub use metadata_state::queries::{
     blob_pieces, copies, copy_source, datasets, deletion_plan, expiry, listing, manifest,
-    object_list, object_lookup, ring_seals, sharing_rules, stale_rows, upload_queries,
+    object_list, object_lookup, recoding, ring_seals, sharing_rules, stale_rows, upload_queries,
     version_list, versions,
 };
 pub use metadata_state::reply::{Refusal, Reply};

@@ -19,9 +19,11 @@ mod destruction_calls;
 mod downtime;
 mod enrolment;
 mod event_calls;
+mod kept_backups;
 mod label_names;
 mod member_removal;
 mod readmission;
+mod recoding_calls;
 mod recovery;
 mod ring_key_rotation;
 mod server_names;
@@ -29,6 +31,7 @@ mod server_removal;
 mod tokens;
 
 pub(crate) use enrolment::CallerEnrolment;
+pub use kept_backups::OffSiteBackups;
 
 use crate::events;
 use crate::server::MetadataServer;
@@ -44,7 +47,7 @@ use readmission::ReadmissionGate;
 use rpc::{AddressBook, AddressResolver};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use types::wire::admin::{ServerInfo, ServerRole, ServerSettings};
@@ -81,6 +84,8 @@ pub struct Registrar {
     /// `None`: servers do not join through this server.
     config: Option<Arc<RegistrarConfig>>,
     backups: LastBackup,
+    /// Set once it is known where this server copies its backups to, if anywhere.
+    off_site: OnceLock<Option<Arc<dyn OffSiteBackups>>>,
     trust: TrustList,
     gate: Arc<ReadmissionGate>,
     watch_task: JoinHandle<()>,
@@ -141,18 +146,24 @@ impl Registrar {
             Arc::clone(&gate),
         );
         let events = events::watch::run(Arc::downgrade(&server), Arc::downgrade(&node));
-        Arc::new_cyclic(|registrar| Self {
+        let registrar = Arc::new_cyclic(|registrar| Self {
             server,
             node,
             config,
             backups: LastBackup::default(),
+            off_site: OnceLock::new(),
             trust: trust.clone(),
             gate,
             watch_task: tokio::spawn(look),
             ring_task: tokio::spawn(ring_key_rotation::follow(Weak::clone(registrar))),
             events_task: tokio::spawn(events),
             this: Weak::clone(registrar),
-        })
+        });
+        if registrar.config.is_some() {
+            let census = kept_backups::MemberCensus(Arc::downgrade(&registrar));
+            registrar.server.list_backups_by(Arc::new(census));
+        }
+        registrar
     }
 
     /// The service behind it.

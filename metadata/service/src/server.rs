@@ -11,6 +11,7 @@ use crate::audit::state::CallAudit;
 use crate::events::sightings::Sightings;
 use crate::keyring::{BucketKey, KeyError, Keyring};
 use crate::known_settings::KnownSettings;
+use crate::leader::recoding::RecodingMemory;
 use crate::remembered::{CachedAccessList, ClockReading, ConfirmedClock, DatasetSearches};
 use crate::shares::ShareReports;
 use crate::upkeep::disk_reports::DiskReports;
@@ -123,6 +124,7 @@ pub struct MetadataServer {
     pub(crate) tally: Arc<tokio::sync::Mutex<Option<Arc<RepairTally>>>>,
     pub(crate) disk_reports: Mutex<DiskReports>,
     pub(crate) shares: ShareReports,
+    pub(crate) recoding: RecodingMemory,
     pub(crate) sightings: Mutex<Sightings>,
     /// Held while the list is read again.
     pub(crate) access: tokio::sync::Mutex<Option<CachedAccessList>>,
@@ -167,6 +169,7 @@ impl MetadataServer {
             tally: Arc::default(),
             disk_reports: Mutex::default(),
             shares: ShareReports::default(),
+            recoding: RecodingMemory::default(),
             sightings: Mutex::default(),
             access: tokio::sync::Mutex::default(),
             backups: Mutex::default(),

@@ -19,6 +19,11 @@ impl MetadataServer {
         lock(&server.tasks).extend([
             tokio::spawn(leader::clock::run(server.clone(), stopped.clone())),
             tokio::spawn(leader::lifecycle::run(server.clone(), stopped.clone())),
+            tokio::spawn(leader::recoding::run(server.clone(), stopped.clone())),
+            tokio::spawn(leader::recoding::run_retention(
+                server.clone(),
+                stopped.clone(),
+            )),
             tokio::spawn(upkeep::slot_moves::run(server.clone(), stopped)),
         ]);
         server

@@ -17,8 +17,9 @@ pub(crate) fn lines(status: &HealingStatus) -> Vec<String> {
             lines.push(format!("{name:<8} {}", progress_text(progress, unit)));
         }
     }
+    lines.extend(status.recoding.iter().flat_map(super::recoding::lines));
     if status.pace.paused {
-        lines.push("pace     PAUSED: nothing is healed, moved or repaired until `strongroom repair resume`".to_owned());
+        lines.push("pace     PAUSED: nothing is healed, moved, repaired or recoded until `strongroom repair resume`".to_owned());
     }
     if let Some(limit) = status.pace.limit {
         lines.push(format!("pace     at most {limit} a second to each disk"));

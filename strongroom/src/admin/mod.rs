@@ -7,6 +7,7 @@ pub(crate) mod disk_check;
 pub(crate) mod disk_operations;
 pub(crate) mod healing;
 pub(crate) mod name_cache;
+pub(crate) mod recoding;
 pub(crate) mod recovery;
 pub(crate) mod report;
 pub(crate) mod status;

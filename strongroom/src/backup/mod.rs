@@ -3,6 +3,7 @@
 //! ```text
 //! on a server    schedule.rs       writes backups when they are due, and removes old ones
 //!                copier.rs         keeps the copies in S3 like the folder
+//!                off_site.rs       lists those copies, for recoding
 //! for a restore  source.rs         finds a backup in a folder or in S3, and opens it
 //!                kept_keys.rs      what an operator has kept: key files, or a recovery key
 //!                recovery_key.rs   a recovery key and its shares as text
@@ -13,6 +14,7 @@
 
 pub(crate) mod copier;
 pub(crate) mod kept_keys;
+mod off_site;
 pub(crate) mod recovery_key;
 pub(crate) mod s3_backups;
 pub(crate) mod schedule;

@@ -32,6 +32,7 @@ mod output;
 pub(crate) mod policy;
 mod quota;
 pub(crate) mod rebalance;
+pub(crate) mod recode;
 pub(crate) mod recovery;
 mod rehearse;
 mod relabel;

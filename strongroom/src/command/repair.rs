@@ -21,11 +21,11 @@ pub(crate) struct Options {
 enum Action {
     /// Show the bytes left, the rate and the time left, and what healing waits for
     Status,
-    /// Stop healing, moves and repairs until `resume`; lost redundancy stays lost meanwhile
+    /// Stop healing, moves, repairs and recoding until `resume`; lost redundancy stays lost meanwhile
     Pause,
     /// Go on after a pause
     Resume,
-    /// Limit what healing, moves and repairs write to each disk
+    /// Limit what healing, moves and repairs write to each disk; recoding may write as much again
     Limit {
         /// Bytes a second, such as 200MiB; or none
         #[arg(value_name = "RATE", value_parser = quota::bytes)]

@@ -84,6 +84,7 @@ impl GatewayPart {
             usages: Arc::clone(&servers) as _,
         };
         let client = Client::start(config.client, Arc::clone(&servers) as _, shards);
+        client.start_recoding();
         let (s3_tls, certificate) = match config.s3_tls {
             Some(tls) => (Some(tls.endpoint), tls.certificate),
             None => (None, None),

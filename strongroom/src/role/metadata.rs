@@ -194,6 +194,7 @@ impl RunningMetadataServer {
             self.replica.registrar(),
             self.registrar_config.backups.clone(),
         );
+        registrar.set_off_site(place.clone().map(|place| Arc::new(place) as _));
         let copier = place.map(|place| {
             let folder = folder.clone();
             BackupCopier { folder, place }.start(registrar)

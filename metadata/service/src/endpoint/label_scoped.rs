@@ -18,6 +18,7 @@ use types::wire::accounts::{AccessKeyInfo, Credential, NewAccessKey};
 use types::wire::metadata::{Bucket, BucketFence, CallRepetition, Lookup, MetadataError};
 use types::wire::named_keys::NamedKeyInfo;
 use types::wire::policies::PolicyHolder;
+use types::wire::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
 use types::wire::roles::{FoundSession, IssuedSession, SessionCredential};
 use types::wire::usage::{BucketUsage, QuotaHolder};
 use types::{BucketId, BucketName, Label, NodeId, RequestId, SessionId};
@@ -202,6 +203,21 @@ impl LabelScoped {
     async fn first_covered_bucket(&self, name: BucketName) -> Result<Bucket, MetadataError> {
         let named = self.covered(self.server.buckets_named(name).await?).await?;
         named.into_iter().next().ok_or(MetadataError::NoSuchBucket)
+    }
+
+    async fn covered_recode_tasks(
+        &self,
+        request: RecodeRequest,
+    ) -> Result<RecodeOrders, MetadataError> {
+        self.server
+            .recode_tasks_up_to(self.label.clone(), request)
+            .await
+    }
+
+    async fn commit_covered_recoded(&self, recoded: RecodedBlob) -> Result<(), MetadataError> {
+        self.server
+            .commit_recoded_up_to(self.label.clone(), recoded)
+            .await
     }
 
     /// Returns the secret of an access key. The disclosure to the gateway is recorded first.

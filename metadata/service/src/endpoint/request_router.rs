@@ -26,8 +26,8 @@ use crate::endpoint::label_scoped::LabelScoped;
 use crate::endpoint::node_scoped::NodeScoped;
 use crate::endpoint::permissions::is_allowed;
 use crate::peer_calls::{
-    ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS, RING_PATH, RingKeyTransfer,
-    SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
+    BACKUPS_PATH, ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS, RING_PATH,
+    RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
 use crate::registrar::{CallerEnrolment, CallingOperator, Registrar, RegistrarConfig};
 use ca::{Identity, PeerCertificate, Role, TrustList};
@@ -47,8 +47,8 @@ use types::wire::metadata::MetadataError;
 use types::wire::service::CallSpec;
 use types::wire::{
     UpkeepService, account_calls, admin_calls, approval_calls, destruction_calls, downtime_calls,
-    enrolment_calls, event_calls, find_call, label_calls, metadata_calls, recovery_calls,
-    trail_calls, upkeep_calls, usage_calls,
+    enrolment_calls, event_calls, find_call, label_calls, metadata_calls, recoding_calls,
+    recovery_calls, trail_calls, upkeep_calls, usage_calls,
 };
 
 /// Longest call. One call completes an upload of ten thousand parts.
@@ -243,6 +243,10 @@ async fn serve(
             Err(error) => make_response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
         };
     }
+    if path == BACKUPS_PATH {
+        let backups = registrar.own_kept_backups().await;
+        return make_response(StatusCode::OK, codec::encode(&backups));
+    }
     if path == RING_PATH {
         let taken = codec::decode::<RingKeyTransfer>(body)
             .map_err(|error| MetadataError::Malformed(error.to_string()))
@@ -319,6 +323,7 @@ async fn serve(
         recovery_calls::PREFIX => recovery_calls::answer(&operator, name, body),
         trail_calls::PREFIX => trail_calls::answer(&operator, name, body),
         event_calls::PREFIX => event_calls::answer(&operator, name, body),
+        recoding_calls::PREFIX => recoding_calls::answer(&operator, name, body),
         admin_calls::PREFIX => {
             if leads && caller.role == Role::Operator {
                 registrar.note_operator(holder).await;

@@ -1,8 +1,9 @@
-//! The leader's periodic work: clock, sweeps, key rotation, and destruction.
+//! The leader's periodic work: clock, sweeps, key rotation, recoding, and destruction.
 
 pub(crate) mod clock;
 mod destruction;
 pub(crate) mod destruction_targets;
 pub(crate) mod key_rotation;
 pub(crate) mod lifecycle;
+pub(crate) mod recoding;
 mod sweep;

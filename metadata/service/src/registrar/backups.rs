@@ -16,7 +16,7 @@ use futures::future::{BoxFuture, Shared};
 use metadata_raft::{BackupAttachments, BackupDescription, RaftNode, stored_backups};
 use metadata_state::feature_level;
 use metadata_state::store::describe;
-use metadata_state::tables::{DELETION_HOLD, RECOVERY, RING_KEY};
+use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY};
 use seal::RingKey;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -26,6 +26,7 @@ use tokio::time::timeout;
 use types::NodeId;
 use types::wire::admin::{BackupInfo, BackupProgress, SCHEDULED_BACKUP};
 use types::wire::metadata::MetadataError;
+use types::wire::recoding::{BackupSpan, KeptBackup};
 use types::wire::recovery::{BackupCopyStatus, BackupSummary, RecoveryStatus};
 
 /// How long a call for the progress waits for the backup to end.
@@ -39,6 +40,8 @@ pub(super) struct LastBackup(Mutex<Option<BackupJob>>);
 
 struct BackupJob {
     name: String,
+    /// The revision of the namespace when it was begun.
+    revision: u64,
     task: AbortHandle,
     outcome: BackupOutcome,
 }
@@ -55,6 +58,21 @@ impl LastBackup {
     fn last(&self) -> MutexGuard<'_, Option<BackupJob>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// The backup that this server is writing.
+    pub(super) fn being_written(&self, server: NodeId) -> Option<KeptBackup> {
+        let last = self.last();
+        let job = last.as_ref().filter(|job| !job.task.is_finished())?;
+        Some(KeptBackup {
+            name: job.name.clone(),
+            server: Some(server),
+            span: BackupSpan {
+                revision: job.revision,
+                ..BackupSpan::EVERYTHING
+            },
+            expires: None,
+        })
+    }
 }
 
 impl Registrar {
@@ -69,12 +87,14 @@ impl Registrar {
             let text = format!("another backup is being written: {}", last.name);
             return Err(MetadataError::MembersUnchanged(text));
         }
+        let revision = self.applied(|rows| REVISION.get(rows, &()))?;
         let written = tokio::spawn(write(self.this.clone(), config, name.clone()));
         let task = written.abort_handle();
         let outcome = written.map(|ended| ended.unwrap_or_else(|error| Err(error.to_string())));
         let outcome = outcome.boxed().shared();
         *last = Some(BackupJob {
             name,
+            revision: revision.unwrap_or(0),
             task,
             outcome: outcome.clone(),
         });

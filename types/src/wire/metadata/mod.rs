@@ -23,6 +23,7 @@ use crate::id::{BucketId, LeaseId, NodeId, SessionId, VersionId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
 use crate::placement::{GroupTable, TableUpdate};
+use crate::wire::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
 use crate::wire::service::service;
 use crate::wire::trail::{BucketReport, BucketReportPage};
 use futures::future::BoxFuture;
@@ -277,6 +278,15 @@ service! {
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read,
                scope: covered_label(request.label), read(request.bucket))]
         fn bucket_report(request: BucketReport) -> BucketReportPage;
+
+        /// Blobs for this gateway to recode. Servers of older builds answer [`MetadataError::NoSuchCall`].
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
+               scope: own_session(request.session), instead covered_recode_tasks)]
+        fn recode_tasks(request: RecodeRequest) -> RecodeOrders;
+        /// Switches a blob to the runs that the gateway has written for it. `RunOverlaps` if the call is repeated.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
+               scope: own_session(recoded.session), instead commit_covered_recoded)]
+        fn commit_recoded(recoded: RecodedBlob) -> ();
 
         /// The cluster's feature level. Every server runs a build that knows it. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: none)]

@@ -1,0 +1,158 @@
+//! Releases the old locations of recoded blobs once no kept backup names them.
+//!
+//! The leader reads the revision first, and asks for the backups afterwards. A server lists its backups only when it has
+//! applied that revision. So a backup that the list lacks was begun later, and names no location that was replaced until
+//! then. If any server or the off-site bucket does not answer, nothing is released.
+
+use super::rows_from;
+use crate::server::{MetadataServer, lock};
+use futures::future::BoxFuture;
+use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
+use metadata_state::command::RecodeCommand;
+use metadata_state::queries::recoding::totals;
+use metadata_state::store::Store;
+use metadata_state::tables::{DELETION_HOLD, RETIRED_BLOBS, REVISION, RetiredBlobRow};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use types::cluster_settings::Setting;
+use types::id::BlobId;
+use types::wire::metadata::MetadataError;
+use types::wire::recoding::KeptBackup;
+
+/// Between two looks at the backups, and between two looks for a first retired blob. A shorter reclaim delay replaces
+/// both.
+const INTERVAL: Duration = Duration::from_secs(60);
+const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Lists backups.
+pub trait BackupCensus: Send + Sync {
+    /// Every backup that is complete or being written. One that is missing must contain everything that was applied
+    /// before the call. The error says which place cannot be listed.
+    fn kept_backups(&self) -> BoxFuture<'_, Result<Vec<KeptBackup>, String>>;
+}
+
+/// What the leader has found out about the retired blobs.
+#[derive(Clone, Default)]
+pub(super) struct Retention {
+    /// The retired blobs before this id are named by these backups. They are looked at again when one of those is gone.
+    next: u64,
+    pub(super) kept_for: Vec<KeptBackup>,
+    pub(super) unknown: Option<String>,
+}
+
+pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
+    let work = async {
+        let mut interval = IDLE_INTERVAL;
+        loop {
+            let delay = Duration::from_millis(server.settings.millis(Setting::RECLAIM_AFTER));
+            sleep(delay.clamp(MIN_INTERVAL, interval)).await;
+            interval = IDLE_INTERVAL;
+            if !server.log.leads() {
+                *lock(&server.recoding.retention) = Retention::default();
+                continue;
+            }
+            match server.retention_round().await {
+                Ok(true) => interval = INTERVAL,
+                Ok(false) => {}
+                Err(error) => {
+                    tracing::debug!(%error, "the old shards of recoded blobs are released later")
+                }
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = stopped.wait_for(|stop| *stop) => {}
+        _ = work => {}
+    }
+}
+
+impl MetadataServer {
+    /// Sets who lists the backups of the cluster. Until then, the old shards of recoded blobs all stay.
+    pub fn list_backups_by(&self, census: Arc<dyn BackupCensus>) {
+        *lock(&self.recoding.census) = Some(census);
+    }
+
+    /// Returns whether it has looked at all retired blobs, and may rest.
+    async fn retention_round(&self) -> Result<bool, MetadataError> {
+        let read = |store: &Store| {
+            let revision = REVISION.get(store, &())?.unwrap_or(0);
+            let is_held = DELETION_HOLD.contains(store, &())?;
+            Ok((totals(store)?.retired, revision, is_held))
+        };
+        let (retired, revision, is_held) = self.read(read).await?;
+        metrics::gauge!("strongroom_recoding_retired_bytes").set(retired.bytes.get() as f64);
+        if retired.blobs == 0 {
+            *lock(&self.recoding.retention) = Retention::default();
+            return Ok(false);
+        }
+        let census = lock(&self.recoding.census).clone();
+        let listed = match census {
+            _ if is_held => Err("deletions are held since a restore".to_owned()),
+            None => Err("this server does not list backups".to_owned()),
+            Some(census) => census.kept_backups().await,
+        };
+        match listed {
+            Ok(backups) => self.release_unnamed(revision, &backups).await,
+            Err(why) => {
+                lock(&self.recoding.retention).unknown = Some(why);
+                Ok(true)
+            }
+        }
+    }
+
+    /// Releases the blobs that were retired up to `revision`, and that none of the backups names. Returns whether it
+    /// has come to the last one.
+    async fn release_unnamed(
+        &self,
+        revision: u64,
+        backups: &[KeptBackup],
+    ) -> Result<bool, MetadataError> {
+        let mut retention = lock(&self.recoding.retention).clone();
+        retention.unknown = None;
+        if !retention.kept_for.iter().all(|it| backups.contains(it)) {
+            retention = Retention::default();
+        }
+        let began = Instant::now();
+        while began.elapsed() < INTERVAL {
+            let from = retention.next;
+            let read = move |store: &Store| {
+                let rows = rows_from(&RETIRED_BLOBS, store, from).take(ITEMS_PER_COMMAND);
+                rows.collect::<Result<Vec<(BlobId, RetiredBlobRow)>, _>>()
+            };
+            let mut page = self.read(read).await?;
+            page.retain(|(_, row)| row.revision <= revision);
+            let Some((last, _)) = page.last() else {
+                break;
+            };
+            retention.next = last.get() + 1;
+            page.retain(|(_, row)| !retention.keeps(row, backups));
+            if !page.is_empty() {
+                let retired = page.into_iter().map(|(id, _)| id).collect();
+                self.propose_recode(RecodeCommand::Release { retired })
+                    .await?;
+            }
+        }
+        *lock(&self.recoding.retention) = retention;
+        Ok(began.elapsed() < INTERVAL)
+    }
+}
+
+impl Retention {
+    /// Whether any backup may name a retired blob. Notes those that do.
+    fn keeps(&mut self, row: &RetiredBlobRow, backups: &[KeptBackup]) -> bool {
+        let mut is_named = false;
+        for backup in backups {
+            if backup.span.may_name(row.last_chunk, row.revision) {
+                is_named = true;
+                if !self.kept_for.contains(backup) {
+                    self.kept_for.push(backup.clone());
+                }
+            }
+        }
+        is_named
+    }
+}

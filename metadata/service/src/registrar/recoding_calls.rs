@@ -1,0 +1,26 @@
+//! Answers operators who recode buckets.
+
+use super::CallingOperator;
+use types::id::BucketId;
+use types::wire::metadata::MetadataError;
+use types::wire::recoding::{RecodeGoal, RecodingStatus};
+
+types::recoding_calls!(answered by CallingOperator);
+
+impl CallingOperator {
+    async fn recode_bucket(&self, bucket: BucketId, goal: RecodeGoal) -> Result<(), MetadataError> {
+        self.server().start_recoding(bucket, goal).await
+    }
+
+    async fn recode_all(&self, goal: RecodeGoal) -> Result<u64, MetadataError> {
+        self.server().start_recoding_all(goal).await
+    }
+
+    async fn stop_recoding(&self, bucket: Option<BucketId>) -> Result<u64, MetadataError> {
+        self.server().stop_recodings(bucket).await
+    }
+
+    async fn recoding_status(&self) -> Result<RecodingStatus, MetadataError> {
+        self.server().recoding_status().await
+    }
+}

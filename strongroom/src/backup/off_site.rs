@@ -1,0 +1,38 @@
+//! Tells the metadata server which backups the off-site bucket has, so that it keeps the old shards that they name.
+
+use super::s3_backups::{S3Backups, S3Place};
+use crate::s3_endpoint::S3Endpoint;
+use anyhow::{Context, Result};
+use futures::future::BoxFuture;
+use metadata::OffSiteBackups;
+use metadata::raft::{BackupDescription, DESCRIPTION_FILE, StoredBackup};
+
+impl OffSiteBackups for S3Place {
+    fn stored_backups(&self) -> BoxFuture<'_, Result<Vec<StoredBackup>, String>> {
+        Box::pin(async { list(self).await.map_err(|error| format!("{error:#}")) })
+    }
+}
+
+async fn list(place: &S3Place) -> Result<Vec<StoredBackup>> {
+    let bucket = S3Backups {
+        endpoint: S3Endpoint::from_environment().context("backup_s3 needs an endpoint")?,
+        place: place.clone(),
+    };
+    let mut backups = Vec::new();
+    for (name, files) in bucket.list().await? {
+        if name.is_empty() || !files.contains_key(DESCRIPTION_FILE) {
+            continue;
+        }
+        let text = bucket.read(&name, DESCRIPTION_FILE).await?;
+        // No restore could use a folder with another description.
+        if let Some(about) = BackupDescription::parse(&String::from_utf8_lossy(&text)) {
+            let written = about.written.unwrap_or_default();
+            backups.push(StoredBackup {
+                name,
+                about,
+                written,
+            });
+        }
+    }
+    Ok(backups)
+}

@@ -1,0 +1,220 @@
+//! `strongroom recode`: gives stored objects another coding, or moves them to another class of disks.
+
+use super::bucket::{bucket_name, find_bucket};
+use super::output::display::{date, size, table};
+use super::{write_json, write_line};
+use crate::admin::recoding;
+use crate::command::client::cluster::Cluster;
+use anyhow::{Context, Result, ensure};
+use client::RemoteMetadata;
+use serde_json::json;
+use std::time::{Duration, Instant};
+use types::profile::DiskClass;
+use types::wire::Recodings;
+use types::wire::recoding::{RecodeGoal, Recoding, RecodingStatus};
+use types::{BucketId, BucketName, Profile};
+
+/// Between two looks at a recoding that is waited for.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Between two lines of progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    action: Action,
+    #[command(flatten)]
+    cluster: Cluster,
+}
+
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Recode the objects of a bucket, or of all buckets, in the background; new uploads get the new coding at once
+    Start {
+        #[command(flatten)]
+        buckets: Buckets,
+        #[command(flatten)]
+        goal: Goal,
+        /// Wait until every object is recoded; fail if some cannot be
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Show the bytes left, the rate and the time left, and which old shards are kept for backups
+    Status,
+    /// Stop a recoding; what is recoded stays so, and the bucket keeps the new coding for new uploads
+    Stop {
+        #[command(flatten)]
+        buckets: Buckets,
+    },
+}
+
+#[derive(clap::Args)]
+struct Buckets {
+    /// The name of the bucket
+    #[arg(value_parser = bucket_name, required_unless_present = "all")]
+    name: Option<BucketName>,
+    /// The id, as `bucket stat` shows it, if buckets at several labels have this name
+    #[arg(long)]
+    id: Option<BucketId>,
+    /// Every bucket
+    #[arg(long, conflicts_with_all = ["name", "id"])]
+    all: bool,
+}
+
+#[derive(clap::Args)]
+#[group(required = true, multiple = true)]
+struct Goal {
+    /// The new coding, such as 8+3 [default: each object keeps its own]
+    #[arg(long, value_name = "K+M")]
+    profile: Option<Profile>,
+    /// The disks to move the objects to [default: each object stays on its kind of disk]
+    #[arg(long)]
+    class: Option<Class>,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Class {
+    Flash,
+    Spinning,
+}
+
+pub(crate) fn run(options: Options) -> Result<()> {
+    let Options { cluster, action } = options;
+    cluster.ask(async |servers: &RemoteMetadata| match action {
+        Action::Start {
+            buckets,
+            goal,
+            wait,
+        } => start(servers, cluster.json, &buckets, goal.parsed()?, wait).await,
+        Action::Status => write_status(cluster.json, &status(servers).await?),
+        Action::Stop { buckets } => {
+            let stopped = servers.stop_recoding(buckets.one(servers).await?).await;
+            match (stopped.context("stopping to recode")?, cluster.json) {
+                (stopped, true) => write_json(&json!({ "stopped": stopped })),
+                (0, _) => write_line("nothing was changed: no such recoding is under way"),
+                (stopped, _) => write_line(&format!(
+                    "stopped recodings: {stopped}. What is recoded stays so, and new uploads keep the new coding"
+                )),
+            }
+        }
+    })
+}
+
+async fn start(
+    servers: &RemoteMetadata,
+    json: bool,
+    buckets: &Buckets,
+    goal: RecodeGoal,
+    wait: bool,
+) -> Result<()> {
+    let only = buckets.one(servers).await?;
+    let begun = match only {
+        Some(bucket) => servers.recode_bucket(bucket, goal).await.map(|()| 1),
+        None => servers.recode_all(goal).await,
+    };
+    let count = begun.context("starting to recode")?;
+    if !json {
+        write_line(&match &buckets.name {
+            Some(name) => format!("bucket {name} is being recoded to {goal}"),
+            None => format!(
+                "{count} buckets are being recoded to {goal}. New buckets get the setting `profile`, as before"
+            ),
+        })?;
+    }
+    let is_meant = |it: &&Recoding| only.is_none_or(|only| it.bucket == only);
+    let mut shown = None;
+    loop {
+        let status = status(servers).await?;
+        let meant = || status.recodings.iter().filter(is_meant);
+        if !wait || meant().all(|it| it.has_ended) {
+            write_status(json, &status)?;
+            let failed: u64 = meant().map(|it| it.failed.blobs).sum();
+            ensure!(
+                !wait || failed == 0,
+                "{failed} blobs could not be recoded; they stay as they are, and are tried again"
+            );
+            ensure!(
+                !wait || count == 0 || meant().next().is_some(),
+                "the recoding was stopped"
+            );
+            return Ok(());
+        }
+        if !json && shown.is_none_or(|at: Instant| at.elapsed() >= PROGRESS_INTERVAL) {
+            shown = Some(Instant::now());
+            eprintln!("{}", recoding::lines(&status.summary).join("\n"));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn status(servers: &RemoteMetadata) -> Result<RecodingStatus> {
+    let status = servers.recoding_status().await;
+    status.context("asking for the progress of recoding")
+}
+
+fn write_status(json: bool, status: &RecodingStatus) -> Result<()> {
+    if json {
+        return write_json(status);
+    }
+    let mut lines = Vec::new();
+    if !status.recodings.is_empty() {
+        let heading = [
+            "BUCKET", "TO", "STATE", "DONE", "LEFT", "FAILED", "BEGAN", "ID",
+        ];
+        let mut rows = vec![heading.map(str::to_owned).to_vec()];
+        rows.extend(status.recodings.iter().map(row));
+        lines.push(table(&rows));
+    }
+    lines.extend(recoding::lines(&status.summary));
+    lines.extend(status.failures.iter().map(|it| {
+        let (blob, bucket) = (it.blob, it.bucket.number());
+        format!(
+            "         {blob} of the bucket with id {bucket}: {}",
+            it.failure
+        )
+    }));
+    match lines.is_empty() {
+        true => write_line("nothing is being recoded"),
+        false => write_line(&lines.join("\n")),
+    }
+}
+
+fn row(recoding: &Recoding) -> Vec<String> {
+    let state = match (recoding.has_ended, recoding.failed.blobs) {
+        (false, _) => "running",
+        (true, 0) => "done",
+        (true, _) => "incomplete",
+    };
+    vec![
+        recoding.name.to_string(),
+        recoding.goal.to_string(),
+        state.to_owned(),
+        size(recoding.done.bytes.get()),
+        size(recoding.bytes_left.get()),
+        size(recoding.failed.bytes.get()),
+        date(recoding.began),
+        recoding.bucket.number(),
+    ]
+}
+
+impl Buckets {
+    /// `None` for all of them.
+    async fn one(&self, servers: &RemoteMetadata) -> Result<Option<BucketId>> {
+        Ok(match &self.name {
+            Some(name) => Some(find_bucket(servers, name, self.id).await?.bucket.id),
+            None => None,
+        })
+    }
+}
+
+impl Goal {
+    fn parsed(&self) -> Result<RecodeGoal> {
+        let class = self.class.map(|class| match class {
+            Class::Flash => RecodeGoal::class(DiskClass::Flash),
+            Class::Spinning => RecodeGoal::class(DiskClass::Spinning),
+        });
+        let parts = self.profile.map(RecodeGoal::coding).into_iter();
+        let goal = parts.chain(class).reduce(RecodeGoal::then);
+        goal.context("give --profile, --class or both")
+    }
+}
