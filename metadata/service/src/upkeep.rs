@@ -25,6 +25,7 @@ pub(crate) mod unreadable_objects;
 use crate::server::MetadataServer;
 use listed_groups::ListedGroups;
 use metadata_state::command::{Command, NamespaceCommand};
+use metadata_state::queries::recoding::is_kept_whole;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     BLOBS, DELETION_HOLD, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey,
@@ -208,7 +209,7 @@ fn unrecorded(store: &Store, shard: &ShardKey) -> Result<Option<RunSlot>, StoreE
         return Ok(None);
     }
     let blob = BLOBS.get(store, &row.blob)?;
-    let living = blob.is_some_and(|blob| blob.references > 0);
+    let living = blob.map_or(Ok(false), |blob| is_kept_whole(store, row.blob, &blob))?;
     Ok(living.then_some(RunSlot {
         group: shard.group,
         first_chunk: row.first,

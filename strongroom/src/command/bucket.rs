@@ -271,7 +271,7 @@ fn key_versions_text(key: &BucketKeyVersions) -> String {
     }
 }
 
-async fn find_bucket(
+pub(super) async fn find_bucket(
     servers: &RemoteMetadata,
     name: &BucketName,
     id: Option<BucketId>,
@@ -307,6 +307,6 @@ async fn buckets_named(servers: &RemoteMetadata, name: &BucketName) -> Result<Ve
     Ok(buckets)
 }
 
-fn bucket_name(text: &str) -> Result<BucketName, String> {
+pub(super) fn bucket_name(text: &str) -> Result<BucketName, String> {
     BucketName::try_from(text.to_owned()).map_err(|error| error.to_string())
 }

@@ -37,6 +37,8 @@ pub struct HealingStatus {
     pub repairs: Progress,
     pub pace: RepairPace,
     pub maintenance: Vec<Maintenance>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recoding: Option<super::recoding::RecodingSummary>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

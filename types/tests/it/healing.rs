@@ -51,6 +51,7 @@ fn status_of_healing() {
         repairs: Progress::default(),
         pace: PACE,
         maintenance: scopes.map(maintenance).into(),
+        recoding: None,
     };
     golden("healing-status", &status);
 }

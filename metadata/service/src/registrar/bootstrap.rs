@@ -214,7 +214,7 @@ impl MetadataServer {
     }
 
     /// Every admitted disk that is not drained, and whose server was not removed.
-    async fn usable_disks(&self) -> Result<Vec<Disk>, MetadataError> {
+    pub(crate) async fn usable_disks(&self) -> Result<Vec<Disk>, MetadataError> {
         self.read(|store| {
             let disks = DISKS.scan(store, &[]).map(|row| row.map(|(_, disk)| disk));
             let mut disks = disks.collect::<Result<Vec<Disk>, StoreError>>()?;

@@ -189,7 +189,7 @@ impl<'a> FutureDisks<'a> {
         let (shards, parity) = (profile.total_shards(), profile.parity_shards());
         let needs = format!("{profile} takes {shards} disks, with at most {parity} on a server");
         let effect = format!(
-            "{profile} is for new buckets; existing buckets and their objects keep their coding"
+            "{profile} is for new buckets; existing buckets and their objects keep their coding, unless you run: strongroom recode start --all --profile {profile}"
         );
         let setting = state
             .settings

@@ -19,7 +19,7 @@ use types::wire::healing::HealingState;
 /// a power supply has failed, and the disks will be back.
 const LARGE_SHARE: usize = 4;
 /// Healing fills the other disks up to this share on average. Above it, disks have too little room to get slots.
-const MAX_FILL_PERCENT: u8 = 85;
+pub(crate) const MAX_FILL_PERCENT: u8 = 85;
 
 pub(super) struct Situation<'a> {
     pub(super) outages: &'a Outages,

@@ -39,6 +39,8 @@ use types::placement::Group;
 use types::wire::healing::HealingState;
 use types::wire::metadata::MetadataError;
 
+pub(crate) use brakes::MAX_FILL_PERCENT;
+
 /// A disk that has been silent for this long is absent. It has missed two reports.
 pub(super) const ABSENT_AFTER: Duration = Duration::from_secs(15);
 /// While healing can begin nothing and no slot moves, it looks again after this time.

@@ -9,7 +9,7 @@ use crate::upkeep::disk_space::{DiskSpace, mean_slot_bytes};
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::store::Store;
 use metadata_state::tables::REPAIR_PACE;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use types::ByteCount;
 use types::id::DiskId;
 use types::wire::healing::{
@@ -35,6 +35,15 @@ impl MetadataServer {
         })
     }
 
+    /// The used and the free bytes of each disk that has reported lately.
+    pub(crate) fn reported_space(&self) -> BTreeMap<DiskId, (u64, u64)> {
+        let reports = lock(&self.disk_reports);
+        let disks = reports.healing.space.all();
+        disks
+            .map(|it| (it.disk, (it.used.get(), it.free.get())))
+            .collect()
+    }
+
     /// What healing, moves and repairs do now, or why they wait.
     ///
     /// # Errors
@@ -48,6 +57,7 @@ impl MetadataServer {
         &self,
         repairs: &[RepairBacklog],
     ) -> Result<Option<HealingStatus>, MetadataError> {
+        let recoding = self.recoding_summary().await?;
         let dying = lock(&self.disk_reports).dying();
         let read = move |store: &Store, placement: &PlacementIndex| {
             let goals = MoveGoals::read(store, placement, &dying)?;
@@ -86,6 +96,7 @@ impl MetadataServer {
             repairs: repair_progress(repairs, &outages, &reports.space),
             pace: outages.pace,
             maintenance: outages.maintenance,
+            recoding,
         };
         Ok((status != HealingStatus::default()).then_some(status))
     }
