@@ -1,6 +1,7 @@
 //! Backups of the metadata by schedule.
 
 use super::metadata::client_of;
+use super::restored::until_kept_for;
 use super::{SOON, content};
 use crate::support::{self, MIB, make_bucket};
 use aws_sdk_s3::Client;
@@ -37,11 +38,11 @@ async fn one_copy(client: &Client, not: &BTreeSet<String>) -> BTreeSet<String> {
 
 /// A metadata server writes a backup when there is none that is new enough, copies it to S3, and keeps as many as it
 /// should. A rehearsal opens all objects in it while the cluster runs. An operator's backup is copied, too, and
-/// can be rehearsed from there.
+/// can be rehearsed from there. The old shards of recoded objects are kept for the copies.
 /// Method: the cluster itself is the S3 endpoint, and one backup stays.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_are_made_by_schedule() {
-    let mut cluster = Joined::start("joined-backups", 1, 1, 1).unwrap();
+    let mut cluster = Joined::start("joined-backups", 1, 2, 1).unwrap();
     let client = client_of(&cluster, &cluster.gateway);
     make_bucket(&client, BUCKET).await;
     for (key, length) in [("row", 700), ("shards", 3 * MIB)] {
@@ -84,6 +85,9 @@ async fn backups_are_made_by_schedule() {
 
     // A backup of an operator, with a file that goes in parts.
     cluster.command(&["metadata", "backup", "monday"]).unwrap();
+    cluster
+        .command(&["recode", "start", BUCKET, "--profile", "1+1"])
+        .unwrap();
     let (large, unfinished) = (content(65 * MIB), backups.join(".tuesday"));
     fs::rename(backups.join("monday"), &unfinished).unwrap();
     fs::write(unfinished.join("large"), large.all()).unwrap();
@@ -104,4 +108,5 @@ async fn backups_are_made_by_schedule() {
     rehearse.args(["metadata", "rehearse", "--data", home, "--backup", &copy]);
     let rehearsed = rehearse.envs(variables).output().unwrap();
     assert!(rehearsed.status.success(), "{rehearsed:?}");
+    until_kept_for(&cluster, |backup| backup["server"].is_null());
 }

@@ -33,8 +33,24 @@ pub(super) fn back_up(cluster: &Joined, name: &str) -> PathBuf {
     backup
 }
 
-/// After a restore, everything in the backup can be read, also objects that were deleted or replaced since, because the
-/// disks still have them. Later objects are gone, but their space is freed only after an operator agrees. The cluster
+/// Waits until a recoding has ended, and its old shards are kept for a backup that `is_meant`.
+pub(super) fn until_kept_for(cluster: &Joined, is_meant: impl Fn(&Value) -> bool) {
+    wait_until("old shards are kept for the backup", SOON, || {
+        let status = cluster.command(&["recode", "status", "--json"]).unwrap();
+        let status: Value = serde_json::from_slice(&status.stdout).unwrap();
+        let (recoding, summary) = (&status["recodings"][0], &status["summary"]);
+        assert_eq!(recoding["failed"]["blobs"], 0, "{status}");
+        recoding["has_ended"] == true
+            && summary["kept_for"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .any(&is_meant)
+    });
+}
+
+/// After a restore, everything in the backup can be read, also objects that were recoded, deleted or replaced since,
+/// because the disks still have them. Later objects are gone, but their space is freed only after an operator agrees. The cluster
 /// accepts new objects and grows to three metadata servers again, whose rows are equal. What was closed after the backup
 /// stays closed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -45,12 +61,18 @@ async fn a_cluster_goes_on_from_a_backup() {
     let put = async |key: &str, content: Content| support::put(&client, BUCKET, key, content).await;
     put("row", content(700)).await.unwrap();
     put("shards", content(5 * MIB)).await.unwrap();
+    put("recoded", content(6 * MIB)).await.unwrap();
 
     let closings = Closings::open(&cluster).await;
     let backup = back_up(&cluster, "monday");
     // These files do not have the audit on yet.
     let keys = escrow(&cluster, "metadata-1");
 
+    // The cluster keeps old shards only for the backups that it has.
+    cluster.command(&["metadata", "backup", "kept"]).unwrap();
+    cluster
+        .command(&["recode", "start", BUCKET, "--profile", "1+1"])
+        .unwrap();
     put("late", content(3 * MIB)).await.unwrap();
     put("shards", content(2 * MIB)).await.unwrap();
     client
@@ -64,6 +86,7 @@ async fn a_cluster_goes_on_from_a_backup() {
     closings.close(&mut cluster).await;
 
     tokio::task::block_in_place(|| {
+        until_kept_for(&cluster, |backup| backup["name"] == "kept");
         cluster
             .restore(&backup, ["--keys", keys.to_str().unwrap()])
             .unwrap();
@@ -79,6 +102,9 @@ async fn a_cluster_goes_on_from_a_backup() {
         .await
         .unwrap();
     support::check(&client, BUCKET, "shards", content(5 * MIB))
+        .await
+        .unwrap();
+    support::check(&client, BUCKET, "recoded", content(6 * MIB))
         .await
         .unwrap();
     let late = support::check(&client, BUCKET, "late", content(3 * MIB)).await;

@@ -86,6 +86,8 @@ fn metadata_calls(line: &Line) {
     send(line.buckets_named(name()));
     send(line.buckets());
     send(line.feature_level());
+    send(line.recode_tasks(super::recoding::request()));
+    send(line.commit_recoded(super::recoding::recoded()));
     send(line.bucket_report(super::trail::bucket_report()));
     let [of_part, _]: [QuotaCheck; 2] = stored("fits");
     send(line.fits(of_part));
@@ -323,6 +325,10 @@ fn member_calls(line: &Line) {
     send(line.destructions());
     send(line.cancel_destruction(7));
     send(line.destruction_receipt(7));
+    send(line.recode_bucket(BUCKET, super::recoding::goal()));
+    send(line.recode_all(super::recoding::goal()));
+    send(line.stop_recoding(Some(BUCKET)));
+    send(line.recoding_status());
     send(line.recovery_status());
     send(line.confirm_recovery_key(super::recovery::key()));
     send(line.confirm_key_files(super::recovery::proof()));
@@ -355,6 +361,7 @@ fn calls_without(line: &Line) {
     send(line.raise_level(None));
     send(line.set_rack(NODE, None));
     send(line.trail(None));
+    send(line.stop_recoding(None));
 }
 
 /// Decodes a call as a server does, and makes the same call to a recording service.
@@ -373,6 +380,7 @@ fn read(line: &Line, path: &str, body: &[u8]) {
         recovery_calls::PREFIX => recovery_calls::answer(line, call, body),
         trail_calls::PREFIX => trail_calls::answer(line, call, body),
         event_calls::PREFIX => event_calls::answer(line, call, body),
+        recoding_calls::PREFIX => recoding_calls::answer(line, call, body),
         enrolment_calls::PREFIX => enrolment_calls::answer(line, call, body),
         _ => None,
     };

@@ -9,6 +9,7 @@ mod healing;
 mod label_catalogue;
 mod members;
 mod object_lock;
+mod recoding;
 mod recovery;
 mod scrub;
 mod shares;

@@ -19,6 +19,7 @@ mod lifecycle;
 mod named_keys;
 mod object_lock;
 mod policies;
+mod recoding;
 mod recovery;
 mod rekey;
 mod relabel;
@@ -542,6 +543,7 @@ fn commands_are_readable_for_ever() {
     let later = later.chain(lifecycle::commands());
     let later = later.chain(object_lock::commands());
     let later = later.chain(datasets::commands());
+    let later = later.chain(recoding::commands());
     for (name, command) in later.chain(versions::commands()) {
         check(name, Command::Namespace(command));
     }
@@ -977,6 +979,7 @@ fn rows_are_readable_for_ever() {
     cluster_settings::rows(&mut golden);
     shares::rows(&mut golden);
     healing::rows(&mut golden);
+    recoding::rows(&mut golden);
     events::rows(&mut golden);
     audit_trails::rows(&mut golden);
     named_keys::rows(&mut golden);

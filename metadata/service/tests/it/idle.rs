@@ -16,9 +16,9 @@ use types::{ByteCount, ClusterId};
 const CLUSTER: ClusterId = ClusterId::new([1; 16]);
 const HOUR: Duration = Duration::from_secs(3600);
 
-async fn storage_server(table: &GroupTable) -> Arc<Node> {
+pub(crate) async fn storage_server_with_disks(table: &GroupTable) -> (Arc<Node>, Vec<SimDisk>) {
     let (cluster, node) = (CLUSTER, table.disks[0].node);
-    let mut devices = Vec::new();
+    let (mut devices, mut disks) = (Vec::new(), Vec::new());
     for disk in table.disks.iter().map(|disk| disk.id) {
         let sim = SimDisk::new(disk.get());
         let stamp = Stamp {
@@ -27,6 +27,7 @@ async fn storage_server(table: &GroupTable) -> Arc<Node> {
             disk,
         };
         stamp::write_to(&sim, &stamp).await.unwrap();
+        disks.push(sim.clone());
         let (disk, expected) = (Arc::new(sim), Some(disk));
         devices.push(DiskDevice { disk, expected });
     }
@@ -35,7 +36,8 @@ async fn storage_server(table: &GroupTable) -> Arc<Node> {
         allocate: ByteCount::new(1 << 20),
         ..VolumeLimits::default()
     };
-    Arc::new(Node::with_devices(cluster, node, devices, limits, WatchConfig::default()).await)
+    let node = Node::with_devices(cluster, node, devices, limits, WatchConfig::default());
+    (Arc::new(node.await), disks)
 }
 
 /// An idle hour reads hardly more rows with ten times the objects. The hour in which the new objects are compared
@@ -44,7 +46,7 @@ async fn storage_server(table: &GroupTable) -> Arc<Node> {
 async fn an_idle_hour_reads_the_same_rows_whatever_is_stored() {
     let gateway = Gateway::new().await;
     let (service, table) = (&gateway.server, gateway.table().await);
-    let node = storage_server(&table).await;
+    let (node, _) = storage_server_with_disks(&table).await;
     let own = Arc::new(BackgroundShardStore(Arc::clone(&node)));
     let upkeep = UpkeepWorker::start(
         Arc::clone(&node),
@@ -57,6 +59,7 @@ async fn an_idle_hour_reads_the_same_rows_whatever_is_stored() {
         service.clone(),
         node,
     );
+    client.start_recoding();
     let store = &service.memory_log().0.store;
     let rows_of_an_hour = async || {
         let before = store.rows_read();

@@ -49,6 +49,7 @@ mod raft_partition;
 mod raft_secrets;
 mod raft_support;
 mod reclaim;
+mod recoding;
 mod recovery;
 mod references;
 mod relabel;
