@@ -2,19 +2,32 @@
 
 use crate::bay::lock;
 use crate::fleet::{Fleet, Lines, Member, OverRaft, cache};
+use crate::plant::Plant;
 use crate::world::CLUSTER;
 use disk::DiskIo;
 use disk::sim::SimDisk;
+use futures::future::BoxFuture;
 use metadata::command::{Command, NamespaceCommand, Proposal};
 use metadata::raft::{BackupDescription, Restore};
-use metadata::{ReplicatedLog, Reply, Store};
+use metadata::{ArchivedGroupTable, BackupCensus, ReplicatedLog, Reply, Store};
 use seal::StorageKey;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use types::wire::recoding::KeptBackup;
 
 pub(crate) struct Backup {
     about: BackupDescription,
     disk: Arc<dyn DiskIo>,
+}
+
+/// The backups that leaders are told of.
+#[derive(Default)]
+pub(crate) struct KeptBackups(Mutex<Vec<KeptBackup>>);
+
+impl BackupCensus for KeptBackups {
+    fn kept_backups(&self) -> BoxFuture<'_, Result<Vec<KeptBackup>, String>> {
+        Box::pin(std::future::ready(Ok(lock(&self.0).clone())))
+    }
 }
 
 impl Fleet {
@@ -31,11 +44,23 @@ impl Fleet {
             .raft()
             .backup_onto(Arc::clone(&disk), provider, ring, CLUSTER);
         let about = written.await.ok()?;
+        if self.plant != Some(Plant::ForgottenBackups) {
+            lock(&self.backups.0).push(KeptBackup {
+                name: about.entry.to_string(),
+                server: None,
+                span: about.span.expect("this build has written it"),
+                expires: None,
+            });
+        }
         Some(Backup { about, disk })
     }
 
-    /// Removes every server, and starts one from a backup.
-    pub(crate) async fn restore(&self, Backup { about, disk }: Backup) {
+    /// Removes every server, and starts one from a backup and from what storage servers have noted since.
+    pub(crate) async fn restore(
+        &self,
+        Backup { about, disk }: Backup,
+        noted: Vec<ArchivedGroupTable>,
+    ) {
         self.stop().await;
         let (log, cache, entry) = (SimDisk::new(1), cache(), about.entry);
         let restore = Restore {
@@ -47,7 +72,7 @@ impl Fleet {
             log: Arc::new(log.clone()),
             address: "here".to_owned(),
             wall: self.clocks.now(),
-            noted: Vec::new(),
+            noted,
             access_as_backed_up: true,
             recovery_key: None,
         };

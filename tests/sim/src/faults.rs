@@ -28,7 +28,7 @@ pub struct Faults(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 
 impl Faults {
     /// All kinds of faults.
-    pub const KINDS: [&'static str; 38] = [
+    pub const KINDS: [&'static str; 40] = [
         "power of a disk",
         "power of a metadata server",
         "full disk of a metadata server",
@@ -59,6 +59,8 @@ impl Faults {
         "lying storage server",
         "copied object",
         "restored backup",
+        "recoded bucket",
+        "backup restored after a recoding",
         "late deletion",
         "replaced key",
         "drained disk",

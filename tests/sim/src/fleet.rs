@@ -1,5 +1,6 @@
 //! One or three metadata servers on simulated disks, connected by unreliable wires, and the way to their leader.
 
+use crate::backup::KeptBackups;
 use crate::bay::lock;
 use crate::clocks::Clocks;
 use crate::flaky::Flaky;
@@ -76,8 +77,9 @@ pub(crate) struct Fleet {
     pub(crate) clocks: Arc<Clocks>,
     dice: Mutex<Dice>,
     pub(crate) rings: Vec<RingKey>,
+    pub(crate) backups: Arc<KeptBackups>,
     config: ServerConfig,
-    plant: Option<Plant>,
+    pub(crate) plant: Option<Plant>,
 }
 
 /// Length of a log file.
@@ -146,6 +148,7 @@ impl Fleet {
             clocks,
             dice: Mutex::new(dice.split()),
             rings: vec![RingKey::random(1)],
+            backups: Arc::default(),
             config,
             plant,
         };
@@ -180,6 +183,7 @@ impl Fleet {
             };
             let keys = Keyring::new(seal::provider::default(), self.rings.clone());
             let server = MetadataServer::start(Arc::new(node), keys, self.config.clone());
+            server.list_backups_by(Arc::clone(&self.backups) as _);
             if let Some((front, _)) = &door {
                 let trust = TrustList::default();
                 front.serve(Some(Registrar::start(

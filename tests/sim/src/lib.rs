@@ -11,6 +11,7 @@
 //! world.rs    the storage server        fleet.rs   the metadata servers      bay.rs  a bay for a disk
 //! backup.rs   backups                   restored.rs  the metadata servers are lost and restored from a backup
 //! outage.rs   a disk stays away, is healed, and comes back
+//! recoded.rs  the bucket gets another coding
 //! aged.rs     days pass, and lifecycle rules remove what has expired
 //! invariant/  the rules that always hold, one in each file
 //! watch.rs    has them checked          chronicle.rs  the committed log, applied again beside the servers
@@ -50,6 +51,7 @@ mod outage;
 mod pipes;
 mod plant;
 mod plant_versions;
+mod recoded;
 mod restored;
 mod run;
 mod trace;

@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use storage_node::upkeep::BackgroundShardStore;
+use types::placement::GroupTable;
 use types::shard::ChunkDescription;
 use types::wire::ShardStore;
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
@@ -57,10 +58,15 @@ impl Run {
 
     /// The disk of every slot.
     async fn slots(&self) -> Vec<DiskId> {
+        let groups = self.table().await.groups;
+        let members = groups.into_iter().flat_map(|group| group.members);
+        members.map(|member| member.disk).collect()
+    }
+
+    pub(crate) async fn table(&self) -> GroupTable {
         loop {
             if let Ok(Some(table)) = self.world.operator.table(0).await {
-                let members = table.groups.into_iter().flat_map(|group| group.members);
-                return members.map(|member| member.disk).collect();
+                return table;
             }
             self.world.fleet.revive().await;
             self.world.fleet.leader().await;

@@ -80,6 +80,8 @@ pub enum Plant {
     ReclaimedVersions,
     /// Lifecycle rules are stored with a day less.
     EarlyRules,
+    /// The leader is not told of the backups, so it releases the old shards of recoded blobs (`backup`).
+    ForgottenBackups,
 }
 
 /// The way of one end to the metadata service, with at most one planted bug.

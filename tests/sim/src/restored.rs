@@ -4,7 +4,10 @@ use crate::aged::Named;
 use crate::content::Content;
 use crate::load::KEYS;
 use crate::plant::Plant;
-use crate::run::{Run, WINDOW};
+use crate::run::{RECLAIMED, Run, WINDOW};
+use crate::world::CLUSTER;
+use metadata::ArchivedGroupTable;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Number of operations after the backup.
@@ -14,8 +17,8 @@ const HELD: Duration = Duration::from_secs(60);
 const OFTEN: Duration = Duration::from_secs(20);
 
 impl Run {
-    /// Restores the metadata servers from a backup. Everything in the backup must be readable, and data that it does
-    /// not know must stay until deletions are released.
+    /// Restores the metadata servers from a backup. Everything in the backup must be readable, also if it was recoded
+    /// since. Data that the backup does not know must stay until deletions are released.
     pub(crate) async fn restore(&mut self) -> Result<(), String> {
         self.heal().await?;
         let Some(backup) = self.world.fleet.backup().await else {
@@ -34,8 +37,18 @@ impl Run {
         self.world.fleet.look().await;
         let watch = self.world.wires.watch.clone();
         let kept = watch.kept_blobs();
-        // The backup does not know the objects that are written now.
-        reader.clone().work(self.dice.split(), BEHIND_BACKUP).await;
+        let recodes = self.dice.below(3) == 0 || self.world.plant == Some(Plant::ForgottenBackups);
+        let mut noted = Vec::new();
+        if recodes {
+            self.finish_recoding().await?;
+            tokio::time::sleep(RECLAIMED).await;
+            self.heal().await?;
+            noted.push(self.noted_table().await);
+            self.world.faults.note("backup restored after a recoding");
+        } else {
+            // The backup does not know the objects that are written now.
+            reader.clone().work(self.dice.split(), BEHIND_BACKUP).await;
+        }
         reader.client.shutdown().await;
         self.world.fleet.look().await;
         if !watch.kept_blobs().is_superset(&kept) {
@@ -43,7 +56,7 @@ impl Run {
             return Ok(());
         }
         self.world.faults.note("restored backup");
-        self.world.fleet.restore(backup).await;
+        self.world.fleet.restore(backup, noted).await;
         if self.world.plant == Some(Plant::ReleasedAtOnce) {
             self.world.fleet.release_deletions().await?;
         }
@@ -54,6 +67,16 @@ impl Run {
         watch.released();
         self.clean().await?;
         self.holds(&held, &versions).await
+    }
+
+    /// The group table, as a storage server notes it.
+    async fn noted_table(&self) -> ArchivedGroupTable {
+        ArchivedGroupTable {
+            cluster: CLUSTER,
+            table: self.table().await,
+            addresses: BTreeMap::new(),
+            access: None,
+        }
     }
 
     /// Checks that every key and every version has the content from the backup.

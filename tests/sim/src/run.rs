@@ -30,7 +30,7 @@ const WHOLE_WITHIN: u32 = 600;
 /// Seconds until orphans must be deleted.
 const CLEAN_WITHIN: u32 = 120;
 /// After this time, deleted data has usually left the disks.
-const RECLAIMED: Duration = Duration::from_secs(20);
+pub(crate) const RECLAIMED: Duration = Duration::from_secs(20);
 /// Attempts to compare a disk with the metadata. Some may meet an election.
 const LOOKS: usize = 20;
 /// Longest time in milliseconds until a session and its leases end.
@@ -108,7 +108,7 @@ pub fn run(seed: u64, plant: Option<Plant>, record: Record) -> Outcome {
 /// A run in progress.
 pub(crate) struct Run {
     pub(crate) world: Arc<World>,
-    bucket: Bucket,
+    pub(crate) bucket: Bucket,
     pub(crate) kind: Kind,
     contents: Arc<Contents>,
     nemesis: Arc<Nemesis>,
@@ -158,12 +158,15 @@ impl Run {
             self.world.outlive_a_key().await?;
             self.compare("under another key").await?;
         }
+        if self.dice.below(8) == 0 {
+            self.recode().await?;
+        }
         self.lose_some().await?;
         if self.dice.below(3) == 0 {
             self.clean().await?;
             self.compare("at last").await?;
         }
-        if self.dice.below(4) == 0 {
+        if self.dice.below(4) == 0 || self.world.plant == Some(Plant::ForgottenBackups) {
             self.restore().await?;
         }
         if self.dice.below(4) == 0 {
@@ -189,7 +192,7 @@ impl Run {
     }
 
     /// Both gateways work while faults happen. Some rounds end with a power cut of everything.
-    async fn round(&mut self) -> Result<(), String> {
+    pub(crate) async fn round(&mut self) -> Result<(), String> {
         let workers = [self.worker(1, WINDOW), self.worker(2, WINDOW)];
         self.world.wires.bad_weather(true);
         let [first, second] = workers.each_ref().map(|worker| Arc::clone(&worker.client));
@@ -254,7 +257,7 @@ impl Run {
     }
 
     /// Reads every key.
-    async fn compare(&self, when: &str) -> Result<(), String> {
+    pub(crate) async fn compare(&self, when: &str) -> Result<(), String> {
         let reader = self.worker(3, WINDOW);
         for key in 0..KEYS {
             let read = reader.get(key).await;

@@ -15,6 +15,7 @@ use ca::Role;
 use client::{Client, ClientConfig, RandomSource, SealingMode};
 use disk::sim::SimDisk;
 use metadata::ServerConfig;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use storage_node::upkeep::{BackgroundShardStore, UpkeepConfig, UpkeepWorker, WallClock};
@@ -57,6 +58,8 @@ pub(crate) struct World {
     expected: Mutex<Vec<Option<DiskId>>>,
     /// The disk that is being drained.
     pub(crate) draining: Mutex<Option<DiskId>>,
+    /// Whether new gateways take part in recoding.
+    pub(crate) recodes: AtomicBool,
     running: Mutex<Option<Running>>,
     look_again: Mutex<Duration>,
     /// The clock of the scrub. It continues while the storage server is down.
@@ -127,6 +130,7 @@ impl World {
             bays,
             expected: Mutex::new(expected),
             draining: Mutex::default(),
+            recodes: AtomicBool::new(false),
             running: Mutex::default(),
             look_again: Mutex::new(Duration::from_secs(look_again)),
             clock: WallClock::starting(WallTime(1 << 40)),
@@ -255,7 +259,11 @@ impl World {
             from,
             plant: self.plant,
         };
-        Client::start(config, Arc::new(RemoteServices(planted)), Arc::new(shards))
+        let client = Client::start(config, Arc::new(RemoteServices(planted)), Arc::new(shards));
+        if self.recodes.load(Ordering::Relaxed) {
+            client.start_recoding();
+        }
+        client
     }
 
     /// The storage server, if it is running.

@@ -153,6 +153,12 @@ fn deletions_released_at_once_break_restored_backups() {
     finds(Plant::ReleasedAtOnce, "restored backup: ");
 }
 
+/// If the old shards of recoded blobs are not kept for a backup, its objects cannot be read after a restore.
+#[test]
+fn forgotten_backups_restore_unreadable_objects() {
+    finds(Plant::ForgottenBackups, "of a backup");
+}
+
 /// A key is destroyed while something is encrypted under it.
 #[test]
 fn hasty_keys_do_not_outlive_their_use() {
