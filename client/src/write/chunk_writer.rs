@@ -19,21 +19,19 @@ use crate::nodes::disk_health::DiskUse;
 use crate::nodes::disk_queue::DiskRequest;
 use crate::nodes::latency::SILENT_AFTER;
 use crate::nodes::placement::{FailedPlacements, GroupLoadToken};
-use crate::session::gateway_session::Session;
 use crate::session::lease::Lease;
 use crate::write::chunk_builder::{ChunkBuilder, EncodedChunk, memory_footprint};
 use crate::write::quorum;
 use crate::write::quorum::{ShardState, WriteDecision, decide};
 use crate::write::runs::WrittenChunk;
-use erasure::{ChunkLayout, ErasureCoder};
+use crate::write::upload_context::{Redundancy, UploadContext};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
-use types::id::{BlobId, ChunkId, DiskId};
+use types::id::{ChunkId, DiskId};
 use types::placement::Group;
-use types::profile::Profile;
 use types::shard::ShardKey;
 use types::wire::shard_store::{self, PutShard};
 
@@ -43,50 +41,6 @@ const MAX_GROUPS_TRIED: usize = 4;
 const MAX_BUSY_TIMEOUTS: u32 = 5;
 /// So many segments are coded in about the time that it takes to wake a thread for them.
 const IN_TASK_SEGMENTS: usize = 4;
-
-/// What all chunks of an upload have in common.
-pub(crate) struct UploadContext {
-    pub(crate) context: Arc<ClientContext>,
-    pub(crate) session: Arc<Session>,
-    pub(crate) blob: BlobId,
-    pub(crate) coder: Arc<ErasureCoder>,
-    pub(crate) redundancy: Redundancy,
-}
-
-/// How many shards of each chunk have to be durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Redundancy {
-    /// The write quorum, or the minimum if no group does better. A fallback profile may be used.
-    Quorum,
-    /// All of them, in the blob's own profile: the chunk replaces bytes that are stored already.
-    Full,
-}
-
-impl UploadContext {
-    /// A group for a chunk of the blob's profile.
-    pub(crate) fn choose_group(
-        &self,
-        chunk: &ChunkLayout,
-        tried: &FailedPlacements,
-    ) -> Option<Group> {
-        let (groups, random) = (&self.context.groups, || self.context.random());
-        match self.redundancy {
-            Redundancy::Quorum => groups.choose_group(chunk, tried, random),
-            Redundancy::Full => {
-                let uses = |slot| chunk.blocks(slot) > 0;
-                groups.choose_group_of_profile(chunk.profile(), uses, tried, 0, random)
-            }
-        }
-    }
-
-    /// How many durable shards end the search for a group, and how many will do if no group has more.
-    fn quorums(&self, profile: Profile) -> (usize, usize) {
-        match self.redundancy {
-            Redundancy::Quorum => (profile.write_quorum(), profile.min_write_quorum()),
-            Redundancy::Full => (profile.total_shards(), profile.total_shards()),
-        }
-    }
-}
 
 /// Where a chunk is sent to.
 pub(crate) struct ChunkTarget {

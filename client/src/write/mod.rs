@@ -7,7 +7,7 @@
 //! A chunk counts as written only when its write quorum is durable. Nothing is visible before the commit.
 
 pub(crate) mod chunk_builder;
-pub(crate) mod chunk_writer;
+mod chunk_writer;
 pub(crate) mod commit;
 mod copy;
 pub(crate) mod multipart;
@@ -16,3 +16,4 @@ mod quorum;
 mod runs;
 mod shard_hasher;
 pub(crate) mod upload;
+pub(crate) mod upload_context;

@@ -22,9 +22,9 @@ use crate::task::OwnedTask;
 use crate::write::chunk_builder::{
     ChunkBuilder, PARTS_PER_CHUNK, full_chunk_footprint, memory_footprint,
 };
-use crate::write::chunk_writer::{Redundancy, UploadContext};
 use crate::write::commit::{StoredObject, UncommittedBlob};
 use crate::write::pipeline::ChunkPipeline;
+use crate::write::upload_context::{Redundancy, UploadContext};
 use bytes::Bytes;
 use erasure::BlobLayout;
 use futures::future::BoxFuture;
