@@ -273,7 +273,7 @@ async fn a_dropped_download_stops_its_lookups() {
     assert_eq!(world.service.calls("lookup"), asked);
 }
 
-/// If a download takes longer than its extents may be read, it looks the same version up again before it continues. If
+/// If a download takes longer than its extents may be read, it looks the rest of its version up again before it continues. If
 /// the version does not exist any more, the body ends with an error, and nothing is read from disks.
 #[tokio::test(start_paused = true)]
 async fn a_slow_download_looks_its_version_up_again() {
@@ -295,10 +295,12 @@ async fn a_slow_download_looks_its_version_up_again() {
         let lookups = world.service.lookups();
         assert_eq!(lookups.len(), 1 + times, "once for each time that is over");
         let last = lookups.last().unwrap();
-        assert_eq!(
-            (last.version, last.wanted),
-            (Some(stored.version), LookupRange::Nothing)
-        );
+        let LookupRange::Range(from, length) = last.wanted else {
+            panic!("the rest may have moved: {:?}", last.wanted);
+        };
+        assert_eq!(last.version, Some(stored.version));
+        assert_eq!(from.get() + length.get(), 8 << 20);
+        assert!(from.get() >= (times as u64) << 20, "{from:?}");
     }
     world.put("object", &noise(10, 2), 10).await.unwrap();
     read.extend(take(&mut body, 1 << 20).await);
