@@ -1,6 +1,6 @@
 //! Golden files of recoding.
 
-use super::{golden, name, profile};
+use super::{golden, name, profile, types};
 use types::manifest::ChunkRun;
 use types::profile::DiskClass;
 use types::wire::healing::Progress;

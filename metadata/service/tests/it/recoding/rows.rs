@@ -55,10 +55,12 @@ impl World {
     /// Begins a recoding, and walks to its end. Returns how many commands the walk took.
     fn walk_whole(&self, bucket: BucketId, goal: RecodeGoal) -> usize {
         assert_eq!(self.start_recoding(bucket, goal), Reply::Done);
-        let walking = (0..).take_while(|_| self.recoding(bucket).is_walking());
-        walking
-            .map(|_| self.recode(RecodeCommand::Walk { bucket }))
-            .count()
+        let mut steps = 0;
+        while self.recoding(bucket).is_walking() {
+            self.recode(RecodeCommand::Walk { bucket });
+            steps += 1;
+        }
+        steps
     }
 
     fn queued(&self) -> BTreeSet<BlobId> {

@@ -1,0 +1,1 @@
+¤goal‚¦coding…¤code¡k¡m¡s¥class¥classÀ

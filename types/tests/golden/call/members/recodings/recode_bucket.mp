@@ -1,0 +1,1 @@
+‚¦bucket¤goal‚¦coding…¤code¡k¡m¡s¥class¥classÀ

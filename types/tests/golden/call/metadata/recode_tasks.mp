@@ -1,0 +1,1 @@
+§request„§session§working‘=¦failed‘’>©unwritten¤most

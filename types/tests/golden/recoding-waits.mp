@@ -1,0 +1,1 @@
+“¦pausedªdisks_awayªno_gateway
