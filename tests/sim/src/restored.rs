@@ -37,7 +37,7 @@ impl Run {
         self.world.fleet.look().await;
         let watch = self.world.wires.watch.clone();
         let kept = watch.kept_blobs();
-        let recodes = self.dice.below(3) == 0 || self.world.plant == Some(Plant::ForgottenBackups);
+        let recodes = self.dice.below(2) == 0 || self.world.plant == Some(Plant::ForgottenBackups);
         let mut noted = Vec::new();
         if recodes {
             self.finish_recoding().await?;
