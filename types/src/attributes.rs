@@ -3,6 +3,7 @@
 
 use crate::acl::Acl;
 use crate::encryption::ObjectEncryption;
+use crate::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -33,6 +34,9 @@ pub struct Attributes {
     /// this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub begun_with: Option<String>,
+    /// A lookup returns the present class, which lifecycle rules may have changed since this was sealed.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub storage_class: StorageClass,
 }
 
 /// The standard content headers.

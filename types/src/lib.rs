@@ -44,6 +44,7 @@ pub mod server_names;
 pub mod shard;
 mod shard_key;
 pub mod size;
+pub mod storage_class;
 pub mod wire;
 
 pub use attributes::Attributes;
@@ -59,3 +60,4 @@ pub use placement::{Epoch, Slot};
 pub use profile::Profile;
 pub use shard::ShardKey;
 pub use size::{ByteCount, ByteOffset};
+pub use storage_class::StorageClass;

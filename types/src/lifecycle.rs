@@ -1,4 +1,5 @@
-//! Lifecycle rules: when the objects, old versions and unfinished uploads of a bucket are removed.
+//! Lifecycle rules: when the objects, old versions and unfinished uploads of a bucket are removed, and when they
+//! move to another storage class.
 //!
 //! The gateway reads what a user has written into these types and stores them in a compact form. The metadata servers
 //! read that form and carry the rules out. Both use the same functions to select objects and to compute dates, so a
@@ -8,6 +9,7 @@
 //! an object of the 1st, 10:30, with `Days` 3    + 3 days = 4th, 10:30    next midnight = 5th, 00:00 UTC
 //! ```
 
+use crate::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -15,13 +17,15 @@ use std::fmt;
 pub const DAY_MS: u64 = 86_400_000;
 /// Most rules of a bucket, as on S3.
 pub const MAX_RULES: usize = 1000;
+/// As on S3, smaller objects move only by a rule that selects by size.
+pub const MIN_TRANSITION_BYTES: u64 = 128 << 10;
 
 /// The rules of a bucket.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct LifecycleRules(pub Vec<LifecycleRule>);
 
-/// A rule. It does at least one of three things with what its filter selects.
+/// A rule. It does at least one thing with what its filter selects.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LifecycleRule {
     /// Its name, unique in the bucket.
@@ -50,6 +54,30 @@ pub struct LifecycleRule {
     /// Days after which unfinished uploads are aborted.
     #[serde(rename = "u", default, skip_serializing_if = "Option::is_none")]
     pub abort_uploads: Option<u32>,
+    #[serde(rename = "s", default, skip_serializing_if = "Vec::is_empty")]
+    pub transitions: Vec<Transition>,
+}
+
+/// When versions get a storage class on spinning disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transition {
+    #[serde(rename = "w")]
+    pub when: TransitionTime,
+    #[serde(rename = "c")]
+    pub to: StorageClass,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TransitionTime {
+    /// Current versions, so many days after they were written.
+    #[serde(rename = "d")]
+    Days(u32),
+    /// Current versions, from this midnight on, in milliseconds since 1970.
+    #[serde(rename = "t")]
+    Date(u64),
+    /// Old versions, counted as for their expiration.
+    #[serde(rename = "n")]
+    Old(OldVersionExpiration),
 }
 
 /// When current versions expire.
@@ -138,6 +166,10 @@ impl LifecycleRules {
         self.0.iter().filter(|rule| !rule.disabled)
     }
 
+    pub fn has_transitions(&self) -> bool {
+        self.active().any(|rule| !rule.transitions.is_empty())
+    }
+
     /// Whether tags decide when the current version with this key and length expires.
     pub fn needs_tags(&self, key: &str, length: u64) -> bool {
         self.active().any(|rule| {
@@ -187,6 +219,12 @@ impl RuleFilter {
                 && self.smaller_than.is_none_or(|limit| length < limit)
         };
         key.starts_with(self.prefix()) && length.map_or_else(|| self.is_plain(), is_within)
+    }
+
+    /// As [`Self::selects`], for a transition.
+    pub fn selects_to_move(&self, key: &str, length: u64) -> bool {
+        let has_sizes = self.larger_than.is_some() || self.smaller_than.is_some();
+        self.selects(key, Some(length)) && (has_sizes || length >= MIN_TRANSITION_BYTES)
     }
 
     /// Whether an object with these tags has all that the filter asks for.
@@ -245,6 +283,7 @@ mod tests {
             expiration: Some(expiration),
             old_versions: None,
             abort_uploads: Some(2),
+            transitions: Vec::new(),
         }
     }
 
@@ -343,6 +382,8 @@ mod tests {
         let rules = LifecycleRules(vec![full]);
         assert_eq!(rules.encode(), stored);
         assert!(LifecycleRules::decode(stored).is_ok_and(|read| read == rules));
+        let moving = r#"[{"i":"r","s":[{"w":{"d":0},"c":"STANDARD_IA"},{"w":{"t":0},"c":"ONEZONE_IA"},{"w":{"n":{"d":4}},"c":"GLACIER_IR"}]}]"#;
+        assert!(LifecycleRules::decode(moving).is_ok_and(|read| read.encode() == moving));
         assert!(LifecycleRules::decode("[{}]").is_err());
         let typical = |number: usize| {
             let mut rule = rule("", RuleFilter::default(), Expiration::Days(365));

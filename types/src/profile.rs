@@ -26,8 +26,32 @@ pub enum ErasureCode {
 pub enum DiskClass {
     /// 16 segments per shard.
     Flash,
-    /// 64 segments per shard, so that a disk seeks less often.
+    /// 32 segments per shard, so that a disk seeks less often. With more, the longer shards of a fallback profile
+    /// could not be sent.
     Spinning,
+}
+
+impl DiskClass {
+    /// The fastest comes first.
+    pub const ALL: [Self; 2] = [Self::Flash, Self::Spinning];
+}
+
+impl fmt::Display for DiskClass {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Flash => "flash",
+            Self::Spinning => "spinning",
+        })
+    }
+}
+
+impl FromStr for DiskClass {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let found = Self::ALL.into_iter().find(|it| it.to_string() == text);
+        found.ok_or("the class of a disk is flash or spinning")
+    }
 }
 
 /// Code, k, m, S (segments per shard) and disk class. Each bucket has a profile, and each blob's row records its own.
@@ -72,7 +96,7 @@ impl Profile {
     pub fn new(data: u8, parity: u8, class: DiskClass) -> Result<Self, ProfileError> {
         let segments_per_shard = match class {
             DiskClass::Flash => 16,
-            DiskClass::Spinning => 64,
+            DiskClass::Spinning => 32,
         };
         let raw = RawProfile {
             code: ErasureCode::ReedSolomon,
@@ -137,6 +161,15 @@ impl Profile {
     /// The class of disks that it is for.
     pub fn class(self) -> DiskClass {
         self.class
+    }
+
+    /// The same k and m for a class of disks.
+    ///
+    /// # Panics
+    /// Never: k and m are those of a profile.
+    #[must_use]
+    pub fn on(self, class: DiskClass) -> Self {
+        Self::new(self.data, self.parity, class).expect("k and m of a profile")
     }
 
     /// A profile with these k and m whose chunks are as long as this one's, so that one blob may have chunks of both.
@@ -341,6 +374,16 @@ mod tests {
         );
         let others = ["4+2", "2+2", "8+3"].map(|text| text.parse::<Profile>().unwrap());
         assert!(others.iter().all(|other| !other.is_fallback_for(profile)));
+    }
+
+    #[test]
+    fn spinning_profiles_have_fallback_profiles() {
+        for (text, data, parity) in [("4+2", 2, 2), ("8+3", 4, 3), ("2+1", 1, 1), ("9+3", 6, 3)] {
+            let profile = text.parse::<Profile>().unwrap().on(DiskClass::Spinning);
+            let fallback = profile.with_shard_counts(data, parity).unwrap();
+            assert!(fallback.is_fallback_for(profile), "{text}");
+            assert!(!fallback.is_fallback_for(profile.on(DiskClass::Flash)));
+        }
     }
 
     #[test]

@@ -15,7 +15,7 @@ use super::service::service;
 use crate::id::{BucketId, DiskId, NodeId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
-use crate::profile::Profile;
+use crate::profile::{DiskClass, Profile};
 use crate::server_names::ServerNames;
 use crate::size::ByteCount;
 use serde::{Deserialize, Serialize};
@@ -436,6 +436,9 @@ service! {
         /// Creates the groups of a profile on the admitted disks, unless they exist. Returns their number.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn create_groups(profile: Option<Profile>) -> u64;
+        /// Gives a bucket's new data a class of disks. With `moves`, its existing data follows. Returns its profile.
+        #[call(Idempotent, by: Operator, audit: BucketCommand("changes the disks of the bucket"), scope: none)]
+        fn set_bucket_class(bucket: BucketId, class: DiskClass, moves: bool) -> Profile;
         /// Compares the rows of all metadata servers now.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
         fn audit() -> AuditReport;

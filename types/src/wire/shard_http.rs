@@ -28,7 +28,7 @@ use crate::shard::{ChunkDescription, ShardKey};
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 
-/// The most blocks of a shard: the segments per shard on spinning disks.
+/// The most blocks of a shard: the segments per shard of the longest fallback profile.
 pub const MAX_BLOCKS_PER_SHARD: u32 = 64;
 const _: () = assert!(MAX_BLOCKS_PER_SHARD as usize == MAX_SEGMENTS_PER_SHARD);
 /// The longest payload.

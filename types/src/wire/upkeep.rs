@@ -160,6 +160,10 @@ pub struct ClusterHealth {
     /// The profile of new buckets, if the cluster has that setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<crate::Profile>,
+    /// The profile of new data on each class of disks that has groups, flash first. Empty without groups on spinning
+    /// disks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub class_profiles: Vec<Profile>,
     /// `None` while no disk is away, nothing is moved or repaired, and operators have set nothing; and from older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healing: Option<HealingStatus>,
@@ -255,6 +259,13 @@ service! {
         /// become repair tasks. If the call fails, it has to be repeated with the same disks.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: replaceable(lost, new))]
         fn replace_disk(lost: DiskId, new: Disk) -> ();
+        /// The cluster's setting `admit_empty_disks`. Servers of older builds do not know the call.
+        #[call(ReadOnly, by: Metadata | Storage, audit: Routine, scope: none)]
+        fn admits_empty_disks() -> bool;
+        /// Reports that a storage server has admitted a disk without an operator, perhaps in the place of another one.
+        /// Servers of older builds do not know the call.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn note_found_disk(disk: DiskId, replaced: Option<DiskId>) -> ();
         /// The replacement of a lost disk. It may not have all slots yet.
         #[call(ReadOnly, by: Metadata | Storage, audit: Routine, scope: instead own_successor)]
         fn successor(lost: DiskId) -> Option<DiskId>;

@@ -131,6 +131,10 @@ fn version_calls(line: &Line) {
     send(line.raise_label(BUCKET, Label::default(), super::label()));
     send(line.release_bucket(BUCKET));
     send(line.datasets(BUCKET));
+    send(line.stage_dataset(BUCKET));
+    send(line.unstage_dataset(BUCKET));
+    send(line.dataset_staging(BUCKET));
+    send(line.class_profiles());
     send(line.signed_list(BUCKET, Some("a".to_owned())));
 }
 
@@ -240,6 +244,8 @@ fn upkeep_calls(line: &Line) {
     send(line.admit_disk(new.clone()));
     send(line.replace_disk(lost, new));
     send(line.successor(DISK));
+    send(line.admits_empty_disks());
+    send(line.note_found_disk(DISK, Some(DISK)));
     send(line.access(Some(7)));
 }
 
@@ -271,6 +277,7 @@ fn member_calls(line: &Line) {
     send(line.tokens());
     send(line.remove_token(7));
     send(line.create_groups(Some(profile())));
+    send(line.set_bucket_class(BUCKET, profile().class(), true));
     send(line.audit());
     send(line.levels());
     send(line.raise_level(Some(2)));

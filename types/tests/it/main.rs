@@ -349,6 +349,7 @@ fn answers_of_the_metadata_service() {
                     etag: "d41d8cd98f00b204e9800998ecf8427e".into(),
                     checksums: Vec::new(),
                     owner: None,
+                    storage_class: Default::default(),
                 },
             ],
             truncated: true,

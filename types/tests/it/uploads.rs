@@ -319,6 +319,7 @@ fn lookups_of_parts_and_versions() {
                 etag: "etag-2".into(),
                 checksums: vec![(Sha256, ChecksumKind::Composite)],
                 owner: None,
+                storage_class: Default::default(),
             }],
             truncated: false,
         },

@@ -139,6 +139,7 @@ fn answers_about_versions() {
                     etag: "d41d8cd98f00b204e9800998ecf8427e".into(),
                     checksums: vec![(ChecksumAlgorithm::Crc64Nvme, ChecksumKind::FullObject)],
                     owner: None,
+                    storage_class: Default::default(),
                 },
             ],
             truncated: true,

@@ -97,6 +97,29 @@ pub struct DropDataset {
     pub bucket: BucketId,
 }
 
+/// How far a data set version is brought to flash. The bytes are those of objects that were on spinning disks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatasetStaging {
+    pub state: StagingState,
+    pub bytes_moved: u64,
+    /// An upper bound while not all objects have been looked at.
+    pub bytes_left: u64,
+    pub bytes_failed: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StagingState {
+    /// Nobody has asked for it, or its data may go back.
+    #[default]
+    NotStaged,
+    Moving,
+    /// All of it is on flash, and stays there.
+    Staged,
+    /// Some data could not be moved, or an operator has stopped the move. What is on flash stays there.
+    Incomplete,
+}
+
 impl BucketName {
     /// The name of a version of this bucket. `None` if it would be too long.
     pub fn of_version(&self, number: u32) -> Option<Self> {

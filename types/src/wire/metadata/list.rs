@@ -5,6 +5,7 @@ use crate::attributes::{ChecksumAlgorithm, ChecksumKind};
 use crate::id::BucketId;
 use crate::name::ObjectKey;
 use crate::size::ByteCount;
+use crate::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -47,6 +48,8 @@ pub enum ListEntry {
         /// As in [`Attributes::owner`](crate::Attributes::owner).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         owner: Option<String>,
+        #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+        storage_class: StorageClass,
     },
     /// All keys that begin with this.
     CommonPrefix(String),
@@ -96,6 +99,7 @@ mod tests {
             etag: planted(),
             checksums: Vec::new(),
             owner: None,
+            storage_class: Default::default(),
         };
         let page = ListPage {
             entries: vec![object, ListEntry::CommonPrefix(planted())],

@@ -33,7 +33,9 @@ pub use bucket::{
     Bucket, BucketSetting, CreateBucket, DeleteBucket, MAX_SETTING_BYTES, SetBucketSetting,
     SetBucketTags, StoredSetting,
 };
-pub use dataset::{Dataset, DatasetObjects, DatasetSource, DropDataset, NameDataset};
+pub use dataset::{
+    Dataset, DatasetObjects, DatasetSource, DatasetStaging, DropDataset, NameDataset, StagingState,
+};
 pub use error::{ExceededQuota, MetadataError};
 pub use fence::BucketFence;
 pub use guards::ObjectGuards;
@@ -270,6 +272,17 @@ service! {
         /// The data set versions of a bucket, the oldest first. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: read(bucket))]
         fn datasets(bucket: BucketId) -> Vec<Dataset>;
+        /// Brings a data set version to flash, and keeps it there. `bucket` is the read-only bucket.
+        #[call(Idempotent, by: Metadata | Gateway, audit: BucketCommand("brings the data set version to flash"),
+               scope: write(bucket))]
+        fn stage_dataset(bucket: BucketId) -> ();
+        /// Ends what [`Self::stage_dataset`] has begun.
+        #[call(Idempotent, by: Metadata | Gateway, audit: BucketCommand("lets the data set version leave flash"),
+               scope: write(bucket))]
+        fn unstage_dataset(bucket: BucketId) -> ();
+        /// Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: read(bucket))]
+        fn dataset_staging(bucket: BucketId) -> DatasetStaging;
         /// The next page of the signed list of a data set version, as [`ListLine`]s. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(dataset))]
         fn signed_list(dataset: BucketId, after: Option<String>) -> String;
@@ -287,6 +300,11 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
                scope: own_session(recoded.session), instead commit_covered_recoded)]
         fn commit_recoded(recoded: RecodedBlob) -> ();
+
+        /// The profile of new data on each class of disks that has groups, flash first. `LevelTooLow` while objects
+        /// cannot have storage classes.
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: none)]
+        fn class_profiles() -> Vec<crate::Profile>;
 
         /// The cluster's feature level. Every server runs a build that knows it. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: none)]

@@ -5,6 +5,7 @@ use crate::attributes::{ChecksumAlgorithm, ChecksumKind};
 use crate::id::{BucketId, RequestId, VersionId};
 use crate::name::ObjectKey;
 use crate::size::ByteCount;
+use crate::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -112,6 +113,8 @@ pub enum VersionEntry {
         /// As in [`Attributes::owner`](crate::Attributes::owner).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         owner: Option<String>,
+        #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+        storage_class: StorageClass,
     },
     DeleteMarker {
         key: ObjectKey,

@@ -1,0 +1,1 @@
+É¶bucket•class•moves√
