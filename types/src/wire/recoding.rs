@@ -33,6 +33,9 @@ pub struct RecodeGoal {
     coding: Option<Profile>,
     /// `None`: each blob keeps its class.
     class: Option<DiskClass>,
+    /// The profile of the blobs that change their class. `None`: they get `coding`, or keep their k and m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    arrival: Option<Profile>,
 }
 
 /// A number of blobs, and their bytes.
@@ -214,6 +217,7 @@ impl RecodeGoal {
         Self {
             coding: Some(profile),
             class: None,
+            arrival: None,
         }
     }
 
@@ -222,6 +226,7 @@ impl RecodeGoal {
         Self {
             coding: None,
             class: Some(class),
+            arrival: None,
         }
     }
 
@@ -230,18 +235,44 @@ impl RecodeGoal {
         Self::coding(profile).then(Self::class(profile.class()))
     }
 
+    /// The class of this profile. Blobs on other disks get the profile, and the others stay as they are.
+    pub fn move_to(profile: Profile) -> Self {
+        let arrival = Some(profile);
+        Self {
+            arrival,
+            ..Self::class(profile.class())
+        }
+    }
+
+    /// `None`: each blob keeps its class.
+    pub fn wanted_class(self) -> Option<DiskClass> {
+        self.class
+    }
+
+    /// The same goal for blobs that have to keep their class.
+    #[must_use]
+    pub fn without_class(self) -> Self {
+        Self {
+            class: None,
+            arrival: None,
+            ..self
+        }
+    }
+
     /// This goal, as far as a later one leaves it.
     #[must_use]
     pub fn then(self, later: Self) -> Self {
         Self {
             coding: later.coding.or(self.coding),
             class: later.class.or(self.class),
+            arrival: later.arrival,
         }
     }
 
     /// The profile that a blob or a bucket with `present` should get.
     pub fn applied_to(self, present: Profile) -> Profile {
-        let coding = self.coding.unwrap_or(present);
+        let arrival = self.arrival.filter(|it| it.class() != present.class());
+        let coding = arrival.or(self.coding).unwrap_or(present);
         let class = self.class.unwrap_or(present.class());
         if coding.class() == class {
             return coding;
