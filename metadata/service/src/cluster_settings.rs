@@ -9,11 +9,11 @@ use futures::future::join_all;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
-use metadata_state::tables::GROUPS;
 use std::time::Duration;
 use types::cluster_settings::{
     Setting, SettingChange, SettingValue, SettingValues, SettingsReport,
 };
+use types::profile::DiskClass;
 use types::wire::metadata::MetadataError;
 use types::{NodeId, Profile, codec};
 
@@ -42,17 +42,34 @@ impl MetadataServer {
         Ok(file)
     }
 
-    /// New buckets get a profile only if it has groups. A cluster without any gets them from `group create`.
-    async fn prepare_profile(&self, profile: Profile) -> Result<(), MetadataError> {
-        let has_groups = self.read(|store| Ok(GROUPS.scan(store, &[]).next().is_some()));
-        if !has_groups.await? {
-            return Ok(());
+    /// New data gets a profile only if it has groups. A class without any gets them from `group create`.
+    async fn prepare_profile(
+        &self,
+        setting: Setting,
+        profile: Profile,
+    ) -> Result<(), MetadataError> {
+        let is_for_spinning = setting == Setting::SPINNING_PROFILE;
+        let has_own = self.settings.in_force(Setting::SPINNING_PROFILE).is_some();
+        for class in self.profiles_in_use().await?.iter().map(|it| it.class()) {
+            let is_affected = match class {
+                DiskClass::Spinning => is_for_spinning || !has_own,
+                _ => !is_for_spinning,
+            };
+            if !is_affected {
+                continue;
+            }
+            let created = self.create_groups(profile.on(class)).await;
+            created.map_err(|error| match error {
+                BootstrapError::Service(error) => error,
+                error if class == DiskClass::Spinning && !is_for_spinning => {
+                    let text =
+                        format!("{error}; spinning_profile gives them a profile of their own");
+                    MetadataError::DisksUnchanged(text)
+                }
+                error => MetadataError::DisksUnchanged(error.to_string()),
+            })?;
         }
-        let created = self.create_groups(profile).await;
-        created.map_err(|error| match error {
-            BootstrapError::Service(error) => error,
-            error => MetadataError::DisksUnchanged(error.to_string()),
-        })
+        Ok(())
     }
 }
 
@@ -104,7 +121,7 @@ impl Registrar {
             return Err(MetadataError::MembersUnchanged(text.to_owned()));
         }
         if let SettingValue::Profile(profile) = value {
-            server.prepare_profile(profile).await?;
+            server.prepare_profile(setting, profile).await?;
         }
         let set = ClusterCommand::SetSetting {
             by,

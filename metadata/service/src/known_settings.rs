@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use types::Profile;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
+use types::profile::DiskClass;
 
 /// A server's file, and the cluster's values as the server has last read them.
 pub struct KnownSettings {
@@ -53,6 +54,15 @@ impl KnownSettings {
         match self.in_force(Setting::PROFILE) {
             Some(SettingValue::Profile(profile)) => profile,
             other => unreachable!("every server has a profile, and this one has {other:?}"),
+        }
+    }
+
+    /// The profile that is wanted on a class of disks.
+    pub(crate) fn profile_on(&self, class: DiskClass) -> Profile {
+        match (class, self.in_force(Setting::SPINNING_PROFILE)) {
+            (DiskClass::Spinning, Some(SettingValue::Profile(own))) => own.on(class),
+            _ if self.profile().class() == class => self.profile(),
+            _ => self.profile().on(class),
         }
     }
 

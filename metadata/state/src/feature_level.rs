@@ -46,6 +46,7 @@
 //!         disks that stay away are healed; there may be maintenance; moves and repairs may be paused and limited
 //!         servers may have names; there is a log of events, and the content of each disk is noted
 //!         stored blobs may get another profile
+//!         disks may be spinning; objects may have a storage class; data set versions may be staged on flash
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -157,6 +158,8 @@ pub const SERVER_NAMES: u32 = 8;
 pub const EVENTS: u32 = 8;
 /// Stored blobs may get another profile.
 pub const RECODING: u32 = types::wire::recoding::FEATURE_LEVEL;
+/// Disks may be spinning, and objects may have a storage class.
+pub const STORAGE_CLASSES: u32 = 8;
 
 /// The level of the cluster half.
 ///

@@ -6,6 +6,7 @@ use metadata_raft::MembershipError;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::tables::{DELETION_HOLD, DeletionHoldRow};
+use types::profile::DiskClass;
 use types::wire::accounts::AccessKeyInfo;
 use types::wire::admin::{
     AddMemberProgress, AuditReport, DeletionHold, FeatureLevels, MetadataMember, NewToken,
@@ -238,19 +239,32 @@ impl Registrar {
         Ok(())
     }
 
+    async fn set_bucket_class(
+        &self,
+        bucket: BucketId,
+        class: DiskClass,
+        moves: bool,
+    ) -> Result<Profile, MetadataError> {
+        self.server.set_bucket_class(bucket, class, moves).await
+    }
+
     async fn create_groups(&self, profile: Option<Profile>) -> Result<u64, MetadataError> {
-        let profile = match profile {
-            Some(profile) => profile,
-            None => self.server.fitting_profile().await?,
+        let profiles = match profile {
+            Some(profile) => vec![profile],
+            None => self.server.fitting_profiles().await?,
         };
-        let made = self.server.create_groups(profile).await;
-        made.map_err(|error| match error {
-            BootstrapError::Service(error) => error,
-            error => MetadataError::MembersUnchanged(error.to_string()),
-        })?;
+        for profile in &profiles {
+            let made = self.server.create_groups(*profile).await;
+            made.map_err(|error| match error {
+                BootstrapError::Service(error) => error,
+                error => MetadataError::MembersUnchanged(error.to_string()),
+            })?;
+        }
         let table = self.server.group_table(0).await?;
         let groups = table.unwrap_or_default().groups;
-        let of_profile = groups.iter().filter(|group| group.profile == profile);
+        let of_profile = groups
+            .iter()
+            .filter(|group| profiles.contains(&group.profile));
         Ok(of_profile.count() as u64)
     }
 }

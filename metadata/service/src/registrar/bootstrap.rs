@@ -13,11 +13,10 @@ use metadata_state::placement::group_planner::{NewGroups, PlanError};
 use metadata_state::placement::racks::Racks;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{DISKS, DRAINS, GROUP_EPOCHS, GROUPS, LAYOUTS};
-use std::sync::Arc;
+use metadata_state::tables::{DISKS, DRAINS, GROUP_EPOCHS, LAYOUTS};
 use types::id::{DiskId, GroupId, NodeId};
 use types::placement::{Disk, Group, GroupMember};
-use types::profile::Profile;
+use types::profile::{DiskClass, Profile};
 use types::wire::metadata::MetadataError;
 
 /// Most groups that one command announces.
@@ -45,26 +44,6 @@ pub enum BootstrapError {
 }
 
 impl MetadataServer {
-    /// The profile of buckets that name none: the configured one, unless there are only groups of others.
-    pub(crate) async fn default_profile(&self) -> Result<Profile, MetadataError> {
-        let used = self.profile_in_use().await?;
-        Ok(used.unwrap_or(self.settings.profile()))
-    }
-
-    /// The configured profile if it has groups, otherwise that of the first group.
-    async fn profile_in_use(&self) -> Result<Option<Profile>, MetadataError> {
-        let settings = Arc::clone(&self.settings);
-        self.read(move |store| {
-            let wanted = settings.profile();
-            if LAYOUTS.contains(store, &wanted)? {
-                return Ok(Some(wanted));
-            }
-            let first = GROUPS.scan(store, &[]).next().transpose()?;
-            Ok(first.map(|(_, group)| group.profile))
-        })
-        .await
-    }
-
     /// Raises the feature level (`feature_level.rs` in the state machine), for good. A lower level changes nothing.
     pub(crate) async fn raise_level_to(&self, level: u32) -> Result<(), MetadataError> {
         let raise = Command::Raise(RaiseLevel { level });
@@ -108,8 +87,13 @@ impl MetadataServer {
     /// Admits a disk under its stamped id. Admitting it again changes nothing.
     ///
     /// # Errors
-    /// When the id was not reserved, or belongs to another disk, or the service does not answer.
+    /// When the id was not reserved, or belongs to another disk, the feature level is too low for its class, or the
+    /// service does not answer.
     pub async fn admit_disk(&self, disk: Disk) -> Result<(), MetadataError> {
+        // Servers of earlier builds take every disk for one of the class of the first group.
+        if disk.class != DiskClass::Flash {
+            self.require_level(feature_level::STORAGE_CLASSES).await?;
+        }
         let command = Command::Cluster(ClusterCommand::AdmitDisk { disk });
         self.propose(command).await.map(drop)
     }
@@ -162,27 +146,35 @@ impl MetadataServer {
         self.read(row).await
     }
 
-    /// The profile for new groups: the configured one, if it fits the disks or has groups; otherwise that of the
-    /// existing groups; otherwise the closest one that fits.
+    /// The profile for new groups of each class that has disks: the configured one, if it fits the disks or has groups;
+    /// otherwise that of the existing groups; otherwise the closest one that fits. Without any disk, that of flash.
     ///
     /// # Errors
     /// When the service does not answer.
-    pub async fn fitting_profile(&self) -> Result<Profile, MetadataError> {
-        let (disks, wanted) = (self.usable_disks().await?, self.settings.profile());
-        let fitting = fallback_profile::closest_profile(&disks, wanted);
-        if fitting == Some(wanted) {
-            return Ok(wanted);
+    pub async fn fitting_profiles(&self) -> Result<Vec<Profile>, MetadataError> {
+        let (disks, mut profiles) = (self.usable_disks().await?, Vec::new());
+        for class in DiskClass::ALL {
+            if disks.iter().all(|disk| disk.class != class) {
+                continue;
+            }
+            let wanted = self.settings.profile_on(class);
+            let fitting = fallback_profile::closest_profile(&disks, wanted);
+            let used = self.profile_of_class(class).await?;
+            let used = used.filter(|_| fitting != Some(wanted));
+            profiles.push(used.or(fitting).unwrap_or(wanted));
         }
-        let used = self.profile_in_use().await?;
-        Ok(used.or(fitting).unwrap_or(wanted))
+        if profiles.is_empty() {
+            profiles.push(self.settings.profile());
+        }
+        Ok(profiles)
     }
 
     /// Creates groups of a fallback profile, if the existing groups need them.
     pub(crate) async fn complete_groups(&self) -> Result<(), MetadataError> {
-        match self.profile_in_use().await? {
-            Some(profile) => self.create_fallback(profile).await,
-            None => Ok(()),
+        for profile in self.profiles_in_use().await? {
+            self.create_fallback(profile).await?;
         }
+        Ok(())
     }
 
     /// Does nothing below the level of fallback profiles, since servers of earlier builds could not handle such chunks.
@@ -313,7 +305,7 @@ mod tests {
     use metadata_state::command::Proposal;
     use types::codec;
     use types::placement::Epoch;
-    use types::profile::{DiskClass, MAX_SHARDS};
+    use types::profile::MAX_SHARDS;
     use types::wire::metadata::WallTime;
 
     fn length(command: Command) -> usize {

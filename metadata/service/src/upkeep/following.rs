@@ -3,10 +3,10 @@
 //! | what | begins when |
 //! | --- | --- |
 //! | fallback groups are added | every server with slots is heard |
-//! | groups are added for new disks | the cluster is calm: every disk with slots is heard, and no disk or rack has changed for a minute |
+//! | groups are added for new disks | the class is calm: every disk with slots is heard, and no disk or rack has changed for a minute |
 //! | groups are spread, disks are balanced | the same, unless an operator has stopped it, or deletions are held |
 //!
-//! All of it is decided from the rows and from what disks report, so a new leader continues it.
+//! Each class of disks is judged on its own. All of it is decided from the rows and from what disks report, so a new leader continues it.
 
 use crate::server::{MetadataServer, lock};
 use crate::upkeep::disk_reports::{DiskReports, MoveGoals};
@@ -18,10 +18,12 @@ use metadata_state::placement::move_planner::{self, MoveRules, PlannedMove, Slot
 use metadata_state::placement::racks::Racks;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BALANCING_STOPPED, DELETION_HOLD, LAYOUTS};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId, NodeId};
+use types::profile::DiskClass;
+use types::wire::metadata::MetadataError;
 use types::{ByteCount, Profile};
 
 /// How often the leader looks at a layout in which nothing moves.
@@ -74,15 +76,15 @@ impl LayoutRules {
 pub(super) struct LayoutMemory {
     looked: Option<Instant>,
     /// And since when they are so.
-    surroundings: Option<(Surroundings, Instant)>,
+    surroundings: BTreeMap<DiskClass, (Surroundings, Instant)>,
     /// The version of the table and the weights for which there was nothing to move.
     settled: Option<(u64, DiskWeights)>,
     /// The groups with a move that nobody has asked for. `None` before this leader's first look.
     automatic: Option<BTreeSet<GroupId>>,
-    is_calm: bool,
+    calm: BTreeSet<DiskClass>,
 }
 
-/// What has to stay the same for the cluster to be calm.
+/// What has to stay the same for a class to be calm.
 #[derive(Debug, PartialEq, Eq)]
 struct Surroundings {
     heard: BTreeSet<DiskId>,
@@ -106,21 +108,28 @@ impl LayoutMemory {
         wanted: &MoveGoals,
         heard: &BTreeSet<DiskId>,
     ) {
-        let now = Surroundings {
-            heard: heard.clone(),
-            drained: wanted.drained.clone(),
-            racks: wanted.racks.clone(),
-        };
-        if self
-            .surroundings
-            .as_ref()
-            .is_none_or(|(known, _)| *known != now)
-        {
-            (self.surroundings, self.settled) = (Some((now, Instant::now())), None);
+        for class in DiskClass::ALL {
+            let own = wanted.disks_of(class);
+            let now = Surroundings {
+                heard: heard & &own,
+                drained: &wanted.drained & &own,
+                racks: wanted.racks.clone(),
+            };
+            let known = self.surroundings.get(&class);
+            if known.is_none_or(|(known, _)| *known != now) {
+                self.surroundings.insert(class, (now, Instant::now()));
+                self.settled = None;
+            }
+            let mut silent = wanted.takers.difference(heard);
+            let is_calm = !own.is_empty()
+                && silent.all(|disk| !own.contains(disk) || placement.slots_of(*disk).is_empty())
+                && self.surroundings[&class].1.elapsed() >= CALM_AFTER;
+            if !is_calm {
+                self.calm.remove(&class);
+            } else if self.calm.insert(class) {
+                self.settled = None;
+            }
         }
-        let mut silent = wanted.takers.difference(heard);
-        self.is_calm = silent.all(|disk| placement.slots_of(*disk).is_empty())
-            && (self.surroundings.as_ref()).is_some_and(|(_, since)| since.elapsed() >= CALM_AFTER);
     }
 
     /// The automatic moves that go on. A new leader takes over those that neither a drain nor a lost disk explains.
@@ -147,6 +156,24 @@ fn source(placement: &PlacementIndex, group: GroupId) -> DiskId {
     group.members[usize::from(moving.slot.0)].disk
 }
 
+impl MoveGoals {
+    fn disks_of(&self, class: DiskClass) -> BTreeSet<DiskId> {
+        let disks = self.disks.iter().filter(|disk| disk.class == class);
+        disks.map(|disk| disk.id).collect()
+    }
+
+    /// Whether every server that keeps disks of a class is heard.
+    fn hears_every_server(&self, class: DiskClass, heard: &BTreeSet<DiskId>) -> bool {
+        let servers = |has: &dyn Fn(&DiskId) -> bool| -> BTreeSet<NodeId> {
+            let disks = self.disks.iter();
+            let disks = disks.filter(|disk| disk.class == class && has(&disk.id));
+            disks.map(|disk| disk.node).collect()
+        };
+        let staying = servers(&|disk| !self.drained.contains(disk));
+        staying.is_subset(&servers(&|disk| heard.contains(disk)))
+    }
+}
+
 impl DiskReports {
     /// The capacity of the median disk.
     fn usual_capacity(&self) -> ByteCount {
@@ -163,7 +190,7 @@ impl MetadataServer {
         if !wanted.rules.follows {
             return;
         }
-        let (ready, heard, is_calm) = {
+        let (ready, heard, calm) = {
             let mut reports = lock(&self.disk_reports);
             let takers = reports.takers(&wanted.takers);
             let heard = &takers.ready | &takers.full;
@@ -174,19 +201,14 @@ impl MetadataServer {
             wanted.drained.extend(gone);
             reports.layout.note_surroundings(placement, wanted, &heard);
             wanted.automatic = reports.layout.automatic_moves(placement, wanted);
-            (takers.ready, heard, reports.layout.is_calm)
+            (takers.ready, heard, reports.layout.calm.clone())
         };
-        let servers = |has: &dyn Fn(DiskId) -> bool| -> BTreeSet<NodeId> {
-            let disks = wanted.disks.iter().filter(|disk| has(disk.id));
-            disks.map(|disk| disk.node).collect()
-        };
-        let staying = servers(&|disk| !wanted.drained.contains(&disk));
-        if !staying.is_subset(&servers(&|disk| heard.contains(&disk))) {
-            return;
-        }
         let weights = self.weights(&wanted.disks);
         let nobody = BTreeSet::new();
         let missing = wanted.rules.profiles.iter().find_map(|profile| {
+            if !wanted.hears_every_server(profile.class(), &heard) {
+                return None;
+            }
             let growth = || {
                 plan_growth(
                     &wanted.layout(placement, &ready, &nobody, &weights),
@@ -199,6 +221,7 @@ impl MetadataServer {
                     *profile,
                 )
             };
+            let is_calm = calm.contains(&profile.class());
             is_calm.then(growth).flatten().or_else(fallback)
         });
         let Some(new) = missing else { return };
@@ -224,10 +247,11 @@ impl MetadataServer {
         let mut weights = self.weights(&wanted.disks);
         let reports = lock(&self.disk_reports);
         let bytes = reports.space.counted_slots(placement, &heard);
-        let is_automatic = !wanted.balance
-            && wanted.rules.moves_slots()
-            && reports.layout.is_calm
-            && bytes.is_some();
+        let calm = reports.layout.calm.iter();
+        let calm = calm.flat_map(|class| wanted.disks_of(*class));
+        let calm: BTreeSet<DiskId> = calm.filter(|disk| heard.contains(disk)).collect();
+        let is_automatic =
+            !wanted.balance && wanted.rules.moves_slots() && !calm.is_empty() && bytes.is_some();
         let is_new = reports
             .leads_since
             .is_some_and(|since| since.elapsed() < SIZES_WITHIN);
@@ -241,7 +265,7 @@ impl MetadataServer {
             .is_some_and(|(version, known)| *version == placement.version && *known == weights);
         drop(reports);
         let (balanced, rules) = match is_automatic && !is_settled {
-            true => (&heard, MoveRules::AUTOMATIC),
+            true => (&calm, MoveRules::AUTOMATIC),
             false if wanted.balance => (&heard, wanted.rules.for_operators()),
             false => (&nobody, wanted.rules.for_operators()),
         };

@@ -124,12 +124,12 @@ async fn groups_are_made_for_when_a_server_is_away() {
     ];
     for (servers, expected) in cases {
         let server = server(servers, feature_level::KNOWN).await;
-        let chosen = server.fitting_profile().await.unwrap();
+        let chosen = server.fitting_profiles().await.unwrap()[0];
         assert_eq!(chosen.to_string(), expected[0], "{servers:?}");
         server.create_groups(chosen).await.unwrap();
         assert_eq!(profiles(&server).await, expected, "{servers:?}");
         let before = server.memory_log().0.store.running_digest();
-        let again = server.fitting_profile().await.unwrap();
+        let again = server.fitting_profiles().await.unwrap()[0];
         server.create_groups(again).await.unwrap();
         assert_eq!(server.memory_log().0.store.running_digest(), before);
         server.shutdown().await;

@@ -9,7 +9,8 @@ use strongroom_metadata::MetadataServer;
 use strongroom_metadata::command::{BeginMove, ClusterCommand};
 use strongroom_metadata::shared_servers::SharedServers;
 use strongroom_metadata::tables::GROUP_EPOCHS;
-use types::placement::{Group, GroupTable, Slot, TableUpdate};
+use types::placement::{Disk, Group, GroupTable, Slot, TableUpdate};
+use types::profile::DiskClass;
 use types::wire::upkeep::DiskCapacityReport;
 use types::wire::upkeep_news::SlotSizes;
 use types::wire::{MetadataService, UpkeepService};
@@ -234,4 +235,23 @@ async fn a_change_of_the_table_costs_what_has_changed() {
         let update = service.table_update(unknown).await.unwrap();
         assert_eq!(update, Some(TableUpdate::Whole(whole.clone())));
     }
+}
+
+/// A new flash disk gets its share while a spinning disk is silent, and the spinning disks get no slot of flash.
+#[tokio::test(start_paused = true)]
+async fn each_class_is_balanced_on_its_own() {
+    let mut cluster = Cluster::new(&[1; 6], 8).await;
+    let (service, class) = (Arc::clone(&cluster.service), DiskClass::Spinning);
+    for node in cluster.table.disks.iter().map(|disk| disk.node) {
+        let id = service.reserve_disk_id().await.unwrap();
+        service.admit_disk(Disk { id, node, class }).await.unwrap();
+        cluster.large.push(id);
+    }
+    service.create_groups(profile().on(class)).await.unwrap();
+    cluster.silent = vec![cluster.large[0]];
+    let new = add_server(&service, 1).await[0];
+    cluster.settle().await;
+    let slots = |disk| cluster.slots_of(disk);
+    assert!(slots(new).abs_diff(slots(cluster.table.disks[0].id)) <= 3);
+    assert!(cluster.large.iter().all(|disk| slots(*disk) == 102));
 }

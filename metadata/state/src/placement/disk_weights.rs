@@ -4,11 +4,11 @@
 //! profile hold about the same, but later ones hold less. Storage servers report capacities and the sizes of slots.
 
 use crate::placement::group_planner::SLOTS_PER_DISK;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use types::ByteCount;
 use types::id::{DiskId, GroupId};
-use types::placement::Group;
-use types::profile::Profile;
+use types::placement::{Disk, Group};
+use types::profile::{DiskClass, Profile};
 
 /// Disks count as equally large while the largest is at most this many quarters of the smallest.
 const ALIKE: u64 = 5;
@@ -25,8 +25,10 @@ pub struct DiskWeights {
     usual: u64,
     /// The bytes in one slot of each group, as far as they are known.
     slot_bytes: HashMap<GroupId, ByteCount>,
-    /// What a slot counts beyond its bytes.
-    empty_slot: u64,
+    /// What a slot counts beyond its bytes. `None`: all slots count alike.
+    empty_slot: Option<u64>,
+    /// The same for the classes whose usual capacity is known.
+    empty_slots: BTreeMap<DiskClass, u64>,
 }
 
 /// What the slots of a disk count, divided by its weight.
@@ -56,7 +58,8 @@ impl Default for DiskWeights {
             of: HashMap::new(),
             usual: 1,
             slot_bytes: HashMap::new(),
-            empty_slot: 1,
+            empty_slot: None,
+            empty_slots: BTreeMap::new(),
         }
     }
 }
@@ -78,12 +81,34 @@ impl DiskWeights {
         }
     }
 
-    /// Whether all disks weigh the same.
+    /// Weights for disks of any classes. A disk is compared only with those of its class.
+    pub fn by_class(disks: &[Disk], capacities: &HashMap<DiskId, ByteCount>) -> Self {
+        let (mut all, mut are_alike) = (Self::default(), true);
+        for class in DiskClass::ALL {
+            let ids = || disks.iter().filter(|it| it.class == class).map(|it| it.id);
+            let known = || ids().filter_map(|id| Some((id, *capacities.get(&id)?)));
+            let own = Self::by_capacity(known());
+            are_alike &= own.are_alike();
+            all.of.extend(ids().map(|id| (id, own.weight(id))));
+            let mut sizes: Vec<ByteCount> = known().map(|(_, size)| size).collect();
+            sizes.sort_unstable();
+            let usual = sizes.get(sizes.len() / 2);
+            all.empty_slots
+                .extend(usual.map(|usual| (class, empty_slot(*usual))));
+        }
+        if are_alike {
+            all.of.clear();
+        }
+        all
+    }
+
+    /// Whether all disks of a class weigh the same.
     pub(crate) fn are_alike(&self) -> bool {
         self.of.is_empty()
     }
 
-    /// Counts slots by their bytes, and not all alike. `capacity` is that of a usual disk.
+    /// Counts slots by their bytes, and not all alike. `capacity` is that of a usual disk, unless [`Self::by_class`] has
+    /// found one.
     #[must_use]
     pub fn with_slot_bytes(
         self,
@@ -92,8 +117,7 @@ impl DiskWeights {
     ) -> Self {
         Self {
             slot_bytes,
-            empty_slot: (capacity.get() / SLOTS_PER_DISK as u64 / EMPTY_SLOT_PART)
-                .max(MIN_EMPTY_SLOT),
+            empty_slot: Some(empty_slot(capacity)),
             ..self
         }
     }
@@ -101,9 +125,11 @@ impl DiskWeights {
     /// What a slot of this group counts. A fallback group gets no data while all is well, so only its bytes count.
     pub(crate) fn slot_size(&self, group: &Group) -> u64 {
         let bytes = self.slot_bytes.get(&group.id).map_or(0, |held| held.get());
-        match is_fallback(group.profile) {
-            true => bytes,
-            false => bytes + self.empty_slot,
+        let of_class = self.empty_slots.get(&group.profile.class());
+        match (is_fallback(group.profile), self.empty_slot) {
+            (true, _) => bytes,
+            (false, None) => 1,
+            (false, Some(usual)) => bytes + of_class.unwrap_or(&usual),
         }
     }
 
@@ -115,6 +141,10 @@ impl DiskWeights {
     pub(crate) fn load(&self, disk: DiskId, slots: usize) -> DiskLoad {
         DiskLoad::new(slots as u64, self.weight(disk))
     }
+}
+
+fn empty_slot(capacity: ByteCount) -> u64 {
+    (capacity.get() / SLOTS_PER_DISK as u64 / EMPTY_SLOT_PART).max(MIN_EMPTY_SLOT)
 }
 
 /// Whether no bucket can have this profile: its shards are longer than those of its class.
@@ -145,5 +175,40 @@ mod tests {
         assert_eq!(load(1, 3), load(2, 90));
         assert!(load(1, 4) > load(2, 90));
         assert_eq!(load(2, 7), load(9, 7), "nothing is known of it");
+    }
+
+    /// Large spinning disks do not make flash disks of about the same size differ, nor their empty slots large.
+    #[test]
+    fn disks_are_compared_within_their_class() {
+        let disk = |(id, class)| Disk {
+            id: DiskId::new(id),
+            node: types::NodeId::new(1),
+            class,
+        };
+        let [flash, spinning] = DiskClass::ALL;
+        let disks = [
+            (1, flash),
+            (2, flash),
+            (3, spinning),
+            (4, spinning),
+            (5, spinning),
+        ]
+        .map(disk);
+        let weights = |gibibytes: [u64; 5]| {
+            let sizes = gibibytes.map(|size| ByteCount::new(size << 30));
+            DiskWeights::by_class(&disks, &(1..).map(DiskId::new).zip(sizes).collect())
+        };
+        assert!(weights([3200, 3300, 25_600, 25_600, 25_600]).are_alike());
+        let uneven = weights([3200, 3300, 12_800, 25_600, 25_600]);
+        let load = |disk, slots| uneven.load(DiskId::new(disk), slots);
+        assert_eq!((load(1, 9), load(3, 5)), (load(2, 9), load(4, 10)));
+        let counted = uneven.with_slot_bytes(HashMap::new(), ByteCount::new(25_600 << 30));
+        let empty = |class| {
+            let profile = Profile::new(1, 1, class).unwrap();
+            let group =
+                crate::placement::group_planner::group(GroupId::new(1), profile, Vec::new());
+            counted.slot_size(&group) >> 20
+        };
+        assert_eq!((empty(flash), empty(spinning)), (264, 2048));
     }
 }

@@ -22,7 +22,7 @@ pub const SLOTS_PER_DISK: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
     /// A group needs one disk for each shard.
-    #[error("profile {profile} needs {needed} disks of its class, and there are {found}")]
+    #[error("profile {profile} needs {needed} disks of its class ({}), and there are {found}", profile.class())]
     TooFewDisks {
         profile: Profile,
         /// k + m.
@@ -503,7 +503,7 @@ mod tests {
         let error = plan(&disks(1, 5), "4+2".parse().unwrap()).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "profile 4+2 needs 6 disks of its class, and there are 5"
+            "profile 4+2 needs 6 disks of its class (flash), and there are 5"
         );
     }
 }

@@ -6,6 +6,8 @@
 //! | spread | those of groups with more disks in a rack or on a server than the cluster needs | the same |
 //! | balance | those of disks that hold more than their share | disks that hold less |
 //!
+//! Each class of disks is planned on its own, so that slow moves between spinning disks do not hold up flash.
+//!
 //! The plan depends only on its inputs, so a new leader continues it. A slot that is moving counts as arrived. Each move
 //! makes a group less crowded, or the fuller of two disks emptier without crowding a group, so the moves come to an end.
 
@@ -16,14 +18,14 @@ use crate::placement::spread::Together;
 use crate::placement::target_disks::{DiskTally, TargetChooser, TargetOrder};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use types::id::{DiskId, GroupId};
-use types::placement::{Group, Slot};
+use types::placement::{Disk, Group, Slot};
 use types::profile::DiskClass;
 
 /// Slots that move to one disk at the same time. It copies them one after the other, without waiting for the leader in
 /// between.
 const MAX_INCOMING_PER_DISK: usize = 8;
-/// Groups that are closed for moves at the same time: this many, or one for each disk if there are more disks. Never
-/// more than a quarter of all groups, since the others accept new data meanwhile.
+/// Groups of a class that are closed for moves at the same time: this many, or one for each disk if there are more disks. Never
+/// more than a quarter of them, since the others accept new data meanwhile.
 const MAX_MOVING_GROUPS: usize = 32;
 
 /// A slot that should move to another disk.
@@ -60,13 +62,17 @@ impl MoveRules {
 /// The moves to begin now. Groups are spread and disks balanced only if `layout.balanced` names disks.
 pub fn plan_moves(layout: &SlotLayout<'_>, rules: MoveRules) -> Vec<PlannedMove> {
     let mut planner = MovePlanner::new(layout, rules, MAX_INCOMING_PER_DISK);
-    planner.drain();
-    if !layout.balanced.is_empty() {
-        planner.spread();
-        planner.balance(BalanceStep::AcrossTheShare);
-        // While slots move, some disks are busy. Others would take slots in their place, and pass them on later.
-        if planner.closed.is_empty() {
-            planner.balance(BalanceStep::BetweenAny);
+    for class in DiskClass::ALL {
+        planner.turn_to(class);
+        planner.drain();
+        let is_balanced = |disk: &Disk| disk.class == class && layout.balanced.contains(&disk.id);
+        if layout.disks.iter().any(is_balanced) {
+            planner.spread();
+            planner.balance(BalanceStep::AcrossTheShare);
+            // While slots move, some disks are busy. Others would take slots in their place, and pass them on later.
+            if planner.closed.is_empty() {
+                planner.balance(BalanceStep::BetweenAny);
+            }
         }
     }
     planner.planned
@@ -160,38 +166,51 @@ struct MovePlanner<'a> {
     rules: MoveRules,
     chooser: TargetChooser<'a>,
     held: HashMap<DiskId, Vec<HeldSlot<'a>>>,
-    /// Groups with a slot that moves, or is planned to.
+    /// The class that is being planned.
+    class: DiskClass,
+    /// Its groups with a slot that moves, or is planned to.
     closed: BTreeSet<GroupId>,
+    max_closed: usize,
     planned: Vec<PlannedMove>,
 }
 
 impl<'a> MovePlanner<'a> {
     fn new(layout: &SlotLayout<'a>, rules: MoveRules, max_incoming: usize) -> Self {
         let mut held: HashMap<DiskId, Vec<HeldSlot<'a>>> = HashMap::new();
-        let mut closed = BTreeSet::new();
         for group in layout.groups.values() {
             for (slot, member) in group.slots() {
                 held.entry(member.disk).or_default().push((group, slot));
             }
-            closed.extend(group.moving.map(|_| group.id));
         }
         Self {
             layout: *layout,
             rules,
             chooser: TargetChooser::new(layout, TargetOrder::Emptiest, max_incoming),
             held,
-            closed,
+            class: DiskClass::Flash,
+            closed: BTreeSet::new(),
+            max_closed: 0,
             planned: Vec::new(),
         }
     }
 
+    fn turn_to(&mut self, class: DiskClass) {
+        let SlotLayout { disks, groups, .. } = self.layout;
+        let groups = || groups.values().filter(|it| it.profile.class() == class);
+        let disks = disks.iter().filter(|disk| disk.class == class).count();
+        self.class = class;
+        self.closed = groups().filter_map(|it| it.moving.map(|_| it.id)).collect();
+        self.max_closed = MAX_MOVING_GROUPS
+            .max(disks)
+            .min(groups().count().div_ceil(4));
+    }
+
     fn has_room(&self) -> bool {
-        let most = MAX_MOVING_GROUPS.max(self.layout.disks.len());
-        self.closed.len() < most.min(self.layout.groups.len().div_ceil(4))
+        self.closed.len() < self.max_closed
     }
 
     fn may_move(&self, group: &Group) -> bool {
-        self.has_room() && !self.closed.contains(&group.id)
+        group.profile.class() == self.class && self.has_room() && !self.closed.contains(&group.id)
     }
 
     fn begin(&mut self, (group, slot): HeldSlot<'a>, to: DiskId) {
@@ -264,42 +283,39 @@ impl<'a> MovePlanner<'a> {
 
     /// Takes slots from the fullest disks. A disk that can give none is not looked at again.
     fn balance(&mut self, step: BalanceStep) {
-        let shares = self.shares();
+        let share = self.share();
         let ranked = |disk: &DiskTally| (disk.load_with(0), disk.id);
-        let balanced = self.layout.balanced.iter();
-        let balanced = balanced.filter_map(|disk| self.chooser.disk(*disk));
-        let mut fullest: BinaryHeap<_> = balanced.map(ranked).collect();
+        let mut fullest: BinaryHeap<_> = self.balanced().map(ranked).collect();
         while self.has_room()
             && let Some((_, from)) = fullest.pop()
         {
             let source = self.chooser.disk(from).expect("it was found before");
-            if let Some((held, to)) = self.slot_to_give(source, shares[&source.class], step) {
+            if let Some((held, to)) = self.slot_to_give(source, share, step) {
                 self.begin(held, to);
                 fullest.extend(self.chooser.disk(from).map(ranked));
             }
         }
     }
 
-    fn shares(&self) -> BTreeMap<DiskClass, Share> {
-        let mut sums: BTreeMap<DiskClass, (u64, u64)> = BTreeMap::new();
+    fn balanced(&self) -> impl Iterator<Item = &DiskTally> {
         let balanced = self.layout.balanced.iter();
-        for disk in balanced.filter_map(|disk| self.chooser.disk(*disk)) {
-            let (held, weight) = sums.entry(disk.class).or_default();
-            (*held, *weight) = (
-                held.saturating_add(disk.held),
-                weight.saturating_add(disk.weight),
-            );
+        let balanced = balanced.filter_map(|disk| self.chooser.disk(*disk));
+        balanced.filter(|disk| disk.class == self.class)
+    }
+
+    fn share(&self) -> Share {
+        let (mut held, mut weight) = (0_u64, 0_u64);
+        for disk in self.balanced() {
+            held = held.saturating_add(disk.held);
+            weight = weight.saturating_add(disk.weight);
         }
-        let share = |(class, (held, weight))| {
-            let even = DiskLoad::new(held, weight);
-            let tolerance = self.rules.tolerance_per_mille;
-            let (low, high) = (
-                even.per_mille(1000 - tolerance),
-                even.per_mille(1000 + tolerance),
-            );
-            (class, Share { low, even, high })
-        };
-        sums.into_iter().map(share).collect()
+        let even = DiskLoad::new(held, weight);
+        let tolerance = self.rules.tolerance_per_mille;
+        Share {
+            low: even.per_mille(1000 - tolerance),
+            even,
+            high: even.per_mille(1000 + tolerance),
+        }
     }
 
     fn slot_to_give(
@@ -319,7 +335,7 @@ impl<'a> MovePlanner<'a> {
             (true, BalanceStep::AcrossTheShare) => share.even,
             (true, BalanceStep::BetweenAny) => load,
         };
-        let usual_slot = DiskLoad::new(self.chooser.usual_slot, source.weight);
+        let usual_slot = DiskLoad::new(self.chooser.usual_slot(self.class), source.weight);
         let below = load.min(target_below.plus(usual_slot));
         if !self.chooser.has_taker_below(source.class, below) {
             return None;

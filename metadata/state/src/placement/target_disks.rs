@@ -59,8 +59,8 @@ pub(super) struct TargetChooser<'a> {
     /// The disks of each class that may get more slots, the best first.
     takers: BTreeMap<DiskClass, BTreeSet<Rank>>,
     best: HashMap<Profile, Together>,
-    /// What a slot counts on average.
-    pub(super) usual_slot: u64,
+    /// What a slot of each class counts on average.
+    usual_slots: BTreeMap<DiskClass, u64>,
 }
 
 /// The loads that decide, and the disk's position.
@@ -143,7 +143,7 @@ impl<'a> TargetChooser<'a> {
             servers: Vec::new(),
             takers: BTreeMap::new(),
             best: HashMap::new(),
-            usual_slot: 1,
+            usual_slots: BTreeMap::new(),
         };
         chooser.add_disks();
         chooser.add_groups();
@@ -165,7 +165,10 @@ impl<'a> TargetChooser<'a> {
             let rack = self.layout.racks.of(disk.node);
             let site = Site {
                 disk: at,
-                server: *servers.entry(disk.node).or_insert(next_server),
+                // A group has disks of one class, so each class of a server has a tally of its own.
+                server: *servers
+                    .entry((disk.node, disk.class))
+                    .or_insert(next_server),
                 rack: *racks.entry(rack).or_insert(next_rack),
             };
             let weight = self.layout.weights.weight(disk.id);
@@ -188,10 +191,11 @@ impl<'a> TargetChooser<'a> {
 
     fn add_groups(&mut self) {
         let layout = self.layout;
-        let (mut sizes, mut counted) = (0, 0);
+        let mut sums = BTreeMap::<DiskClass, (u64, u64)>::new();
         for group in layout.groups.values() {
             let size = layout.weights.slot_size(group);
-            (sizes, counted) = (sizes + size, counted + u64::from(size > 0));
+            let (sizes, counted) = sums.entry(group.profile.class()).or_default();
+            (*sizes, *counted) = (*sizes + size, *counted + u64::from(size > 0));
             for member in &group.members {
                 if let Some(at) = self.positions.get(&member.disk) {
                     self.disks[*at].held += size;
@@ -203,7 +207,14 @@ impl<'a> TargetChooser<'a> {
                 Together::least(staying, group.profile, layout.racks)
             });
         }
-        self.usual_slot = sizes.checked_div(counted).unwrap_or(1);
+        let means = sums.into_iter();
+        let means = means
+            .filter_map(|(class, (sizes, counted))| Some((class, sizes.checked_div(counted)?)));
+        self.usual_slots = means.collect();
+    }
+
+    pub(super) fn usual_slot(&self, class: DiskClass) -> u64 {
+        self.usual_slots.get(&class).copied().unwrap_or(1)
     }
 
     /// `None`: the disk is not admitted.
@@ -322,6 +333,7 @@ impl<'a> TargetChooser<'a> {
 
     /// Puts a disk where its loads belong, if it may get slots.
     fn rank(&mut self, at: usize) {
+        let usual_slot = self.usual_slot(self.disks[at].class);
         let disk = &mut self.disks[at];
         let takers = self.takers.entry(disk.class).or_default();
         if let Some(old) = disk.rank.take() {
@@ -331,7 +343,7 @@ impl<'a> TargetChooser<'a> {
             return;
         }
         let server = &self.servers[disk.site.server];
-        let load = disk.load_with(self.usual_slot);
+        let load = disk.load_with(usual_slot);
         let loads = match self.order {
             TargetOrder::Emptiest => [load; 3],
             TargetOrder::LeastBusy => [

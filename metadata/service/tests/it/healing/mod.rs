@@ -3,6 +3,7 @@
 mod brakes;
 mod cost;
 mod events;
+mod classes;
 mod hall;
 
 use crate::fixture::{Machine, OverMemoryLog};
