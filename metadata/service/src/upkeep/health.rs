@@ -22,6 +22,7 @@ impl MetadataServer {
         let recovery = self.recovery().await?;
         let is_set = self.settings.cluster().get(Setting::PROFILE).is_some();
         let profile = is_set.then(|| self.settings.profile());
+        let class_profiles = self.profiles_with_spinning().await?;
         let named = away.iter().copied().collect();
         let health = self.read_placed(move |store, placement| {
             let mut away = BTreeSet::from_iter(away);
@@ -30,6 +31,7 @@ impl MetadataServer {
             Ok(ClusterHealth {
                 recovery,
                 profile,
+                class_profiles,
                 ..tally.health(placement, &away)
             })
         });

@@ -36,6 +36,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId};
 use types::placement::{Disk, Epoch, Group, Slot, SlotMove};
+use types::profile::DiskClass;
 use types::wire::admin::{DiskSlots, SlotDistribution};
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{DiskCapacityReport, MoveTask};
@@ -165,9 +166,10 @@ impl MetadataServer {
             self.propose_cluster_change(ClusterCommand::EndMoves { moves })
                 .await?;
         }
-        match healing.holds_others {
+        let held = &healing.holds_others;
+        match wanted.disks.iter().all(|disk| held.contains(&disk.class)) {
             true => Ok(()),
-            false => self.begin_moves(&placement, &wanted).await,
+            false => self.begin_moves(&placement, &wanted, held).await,
         }
     }
 
@@ -175,17 +177,19 @@ impl MetadataServer {
         &self,
         placement: &PlacementIndex,
         wanted: &MoveGoals,
+        held: &BTreeSet<DiskClass>,
     ) -> Result<(), MetadataError> {
         let TargetDisks {
             ready,
             full,
             silent,
         } = lock(&self.disk_reports).takers(&wanted.takers);
-        let Some(planned) = self.plan_moves(placement, wanted, &ready, &full) else {
+        let Some(mut planned) = self.plan_moves(placement, wanted, &ready, &full) else {
             return Ok(());
         };
+        planned.retain(|it| !held.contains(&placement.groups[&it.group].profile.class()));
         self.propose_moves(placement, &planned).await?;
-        let all_heard = silent.is_empty();
+        let all_heard = silent.is_empty() && held.is_empty();
         if wanted.balance && planned.is_empty() && placement.moving.is_empty() && all_heard {
             tracing::info!("the disks have as many slots for their size as they can have");
             self.propose_cluster_change(ClusterCommand::Balance { on: false })
@@ -281,9 +285,7 @@ impl MetadataServer {
 
     /// The weights of disks, by their known capacities.
     pub(crate) fn weights(&self, disks: &[Disk]) -> DiskWeights {
-        let movers = lock(&self.disk_reports);
-        let capacity = |disk: &Disk| Some((disk.id, *movers.capacities.get(&disk.id)?));
-        DiskWeights::by_capacity(disks.iter().filter_map(capacity))
+        DiskWeights::by_class(disks, &lock(&self.disk_reports).capacities)
     }
 
     /// The slots that a disk has to take over. The namespace has already closed them.

@@ -42,7 +42,7 @@ pub(super) struct Verdicts {
 
 pub(super) fn judge(situation: &Situation<'_>) -> Verdicts {
     let Situation { outages, goals, .. } = situation;
-    let extent = OutageExtent::of(situation);
+    let extents = BTreeMap::from(DiskClass::ALL.map(|it| (it, OutageExtent::of(situation, it))));
     let mut room = BTreeMap::<DiskClass, Option<u64>>::new();
     let disks = goals.disks.iter();
     let mut absent: Vec<_> = disks
@@ -70,7 +70,7 @@ pub(super) fn judge(situation: &Situation<'_>) -> Verdicts {
             },
             _ if outages.pace.paused => HealingState::Paused,
             _ if is_ordered => HealingState::Healing,
-            _ => extent.brake(disk, goals).unwrap_or_else(|| {
+            _ => extents[&disk.class].brake(disk, goals).unwrap_or_else(|| {
                 let room = room.entry(disk.class);
                 let room = room.or_insert_with(|| room_of_others(situation, disk.class));
                 take_room(situation, disk.id, room)
@@ -81,7 +81,7 @@ pub(super) fn judge(situation: &Situation<'_>) -> Verdicts {
     verdicts
 }
 
-/// How much is away. Only disks with slots count, and none that an operator has given up: their absence is explained.
+/// How much of a class is away. Only disks with slots count, and none that an operator has given up: their absence is explained.
 struct OutageExtent<'a> {
     away: usize,
     all: usize,
@@ -90,7 +90,7 @@ struct OutageExtent<'a> {
 }
 
 impl<'a> OutageExtent<'a> {
-    fn of(situation: &Situation<'a>) -> Self {
+    fn of(situation: &Situation<'a>, class: DiskClass) -> Self {
         let (goals, placement) = (situation.goals, situation.placement);
         let mut extent = Self {
             away: 0,
@@ -100,7 +100,7 @@ impl<'a> OutageExtent<'a> {
         };
         // For each rack and server: whether all its disks are away.
         let mut racks = BTreeMap::<&str, BTreeMap<NodeId, bool>>::new();
-        for disk in &goals.disks {
+        for disk in goals.disks.iter().filter(|disk| disk.class == class) {
             if !goals.takers.contains(&disk.id) || placement.slots_of(disk.id).is_empty() {
                 continue;
             }

@@ -120,7 +120,9 @@ impl MetadataServer {
             true => self.heal(&placement, &outages).await?,
             false => HealingPlan::default(),
         };
-        plan.holds_others |= outages.pace.paused;
+        if outages.pace.paused {
+            plan.holds_others.extend(types::profile::DiskClass::ALL);
+        }
         Ok(plan)
     }
 
@@ -210,7 +212,7 @@ impl MetadataServer {
             }
             memory.spare.clone_from(&plan.spare);
             memory.blocked.clone_from(&plan.blocked);
-            let is_idle = plan.spare.is_empty() && !plan.holds_others;
+            let is_idle = plan.spare.is_empty() && plan.holds_others.is_empty();
             memory.rests_until = is_idle.then(|| Instant::now() + REST);
         }
         self.propose_moves(placement, &plan.begins).await?;

@@ -9,7 +9,7 @@ use metadata_state::placement::target_disks::choose_targets;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use types::id::{DiskId, GroupId};
 use types::placement::{Group, Slot, SlotMove};
-use types::profile::Profile;
+use types::profile::{DiskClass, Profile};
 use types::wire::healing::HealingState;
 
 /// Slots that healing moves to one disk at the same time. The disk need not wait for the leader between them.
@@ -38,8 +38,8 @@ pub(in crate::upkeep) struct HealingPlan {
     gives_up: BTreeSet<GroupId>,
     /// Disks that may be healed, but none of whose slots can move.
     pub(super) blocked: BTreeMap<DiskId, BlockedSlots>,
-    /// Whether drains and rebalancing should begin no moves.
-    pub(in crate::upkeep) holds_others: bool,
+    /// The classes of disks on which drains and rebalancing should begin no moves.
+    pub(in crate::upkeep) holds_others: BTreeSet<DiskClass>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -124,7 +124,7 @@ pub(super) fn plan(needs: &Needs<'_>) -> HealingPlan {
             continue;
         };
         proceeding.insert(disk_of(group, slot));
-        plan.holds_others = true;
+        plan.holds_others.insert(group.profile.class());
         if !decided.insert(group.id) {
             continue;
         }
@@ -220,7 +220,6 @@ mod tests {
     use metadata_state::placement::racks::Racks;
     use types::id::NodeId;
     use types::placement::{Disk, Epoch, GroupMember};
-    use types::profile::DiskClass;
 
     /// On 100 servers with 10 disks each, all slots of a lost disk or server move at once, and no server gets much more
     /// than its share. At 8+3 a slot of 150 GB takes 8 minutes through a fifth of a link of 100 Gb/s, so 7 slots fit
