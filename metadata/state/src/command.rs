@@ -10,6 +10,7 @@
 
 mod arguments;
 mod cluster;
+mod disk_classes;
 mod healing;
 mod lifecycle;
 mod namespace;
@@ -30,6 +31,7 @@ pub use cluster::{
     DeleteTarget, DestructionCommand, EndMove, MemberSwap, NamedKeyCommand, RecoveryCommand,
     RingCommand,
 };
+pub use disk_classes::ClassCommand;
 pub use healing::HealingCommand;
 pub use lifecycle::{Expire, ExpiredKind, ExpiredVersion};
 pub use namespace::{

@@ -10,15 +10,21 @@
 //! A bucket's row says how far its walk is, so that the next leader goes on there. A walk waits while the other servers'
 //! wall clocks contradict this one's, and while deletions are held after a restore. It reads a thousand versions at once
 //! and works for a fifth of each second, so nothing else waits for it.
+//!
+//! Transitions come last. They wait while the queue of recoding is full, and the next day's walk takes their place.
+
+mod due;
 
 use crate::keyring::BucketKey;
 use crate::leader::key_rotation::versions;
 use crate::server::MetadataServer;
+use due::{BucketWalk, due_walk};
 use metadata_state::command::{Command, Expire, ExpiredVersion, NamespaceCommand};
-use metadata_state::queries::expiry::{ExpiryPosition, ExpiryRules};
+use metadata_state::queries::expiry::ExpiryRules;
+use metadata_state::queries::recoding::has_room;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKET_SETTINGS, BUCKETS, CLOCK, DELETION_HOLD, LIFECYCLES, LifecyclePosition, LifecycleRow,
+    BUCKET_SETTINGS, BUCKETS, DELETION_HOLD, LIFECYCLES, LifecyclePosition, LifecycleRow,
     LifecycleWalk,
 };
 use seal::row;
@@ -27,8 +33,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
+use types::Profile;
 use types::id::{BucketId, VersionId};
-use types::lifecycle::{DAY_MS, LifecycleRules};
+use types::lifecycle::LifecycleRules;
+use types::profile::DiskClass;
 use types::wire::metadata::{BucketSetting, MetadataError, WallTime};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -36,10 +44,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const ROUND: Duration = Duration::from_millis(200);
 /// How many intervals pass between two looks for buckets that are due.
 const INTERVALS_PER_LOOK: u32 = 60;
-/// When the walks of a day begin, after midnight.
-const STARTS_MS: u64 = 2 * DAY_MS / 24;
-/// Least cluster time between the beginnings of two walks over a bucket, whatever wall clocks show.
-const LEAST_GAP_MS: u64 = DAY_MS / 4;
 /// A walk that finds nothing stores its position after so many versions.
 const STORED_EVERY: usize = 50_000;
 
@@ -49,16 +53,8 @@ pub(crate) struct LifecycleState {
     walk: Option<BucketWalk>,
     /// The bucket of the last walk. The next one begins after it, so that a bucket that fails does not block others.
     last: Option<BucketId>,
-}
-
-/// A walk over a bucket.
-struct BucketWalk {
-    bucket: BucketId,
-    day: u64,
-    began_ms: u64,
-    at: ExpiryPosition,
-    /// Versions read since the position was stored.
-    unstored: usize,
+    /// Walks whose transitions wait for room in the queue.
+    waiting: BTreeMap<BucketId, BucketWalk>,
 }
 
 /// A bucket's rules, and what is needed to judge by them.
@@ -67,6 +63,8 @@ struct OpenRules {
     revision: u64,
     /// The versions of the bucket's key, if rules ask for tags.
     keys: BTreeMap<u32, Arc<BucketKey>>,
+    /// As in [`ExpiryRules::spinning`].
+    spinning: Option<Profile>,
 }
 
 pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
@@ -130,13 +128,19 @@ impl MetadataServer {
         wall: WallTime,
     ) -> Result<bool, MetadataError> {
         let began = Instant::now();
+        let releases = self.release_staged().await?;
         if state.walk.is_none() {
             let last = state.last;
             let due = move |store: &Store| due_walk(store, wall, last);
-            state.walk = self.read(due).await?;
+            state.walk = self.read(due).await?.map(|due| {
+                let waiting = state.waiting.remove(&due.bucket);
+                waiting
+                    .filter(|it| it.began_ms == due.began_ms)
+                    .unwrap_or(due)
+            });
         }
         let Some(mut walk) = state.walk.take() else {
-            return Ok(false);
+            return Ok(releases);
         };
         state.last = Some(walk.bucket);
         if !self.log.wall_is_confirmed().await {
@@ -151,6 +155,10 @@ impl MetadataServer {
         };
         let open = Arc::new(open);
         while began.elapsed() < ROUND {
+            if walk.is_at_transitions() && !self.read(has_room).await? {
+                state.waiting.insert(walk.bucket, walk);
+                return Ok(true);
+            }
             if !self.walk_on(&mut walk, &open, wall).await? {
                 return Ok(true);
             }
@@ -186,7 +194,12 @@ impl MetadataServer {
                 keys.insert(version, self.bucket_key(bucket, version).await?);
             }
         }
+        let spinning = match rules.has_transitions() {
+            true => self.profile_in(bucket, DiskClass::Spinning).await?,
+            false => None,
+        };
         Ok(Some(OpenRules {
+            spinning,
             rules,
             revision,
             keys,
@@ -210,7 +223,8 @@ impl MetadataServer {
             None => LifecyclePosition::End,
         };
         let ended = page.next.is_none();
-        if !page.expired.is_empty() || ended || walk.unstored >= STORED_EVERY {
+        let has_turned = next == LifecyclePosition::Transitions && !walk.is_at_transitions();
+        if !page.expired.is_empty() || ended || has_turned || walk.unstored >= STORED_EVERY {
             self.expire(walk, open.revision, page.expired, next).await?;
             walk.unstored = 0;
         }
@@ -266,6 +280,7 @@ impl OpenRules {
             bucket,
             rules: &self.rules,
             wall,
+            spinning: self.spinning,
             open_tags: &|key, version, sealed| {
                 let key_version = row::kek_version(sealed).ok()?;
                 let opener = self.keys.get(&key_version)?;
@@ -278,61 +293,6 @@ impl OpenRules {
             },
         })
     }
-}
-
-/// The next walk that is due, of the buckets after `last` and then of the others.
-fn due_walk(
-    store: &Store,
-    wall: WallTime,
-    last: Option<BucketId>,
-) -> Result<Option<BucketWalk>, StoreError> {
-    if DELETION_HOLD.contains(store, &())? {
-        return Ok(None);
-    }
-    let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
-    let mut before = None;
-    for row in LIFECYCLES.entries(store, &[]) {
-        let (bucket, row) = row?;
-        let Some(walk) = walk_of(bucket, &row, wall, now_ms) else {
-            continue;
-        };
-        if last.is_none_or(|last| bucket > last) {
-            return Ok(Some(walk));
-        }
-        before.get_or_insert(walk);
-    }
-    Ok(before)
-}
-
-/// The walk that a bucket needs now: one that was not finished, or that of a new day.
-fn walk_of(
-    bucket: BucketId,
-    row: &LifecycleRow,
-    wall: WallTime,
-    now_ms: u64,
-) -> Option<BucketWalk> {
-    let day = wall.0.saturating_sub(STARTS_MS) / DAY_MS;
-    let begun = row.walk.as_ref();
-    let unfinished = begun.and_then(|walk| {
-        Some(BucketWalk {
-            bucket,
-            day: walk.day,
-            began_ms: walk.began_ms,
-            at: ExpiryPosition::stored(bucket, &walk.next)?,
-            unstored: 0,
-        })
-    });
-    // A clock that was wrong may have counted another day, perhaps a later one.
-    let is_new = begun
-        .is_none_or(|walk| walk.day != day && now_ms.saturating_sub(walk.began_ms) >= LEAST_GAP_MS);
-    let new = || BucketWalk {
-        bucket,
-        day,
-        began_ms: now_ms,
-        at: ExpiryPosition::stored(bucket, &LifecyclePosition::Uploads).expect("a beginning"),
-        unstored: 0,
-    };
-    unfinished.or_else(|| is_new.then(new))
 }
 
 fn report(bucket: BucketId, row: &LifecycleRow) {
@@ -350,38 +310,5 @@ fn report(bucket: BucketId, row: &LifecycleRow) {
     if let Some(finished) = row.finished {
         metrics::gauge!("strongroom_lifecycle_finished_timestamp_seconds", "bucket" => name)
             .set(finished.0 as f64 / 1000.0);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const HOUR_MS: u64 = DAY_MS / 24;
-
-    /// A bucket is walked once a day, at two o'clock. A wrong clock adds a walk or two, and never prevents one.
-    /// Method: ask every minute of ten days; in one night, the wall clock shows another year for some hours.
-    #[test]
-    fn once_a_day() {
-        let mut row = LifecycleRow::default();
-        let mut walks = Vec::new();
-        for minute in 0..10 * 24 * 60 {
-            let now_ms = minute * 60_000;
-            let wrong = match now_ms / HOUR_MS {
-                110..114 => 400 * DAY_MS,
-                _ => 0,
-            };
-            let wall = WallTime(1000 * DAY_MS + now_ms + wrong);
-            if let Some(walk) = walk_of(BucketId::new(1), &row, wall, now_ms) {
-                row.walk = Some(LifecycleWalk {
-                    day: walk.day,
-                    began_ms: walk.began_ms,
-                    next: LifecyclePosition::End,
-                });
-                walks.push(now_ms / HOUR_MS);
-            }
-        }
-        let hours = [0, 6, 26, 50, 74, 98, 110, 116, 122, 146, 170, 194, 218];
-        assert_eq!(walks, hours);
     }
 }

@@ -1,5 +1,7 @@
 //! Copies by reference: unwraps each data key of the source, and wraps it for the copy.
 //!
+//! A copy that belongs on other disks than its source is not shared.
+//!
 //! Nothing is unwrapped until labels and sizes allow the sharing. A wrap or manifest that does not open as the source's
 //! own ends the copy, so a copy never makes forged data valid.
 
@@ -21,12 +23,14 @@ use metadata_state::queries::blob_pieces::{BlobPiece, by_part, part_row};
 use metadata_state::queries::copy_source;
 use metadata_state::queries::copy_source::SourceVersion;
 use metadata_state::queries::manifest::{ManifestRowDraft, draft_manifest};
+use metadata_state::queries::upload_queries::find_upload;
 use metadata_state::reply::Reply;
 use metadata_state::store::Store;
 use metadata_state::tables::BucketRow;
 use seal::wrap::{self, ReferenceContext};
 use std::ops::Range;
 use std::sync::Arc;
+use types::StorageClass;
 use types::codec;
 use types::id::{BucketId, RequestId, VersionId};
 use types::name::ObjectKey;
@@ -54,6 +58,7 @@ struct CopyDestination<'a> {
 impl MetadataServer {
     pub(crate) async fn copy_object(&self, request: CopyObject) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
+        self.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         self.check_encryption(request.bucket, &request.attributes)
             .await?;
@@ -79,7 +84,15 @@ impl MetadataServer {
             .destination(request.bucket, &request.key, request.version)
             .await?;
         let asked = (target.request, target.asked);
-        let source = match self.find_source(asked, source, None, &to.row).await? {
+        let source = match self
+            .find_source(
+                asked,
+                source,
+                None,
+                (&to.row, request.attributes.storage_class),
+            )
+            .await?
+        {
             CopyLookup::Answered(reply) => return committed(reply.into_result()?),
             CopyLookup::Source(source) => source,
         };
@@ -117,13 +130,16 @@ impl MetadataServer {
         (request, asked): (RequestId, RequestDigest),
         from: CopiedVersion,
         range: Option<Range<u64>>,
-        to: &BucketRow,
+        (to, class): (&BucketRow, StorageClass),
     ) -> Result<CopyLookup, MetadataError> {
         let label = to.bucket.label.digest();
+        let target = (to.bucket.id, class);
         let find = move |store: &Store| match known_reply(store, &request, asked)? {
             Some(reply) => Ok(Ok(CopyLookup::Answered(reply))),
-            None => Ok(copy_source::read_source(store, from, range, &label)?
-                .map(|source| CopyLookup::Source(Box::new(source)))),
+            None => Ok(
+                copy_source::read_source(store, from, range, &label, target)?
+                    .map(|source| CopyLookup::Source(Box::new(source))),
+            ),
         };
         let found = self.read(find).await??;
         if let CopyLookup::Source(source) = &found {
@@ -172,8 +188,15 @@ impl MetadataServer {
         let asked = (request.request, RequestDigest::copy_part(&copy));
         let end = request.first.get().saturating_add(request.length.get());
         let range = Some(request.first.get()..end);
+        let (bucket, key, upload) = (request.bucket, request.key.clone(), request.upload);
+        let upload = self.read(move |store| find_upload(store, bucket, &key, upload));
+        // Without the upload, `apply` refuses the part.
+        let class = upload
+            .await?
+            .map(|(_, row)| row.storage_class)
+            .unwrap_or_default();
         let source = match self
-            .find_source(asked, copied(&request.source), range, &to.row)
+            .find_source(asked, copied(&request.source), range, (&to.row, class))
             .await?
         {
             CopyLookup::Answered(reply) => return committed(reply.into_result()?),
@@ -210,6 +233,7 @@ impl MetadataServer {
             wraps,
             manifest,
             lock: self.new_lock(request.bucket, request.lock).await?,
+            storage_class: request.attributes.storage_class,
         })
     }
 

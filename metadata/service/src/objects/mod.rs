@@ -1,6 +1,7 @@
 //! The calls of gateways about buckets and objects. Each one seals and proposes, or reads and opens.
 
 mod acl;
+mod class_changes;
 mod conditional_writes;
 mod copy;
 pub(crate) mod datasets;

@@ -184,7 +184,10 @@ impl MetadataServer {
     ) -> Result<Attributes, MetadataError> {
         let version = sealed_under(head)?;
         let bucket_key = self.bucket_key(bucket, version).await?;
-        open_attributes(&bucket_key, bucket, key, head)
+        Ok(Attributes {
+            storage_class: head.storage_class,
+            ..open_attributes(&bucket_key, bucket, key, head)?
+        })
     }
 
     pub(crate) async fn list(&self, request: ListObjects) -> Result<ListPage, MetadataError> {
@@ -214,6 +217,7 @@ impl MetadataServer {
                         etag: attributes.etag,
                         checksums: stored_with(&attributes.checksums),
                         owner: attributes.owner,
+                        storage_class: head.storage_class,
                     }
                 }
             });

@@ -40,6 +40,7 @@ impl MetadataServer {
         request: CreateUpload,
     ) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
+        self.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         if request.owner.len() > MAX_OWNER {
             let text = format!("an owner of {} bytes", request.owner.len());
@@ -57,6 +58,7 @@ impl MetadataServer {
     async fn seal_and_create(&self, request: CreateUpload) -> Result<WallTime, MetadataError> {
         let row = self.bucket_row(request.bucket).await?;
         let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
+        let storage_class = request.attributes.storage_class;
         let facts = UploadFacts {
             owner: request.owner,
             attributes: request.attributes,
@@ -71,6 +73,7 @@ impl MetadataServer {
             tags: tags::sealed(&sealer, &request.key, request.upload, &request.tags),
             lock: self.new_lock(request.bucket, request.lock).await?,
             key: request.key,
+            storage_class,
         };
         self.commit_to_upload(NamespaceCommand::CreateUpload(create))
             .await

@@ -213,6 +213,7 @@ fn entry_of(
                 etag: attributes.etag,
                 checksums: stored_with(&attributes.checksums),
                 owner: attributes.owner,
+                storage_class: head.storage_class,
             }
         }
     })

@@ -257,6 +257,7 @@ impl MetadataServer {
 
     async fn check_and_commit(&self, request: CommitObject) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
+        self.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         bounded_place(&request.place)?;
         self.require_checksum_level(algorithms(&request.attributes.checksums))
@@ -332,6 +333,7 @@ impl MetadataServer {
             lock,
             copied_from: request.copied_from.as_ref().map(copied),
             fence: request.fence,
+            storage_class: request.attributes.storage_class,
         })
     }
 

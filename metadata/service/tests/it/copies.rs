@@ -315,7 +315,7 @@ async fn copies_race() {
     }
 }
 
-fn copied(of: &Commit) -> CopiedVersion {
+pub(crate) fn copied(of: &Commit) -> CopiedVersion {
     CopiedVersion {
         bucket: of.bucket,
         key: of.key.clone(),
@@ -338,6 +338,7 @@ impl World {
             wraps: vec![Bytes::from_static(b"wrap again")],
             manifest: None,
             lock: Default::default(),
+            storage_class: Default::default(),
         }
     }
 

@@ -71,7 +71,7 @@ impl World {
         self.namespace(NamespaceCommand::NameDataset(name))
     }
 
-    fn drop_dataset(&mut self, bucket: BucketId) -> Reply {
+    pub(crate) fn drop_dataset(&mut self, bucket: BucketId) -> Reply {
         let request = self.request();
         let drop = DropDataset { request, bucket };
         self.namespace(NamespaceCommand::DropDataset(drop))

@@ -109,6 +109,7 @@ fn commit() -> impl Strategy<Value = Commit> {
             lock: Default::default(),
             copied_from: None,
             fence: None,
+            storage_class: Default::default(),
         }
     })
 }
@@ -188,6 +189,7 @@ fn copy_object() -> impl Strategy<Value = CopyObject> {
             wraps: vec![Bytes::from_static(b"wrap"); ids.3],
             manifest: None,
             lock: Default::default(),
+            storage_class: Default::default(),
         },
     )
 }
@@ -287,6 +289,7 @@ fn upload_command() -> impl Strategy<Value = NamespaceCommand> {
             sealed: Bytes::from_static(b"sealed upload"),
             tags: None,
             lock: Default::default(),
+            storage_class: Default::default(),
         })
     });
     let numbers = (number(), number(), number(), short_number());

@@ -194,6 +194,7 @@ impl World {
             lock: Default::default(),
             copied_from: None,
             fence: None,
+            storage_class: Default::default(),
         }
     }
 

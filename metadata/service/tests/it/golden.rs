@@ -10,6 +10,7 @@ mod closings;
 mod cluster_settings;
 mod datasets;
 mod destruction;
+mod disk_classes;
 mod downtime;
 mod events;
 mod healing;
@@ -184,6 +185,7 @@ fn commit(place: CommittedLocation) -> Commit {
         lock: Default::default(),
         copied_from: None,
         fence: None,
+        storage_class: Default::default(),
     }
 }
 
@@ -227,6 +229,7 @@ fn copy_object(manifest: Option<CopiedManifest>) -> CopyObject {
         wraps: vec![Bytes::from_static(b"wrap")],
         manifest,
         lock: Default::default(),
+        storage_class: Default::default(),
     }
 }
 
@@ -541,6 +544,7 @@ fn commands_are_readable_for_ever() {
     }
     let later = uploads::commands().into_iter().chain(usage::commands());
     let later = later.chain(lifecycle::commands());
+    let later = later.chain(disk_classes::commands());
     let later = later.chain(object_lock::commands());
     let later = later.chain(datasets::commands());
     let later = later.chain(recoding::commands());
@@ -882,6 +886,7 @@ fn rows_are_readable_for_ever() {
         shows_id: false,
         lock: Default::default(),
         since: None,
+        storage_class: Default::default(),
     };
     g.check_row("head", &HEADS, &(bucket_id, key("a\0key/ä")), &row);
     let row = HeadRow {
@@ -990,6 +995,7 @@ fn rows_are_readable_for_ever() {
     usage::rows(&mut golden);
     versions::rows(&mut golden);
     lifecycle::rows(&mut golden);
+    disk_classes::rows(&mut golden);
     object_lock::rows(&mut golden);
     datasets::rows(&mut golden);
     closings::rows(&mut golden);

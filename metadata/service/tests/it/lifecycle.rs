@@ -1,5 +1,7 @@
 //! Lifecycle rules, compared with a plain list of versions and dates.
 
+mod transitions;
+
 use crate::fixture::{Machine, OverMemoryLog, World, key};
 use crate::service::Gateway;
 use bytes::Bytes;
@@ -38,6 +40,7 @@ fn rule(prefix: &str) -> LifecycleRule {
         expiration: None,
         old_versions: None,
         abort_uploads: None,
+        transitions: Vec::new(),
     }
 }
 
@@ -134,6 +137,7 @@ impl Trial {
             bucket,
             rules: &self.rules,
             wall: WallTime(self.wall_ms),
+            spinning: Some(crate::fixture::profile().on(types::profile::DiskClass::Spinning)),
             open_tags: &|_, _, sealed| {
                 let tag = String::from_utf8(sealed.to_vec()).ok()?;
                 Some(Tags(vec![(tag, String::new())]))

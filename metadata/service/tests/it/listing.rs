@@ -28,6 +28,7 @@ fn head() -> HeadRow {
         shows_id: false,
         lock: Default::default(),
         since: None,
+        storage_class: Default::default(),
     }
 }
 

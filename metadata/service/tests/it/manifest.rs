@@ -127,6 +127,7 @@ impl<'m> Trial<'m> {
             shows_id: false,
             lock: Default::default(),
             since: None,
+            storage_class: Default::default(),
         };
         HEADS.put(&mut txn, &(self.bucket, key("object")), &head);
         self.machine.store.commit(txn.into_changes(), b"").unwrap();

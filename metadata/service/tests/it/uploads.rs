@@ -51,6 +51,7 @@ impl World {
                 sealed: Bytes::from_static(b"sealed tags"),
             }),
             lock,
+            storage_class: Default::default(),
         };
         (
             upload,

@@ -9,6 +9,7 @@ mod copy;
 mod copy_records;
 pub(crate) mod datasets;
 mod deletion_hold;
+mod disk_classes;
 pub(crate) mod hours;
 mod kept_heads;
 pub(crate) mod key_rotation;
@@ -24,6 +25,8 @@ pub(crate) mod request_deduplication;
 pub(crate) mod runs;
 pub(crate) mod sessions;
 mod settings;
+mod shared_blobs;
+mod staging;
 pub(crate) mod sweep;
 mod tagging;
 mod tags;
@@ -220,6 +223,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceComman
             dropped_before_ms,
         } => datasets::clear(txn, *dataset, *dropped_before_ms),
         NamespaceCommand::ForgetCopies { from } => copy_records::forget(txn, from),
+        NamespaceCommand::Class(command) => disk_classes::apply(txn, wall, command),
         NamespaceCommand::Recode(command) => recoding::apply(txn, wall, command),
         NamespaceCommand::SetObjectLock(set) => {
             let asked = RequestDigest::set_object_lock(set);

@@ -1,9 +1,10 @@
-//! What the leader removes by the lifecycle rules of a bucket.
+//! What the leader removes or moves by the lifecycle rules of a bucket.
 
 use crate::tables::LifecycleWalk;
 use serde::{Deserialize, Serialize};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
+use types::{Profile, StorageClass};
 
 /// Removes what has expired. Each version is named, so what was replaced or deleted meanwhile is left out, as is what is
 /// locked.
@@ -44,6 +45,14 @@ pub enum ExpiredKind {
     LoneMarker,
     /// An upload under way. It is aborted.
     Upload,
+    /// A version that gets another storage class. Needs level 8.
+    Transition {
+        /// Whether it is an old version.
+        old: bool,
+        to: StorageClass,
+        /// For its data, if that is not on spinning disks yet.
+        profile: Profile,
+    },
 }
 
 /// Never prints a name.

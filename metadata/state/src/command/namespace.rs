@@ -1,12 +1,14 @@
 //! Commands of the namespace half: sessions, buckets, objects.
 
 use super::{
-    CommitPart, CompleteUpload, CreateUpload, DeleteVersion, Expire, RecodeCommand, SetObjectLock,
+    ClassCommand, CommitPart, CompleteUpload, CreateUpload, DeleteVersion, Expire, RecodeCommand,
+    SetObjectLock,
 };
 use crate::command::arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
 use crate::tables::{LockRow, SealedRow, SealedTags, SweepKind};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use types::StorageClass;
 use types::id::{
     BlobId, BucketId, ChunkId, GroupId, LeaseId, NodeId, RequestId, SessionId, VersionId,
 };
@@ -221,6 +223,8 @@ pub enum NamespaceCommand {
     },
     /// Gives stored blobs another profile.
     Recode(RecodeCommand),
+    /// Chooses the class of disks for stored data.
+    Class(ClassCommand),
 }
 
 /// What the namespace knows about a group.
@@ -286,6 +290,8 @@ pub struct Commit {
     /// The state that its bucket must have. `None`: any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fence: Option<BucketFence>,
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub storage_class: StorageClass,
 }
 
 /// Deletes an object. Deleting an object that does not exist succeeds.
@@ -383,6 +389,8 @@ pub struct CopyObject {
     /// Its lock, as far as the request names one.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub lock: LockRow,
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub storage_class: StorageClass,
 }
 
 /// What is sealed for, or bound to, the new version of a copied multipart object.

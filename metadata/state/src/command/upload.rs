@@ -5,6 +5,7 @@ use crate::tables::LockRow;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use types::ObjectKey;
+use types::StorageClass;
 use types::codec;
 use types::id::{BlobId, BucketId, RequestId, VersionId};
 use types::size::ByteCount;
@@ -27,6 +28,8 @@ pub struct CreateUpload {
     /// The future object's lock, as far as the request names one.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub lock: LockRow,
+    #[serde(default, skip_serializing_if = "codec::is_default")]
+    pub storage_class: StorageClass,
 }
 
 /// Makes a blob a part of an upload. It replaces the part with the same number, if there is one.

@@ -2,6 +2,7 @@
 
 use crate::command::CopiedVersion;
 use crate::queries::blob_pieces::{BlobPiece, VisiblePieces, pieces_in_range};
+use crate::queries::disk_classes::home_class;
 use crate::queries::manifest::ManifestError;
 use crate::queries::sharing_rules::{MAX_SHARED_PIECES, may_share};
 use crate::queries::versions::find_object;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
 use types::wire::metadata::MetadataError;
+use types::{BucketId, StorageClass};
 
 /// A range of a version of an object.
 #[derive(Debug)]
@@ -44,8 +46,8 @@ impl SourceVersion {
     }
 }
 
-/// Reads the source of a copy, if its bytes may be shared under the label with digest `label`. Without a range, all of
-/// it is copied.
+/// Reads the source of a copy, if its bytes may be shared under the label with digest `label`, and are on the disks that
+/// `class` means in the bucket `target`. Without a range, all of it is copied.
 ///
 /// # Errors
 /// When the store is broken. The inner error says why the bytes are not shared.
@@ -54,6 +56,7 @@ pub fn read_source(
     of: CopiedVersion,
     range: Option<Range<u64>>,
     label: &[u8; 32],
+    (target, class): (BucketId, StorageClass),
 ) -> Result<Result<SourceVersion, MetadataError>, StoreError> {
     let Some(bucket) = BUCKETS.get(rows, &of.bucket)? else {
         return Ok(Err(MetadataError::SourceChanged));
@@ -76,6 +79,16 @@ pub fn read_source(
     let lengths = shown.pieces.iter().map(|piece| piece.within(&range).length);
     if !may_share(&bucket.bucket.label.digest(), label, lengths) {
         return Ok(Err(MetadataError::NotShareable));
+    }
+    let target = BUCKETS.get(rows, &target)?;
+    let disks = target.map(|row| class.disks(row.bucket.profile.class()));
+    for piece in &shown.pieces {
+        if home_class(rows, piece.blob)?
+            .zip(disks)
+            .is_some_and(|(home, disks)| home != disks)
+        {
+            return Ok(Err(MetadataError::NotShareable));
+        }
     }
     let mut parts = BTreeMap::new();
     if head.manifest.is_some() {

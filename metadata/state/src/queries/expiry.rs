@@ -1,4 +1,5 @@
-//! Finds what has expired by the lifecycle rules of a bucket, page by page: first its uploads, then its versions.
+//! Finds what has expired by the lifecycle rules of a bucket, page by page: first its uploads, then its versions. A
+//! second pass over the versions finds their transitions, which may have to wait, and so must not hold up a removal.
 //!
 //! # Ages
 //!
@@ -13,17 +14,21 @@
 //! The age of an object in cluster time follows from the revision that created it (table `hours`). It may seem up to an
 //! hour younger than it is.
 
+mod ages;
+mod transitions;
+
 use crate::command::{ExpiredKind, ExpiredVersion};
 use crate::queries::listing::row_key_prefix;
 use crate::queries::versions::{self, FoundVersion, VersionCursor, newest_before};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    CLOCK, HOURS, HeadRow, KeptVersion, LifecyclePosition, SealedRow, TAGS, TableKey, UPLOADS,
-    decode_upload_key, prefix_end,
+    HeadRow, KeptVersion, LifecyclePosition, SealedRow, TAGS, TableKey, UPLOADS, decode_upload_key,
+    prefix_end,
 };
+use ages::Ages;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use types::Profile;
 use types::id::{BucketId, VersionId};
 use types::lifecycle::{DAY_MS, Expiration, LifecycleRule, LifecycleRules, due_ms};
 use types::name::ObjectKey;
@@ -52,6 +57,8 @@ pub struct ExpiryRules<'r> {
     pub open_tags: &'r dyn Fn(&ObjectKey, VersionId, &Bytes) -> Option<Tags>,
     /// Draws the id of a delete marker.
     pub draw_id: &'r dyn Fn() -> VersionId,
+    /// The profile for data that moves to spinning disks. `None`: there are none, and no transitions.
+    pub spinning: Option<Profile>,
 }
 
 /// A position in a walk.
@@ -61,6 +68,8 @@ pub enum ExpiryPosition {
     Uploads(Vec<u8>),
     /// At this version, or after it.
     Versions(VersionCursor, KeyHistory),
+    /// The same in the pass for transitions.
+    Transitions(VersionCursor, KeyHistory),
 }
 
 /// What a walk has seen of the key that it is at.
@@ -94,6 +103,7 @@ impl ExpiryPosition {
                 let cursor = VersionCursor::at((bucket, key.clone()).bytes());
                 Some(Self::Versions(cursor, KeyHistory::default()))
             }
+            LifecyclePosition::Transitions => Some(Self::first_transition(bucket)),
             LifecyclePosition::End => None,
         }
     }
@@ -102,6 +112,7 @@ impl ExpiryPosition {
     pub fn store(&self) -> LifecyclePosition {
         match self {
             Self::Uploads(_) => LifecyclePosition::Uploads,
+            Self::Transitions(..) => LifecyclePosition::Transitions,
             Self::Versions(_, history) => match &history.key {
                 Some(key) => LifecyclePosition::Key(key.clone()),
                 None => LifecyclePosition::Versions,
@@ -109,9 +120,50 @@ impl ExpiryPosition {
         }
     }
 
+    fn first_transition(bucket: BucketId) -> Self {
+        Self::Transitions(VersionCursor::at(bucket.bytes()), KeyHistory::default())
+    }
+
     fn first_version(bucket: BucketId) -> Self {
         let cursor = VersionCursor::at(bucket.bytes());
         Self::Versions(cursor, KeyHistory::default())
+    }
+}
+
+impl KeyHistory {
+    /// Takes the next version of a walk.
+    fn note(&mut self, found: &FoundVersion) -> Standing {
+        if self.key.as_ref() != Some(&found.key.1) {
+            *self = KeyHistory {
+                key: Some(found.key.1.clone()),
+                ..KeyHistory::default()
+            };
+        }
+        let modified = match &found.version {
+            KeptVersion::Object(head) => head.modified,
+            KeptVersion::DeleteMarker(marker) => marker.modified,
+        };
+        let written = Moment {
+            revision: found.born,
+            wall: Some(modified),
+        };
+        let successor = self.successor.replace((found.born, modified));
+        let (kind, since, newer) = match (&found.version, found.superseded) {
+            (version, Some(revision)) => {
+                let newer = self.old;
+                self.old += u32::from(!version.is_marker());
+                // The successor may be deleted by now.
+                let successor = successor.filter(|(born, _)| *born == revision);
+                let wall = successor.map(|(_, modified)| modified);
+                (ExpiredKind::Old, Moment { revision, wall }, newer)
+            }
+            (KeptVersion::Object(_), None) => {
+                let marker = VersionId::new([0; 16]);
+                (ExpiredKind::Current { marker }, written, 0)
+            }
+            (KeptVersion::DeleteMarker(_), None) => (ExpiredKind::LoneMarker, written, 0),
+        };
+        Standing { kind, since, newer }
     }
 }
 
@@ -138,7 +190,19 @@ impl ExpiryRules<'_> {
         };
         let next = match from {
             ExpiryPosition::Uploads(from) => page.uploads(&from)?,
-            ExpiryPosition::Versions(from, history) => page.versions(from, history)?,
+            ExpiryPosition::Versions(from, history) => {
+                let removes =
+                    |rule: &LifecycleRule| rule.expiration.is_some() || rule.old_versions.is_some();
+                let next = page.versions(removes, (from, history), PageBuilder::removal)?;
+                let moves = self.spinning.is_some() && self.rules.has_transitions();
+                next.map(|(from, history)| ExpiryPosition::Versions(from, history))
+                    .or_else(|| moves.then(|| ExpiryPosition::first_transition(self.bucket)))
+            }
+            ExpiryPosition::Transitions(from, history) => {
+                let moves = |rule: &LifecycleRule| !rule.transitions.is_empty();
+                let next = page.versions(moves, (from, history), PageBuilder::transition)?;
+                next.map(|(from, history)| ExpiryPosition::Transitions(from, history))
+            }
         };
         Ok(ExpiryPage {
             expired: page.expired,
@@ -147,10 +211,9 @@ impl ExpiryRules<'_> {
         })
     }
 
-    /// The prefixes of all keys to which rules for versions apply, without those that another one covers.
-    fn prefixes(&self) -> Vec<&str> {
-        let rules = self.rules.active();
-        let rules = rules.filter(|rule| rule.expiration.is_some() || rule.old_versions.is_some());
+    /// The prefixes of all keys to which some rules apply, without those that another one covers.
+    fn prefixes(&self, counts: fn(&LifecycleRule) -> bool) -> Vec<&str> {
+        let rules = self.rules.active().filter(|rule| counts(rule));
         let mut prefixes: Vec<&str> = rules.map(|rule| rule.filter.prefix()).collect();
         prefixes.sort_unstable();
         prefixes.dedup_by(|next, kept| next.starts_with(*kept));
@@ -166,63 +229,14 @@ struct Moment {
     wall: Option<WallTime>,
 }
 
-/// Tells ages in cluster time.
-struct Ages {
-    now_ms: u64,
-    /// By number of days: the last revision that is certainly so old.
-    revisions: BTreeMap<u32, u64>,
-}
-
-impl Ages {
-    fn read(rows: &impl Rows, rules: &LifecycleRules) -> Result<Self, StoreError> {
-        let now_ms = CLOCK.get(rows, &())?.unwrap_or_default().now_ms;
-        let mut revisions = BTreeMap::new();
-        for rule in rules.active() {
-            let current = match rule.expiration {
-                Some(Expiration::Days(days)) => Some(days),
-                _ => None,
-            };
-            let old = rule.old_versions.map(|old| old.days);
-            for days in current.into_iter().chain(old) {
-                for days in [days, days.saturating_add(1)] {
-                    if revisions.contains_key(&days) {
-                        continue;
-                    }
-                    let at_ms = now_ms.checked_sub(u64::from(days) * DAY_MS);
-                    if let Some(at_ms) = at_ms
-                        && let Some(revision) = revision_at(rows, at_ms)?
-                    {
-                        revisions.insert(days, revision);
-                    }
-                }
-            }
-        }
-        Ok(Self { now_ms, revisions })
-    }
-
-    /// Whether a revision is at least so many days old.
-    fn reaches(&self, revision: u64, days: u32) -> bool {
-        let last = self.revisions.get(&days);
-        last.is_some_and(|last| revision <= *last)
-    }
-}
-
-/// The revision at the last mark up to a cluster time. `None`: there is no mark that old.
-fn revision_at(rows: &impl Rows, at_ms: u64) -> Result<Option<u64>, StoreError> {
-    // Usually the last mark is less than an hour older. Rows are only read forwards, so the range grows until it has one.
-    let mut reach_ms = DAY_MS / 24;
-    let end = at_ms.saturating_add(1);
-    loop {
-        let from = end.saturating_sub(reach_ms);
-        let marks = HOURS.range(rows, &from.bytes(), &end.bytes());
-        if let Some(last) = marks.last() {
-            return Ok(Some(last?.1));
-        }
-        if from == 0 {
-            return Ok(None);
-        }
-        reach_ms = reach_ms.saturating_mul(2);
-    }
+/// What a version is, and since when.
+#[derive(Clone, Copy)]
+struct Standing {
+    kind: ExpiredKind,
+    /// When it was written, or became old.
+    since: Moment,
+    /// The number of newer old versions.
+    newer: u32,
 }
 
 struct PageBuilder<'r, R> {
@@ -287,13 +301,14 @@ impl<R: Rows> PageBuilder<'_, R> {
         Ok(behind)
     }
 
-    /// Looks at versions, prefix by prefix.
+    /// Lets `judge` look at the versions under the prefixes of some rules. Returns where to go on.
     fn versions(
         &mut self,
-        from: VersionCursor,
-        mut history: KeyHistory,
-    ) -> Result<Option<ExpiryPosition>, StoreError> {
-        for prefix in self.rules.prefixes() {
+        rules: fn(&LifecycleRule) -> bool,
+        (from, mut history): (VersionCursor, KeyHistory),
+        judge: fn(&mut Self, FoundVersion, Standing) -> Result<(), StoreError>,
+    ) -> Result<Option<(VersionCursor, KeyHistory)>, StoreError> {
+        for prefix in self.rules.prefixes(rules) {
             let first = row_key_prefix(self.rules.bucket, prefix);
             let end = prefix_end(&first).ok_or(StoreError::Damaged)?;
             let from = from.clone().not_before(first);
@@ -301,47 +316,20 @@ impl<R: Rows> PageBuilder<'_, R> {
                 let found = found?;
                 self.read += 1;
                 let (key, born) = (found.key.clone(), found.born);
-                self.version(found, &mut history)?;
+                let standing = history.note(&found);
+                judge(self, found, standing)?;
                 if self.is_full() {
                     let next = VersionCursor::before(&key, born);
-                    return Ok(Some(ExpiryPosition::Versions(next, history)));
+                    return Ok(Some((next, history)));
                 }
             }
         }
         Ok(None)
     }
 
-    fn version(&mut self, found: FoundVersion, history: &mut KeyHistory) -> Result<(), StoreError> {
-        if history.key.as_ref() != Some(&found.key.1) {
-            *history = KeyHistory {
-                key: Some(found.key.1.clone()),
-                ..KeyHistory::default()
-            };
-        }
-        let (id, modified) = match &found.version {
-            KeptVersion::Object(head) => (head.version, head.modified),
-            KeptVersion::DeleteMarker(marker) => (marker.version, marker.modified),
-        };
-        let written = Moment {
-            revision: found.born,
-            wall: Some(modified),
-        };
-        let successor = history.successor.replace((found.born, modified));
-        let (kind, since, newer) = match (&found.version, found.superseded) {
-            (version, Some(revision)) => {
-                let newer = history.old;
-                history.old += u32::from(!version.is_marker());
-                // The successor may be deleted by now.
-                let successor = successor.filter(|(born, _)| *born == revision);
-                let wall = successor.map(|(_, modified)| modified);
-                (ExpiredKind::Old, Moment { revision, wall }, newer)
-            }
-            (KeptVersion::Object(_), None) => {
-                let marker = VersionId::new([0; 16]);
-                (ExpiredKind::Current { marker }, written, 0)
-            }
-            (KeptVersion::DeleteMarker(_), None) => (ExpiredKind::LoneMarker, written, 0),
-        };
+    fn removal(&mut self, found: FoundVersion, standing: Standing) -> Result<(), StoreError> {
+        let Standing { kind, since, newer } = standing;
+        let id = found.version.id();
         let key = found.key.1.as_str();
         let head = match &found.version {
             KeptVersion::Object(head) => Some(head),

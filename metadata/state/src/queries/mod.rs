@@ -7,6 +7,7 @@ pub mod copies;
 pub mod copy_source;
 pub mod datasets;
 pub mod deletion_plan;
+pub mod disk_classes;
 pub mod expiry;
 pub mod guards;
 pub mod label_names;

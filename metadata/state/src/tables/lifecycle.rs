@@ -42,6 +42,9 @@ pub enum LifecyclePosition {
     Versions,
     /// At the versions of this key, or after it.
     Key(ObjectKey),
+    /// All that has expired is removed, and transitions are left. They may wait for days, so no name is stored: a new
+    /// leader looks at all versions again.
+    Transitions,
     /// It is finished.
     End,
 }

@@ -12,6 +12,7 @@ mod closings;
 mod cluster;
 mod copies;
 mod dataset;
+mod disk_classes;
 mod disk_content;
 mod healing;
 mod key;
@@ -59,6 +60,7 @@ pub use cluster::{
 };
 pub use copies::{CopyKey, CopyRow, HashedObject};
 pub use dataset::{DatasetRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
+pub use disk_classes::{SharedBlobRow, StagedBlobRow, StagingRow};
 pub use disk_content::DiskContentRow;
 pub use healing::{AbsenceRow, MaintenanceRow};
 pub use key::{
@@ -320,6 +322,13 @@ pub const RECODE_TOTALS: Table<(), RecodeTotalsRow> = Table::new(0x7b, "recode t
 pub const RETIRED_BLOBS: Table<BlobId, RetiredBlobRow> = Table::new(0x7c, "retired blobs");
 /// The same by the blob that was recoded.
 pub const RETIRED_OF: Table<(BlobId, BlobId), ()> = Table::new(0x7d, "retired of");
+
+/// Data set versions that are kept on flash, or are being released.
+pub const STAGINGS: Table<BucketId, StagingRow> = Table::new(0x80, "stagings");
+/// Their blobs.
+pub const STAGED_BLOBS: Table<BlobId, StagedBlobRow> = Table::new(0x81, "staged blobs");
+/// Blobs whose transition waits for other objects that share them.
+pub const SHARED_BLOBS: Table<BlobId, SharedBlobRow> = Table::new(0x82, "shared blobs");
 
 /// What a restore has to know about a bucket's past.
 pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");

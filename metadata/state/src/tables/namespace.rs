@@ -5,6 +5,7 @@ use crate::reply::Reply;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use types::Profile;
+use types::StorageClass;
 use types::id::{BlobId, ChunkId, NodeId, VersionId};
 use types::manifest::ChunkRun;
 use types::placement::Epoch;
@@ -164,6 +165,9 @@ pub struct HeadRow {
     /// The revision since which its key shows it as it is, if not since `born`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
+    /// Not sealed, so that lifecycle rules can change it. The rows of its blobs show their disks anyway.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub storage_class: StorageClass,
 }
 
 impl HeadRow {

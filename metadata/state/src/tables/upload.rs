@@ -13,6 +13,7 @@
 use super::{LockRow, decode_object_key};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use types::StorageClass;
 use types::id::{BlobId, BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::{ByteCount, ByteOffset};
@@ -34,6 +35,8 @@ pub struct UploadRow {
     /// The object's lock, if the request named one.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub lock: LockRow,
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub storage_class: StorageClass,
 }
 
 /// The uploads of a bucket that began under an earlier label. Nobody sees them, and the leader aborts them.

@@ -27,6 +27,7 @@ fn create() -> CreateUpload {
         sealed: Bytes::from_static(b"sealed upload"),
         tags: Some(sealed_tags()),
         lock: Default::default(),
+        storage_class: Default::default(),
     }
 }
 
@@ -136,6 +137,7 @@ fn upload_row() -> UploadRow {
         sealed: Bytes::from_static(b"sealed upload"),
         tags: None,
         lock: Default::default(),
+        storage_class: Default::default(),
     }
 }
 
@@ -182,6 +184,7 @@ pub(super) fn head_row() -> HeadRow {
         shows_id: false,
         lock: Default::default(),
         since: None,
+        storage_class: Default::default(),
     }
 }
 

@@ -79,6 +79,7 @@ pub(in crate::apply) fn copy_object(
         shows_id: rules.versioning == Versioning::Enabled,
         lock,
         since: None,
+        storage_class: copy.storage_class,
     };
     let to = (copy.bucket, &copy.key, copy.version);
     copy_records::record(txn, Some(&copy.source), to, born)?;

@@ -1,10 +1,10 @@
-//! Removes what has expired by the lifecycle rules of a bucket.
+//! Removes what has expired by the lifecycle rules of a bucket, and carries out their transitions.
 //!
 //! The leader has found it and names each version. Time has passed since, so everything is checked again here: the rules
 //! and the tags are still those that it went by, and the version is still what it was. Deletes follow the same path as
 //! those of clients, so whatever protects a version from them protects it here.
 
-use super::{uploads, versioning, versions};
+use super::{recoding, uploads, versioning, versions};
 use crate::apply::{ApplyError, ApplyResult, level_checks};
 use crate::command::{DeleteVersion, ExpectedVersion, Expire, ExpiredKind, ExpiredVersion};
 use crate::feature_level;
@@ -18,6 +18,8 @@ use crate::tables::{
 };
 use types::id::{BucketId, RequestId, SessionId};
 use types::wire::metadata::{AbortUpload, Bucket, BucketSetting, ObjectVersion, WallTime};
+use types::wire::recoding::RecodeGoal;
+use types::{Profile, StorageClass};
 
 /// No gateway asked for it, and nobody asks for the answer again.
 const NO_REQUEST: RequestId = RequestId {
@@ -38,6 +40,10 @@ pub(in crate::apply) fn expire(txn: &mut Txn<'_>, wall: WallTime, expire: &Expir
     }
     let row = LIFECYCLES.get(txn, &expire.bucket)?;
     let mut row = row.ok_or(StoreError::Damaged)?;
+    let is_transition = |it: &ExpiredVersion| matches!(it.kind, ExpiredKind::Transition { .. });
+    if expire.expired.iter().any(is_transition) {
+        level_checks::require_namespace_level(txn, feature_level::STORAGE_CLASSES)?;
+    }
     for expired in &expire.expired {
         match remove(txn, wall, &bucket, expired) {
             Ok(Some(bytes)) => {
@@ -57,7 +63,8 @@ pub(in crate::apply) fn expire(txn: &mut Txn<'_>, wall: WallTime, expire: &Expir
     Ok(Reply::Done)
 }
 
-/// Removes one thing. Returns how many bytes were deleted for good, or `None` if it is not what it was any more.
+/// Removes one thing. Returns how many bytes were deleted for good, or `None` if it is not what it was any more, or
+/// only moves.
 fn remove(
     txn: &mut Txn<'_>,
     wall: WallTime,
@@ -73,6 +80,10 @@ fn remove(
         return Ok(None);
     };
     if !is_as_found(txn, expired, &found)? {
+        return Ok(None);
+    }
+    if let ExpiredKind::Transition { to, profile, .. } = expired.kind {
+        transition(txn, found, to, profile)?;
         return Ok(None);
     }
     let (version, marker, expected) = match expired.kind {
@@ -99,6 +110,28 @@ fn remove(
     }))
 }
 
+/// Gives a version its new storage class at once, and queues its data. Nothing else of it changes, so neither a lock nor a
+/// data set version is concerned.
+fn transition(
+    txn: &mut Txn<'_>,
+    mut found: FoundVersion,
+    to: StorageClass,
+    profile: Profile,
+) -> Result<(), StoreError> {
+    let KeptVersion::Object(head) = &mut found.version else {
+        return Ok(());
+    };
+    if head.storage_class >= to {
+        return Ok(());
+    }
+    if !head.storage_class.is_spinning() {
+        recoding::queue_version(txn, found.key.0, head, RecodeGoal::move_to(profile))?;
+    }
+    head.storage_class = to;
+    versions::update(txn, found);
+    Ok(())
+}
+
 /// Whether a version is still what the leader has found, with the same tags.
 fn is_as_found(
     txn: &Txn<'_>,
@@ -123,6 +156,7 @@ fn is_as_found(
         ExpiredKind::LoneMarker => {
             found.is_current() && is_marker && newest_before(txn, &found.key, found.born)?.is_none()
         }
+        ExpiredKind::Transition { old, .. } => found.is_current() != old,
         ExpiredKind::Upload => false,
     })
 }

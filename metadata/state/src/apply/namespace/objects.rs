@@ -27,7 +27,13 @@ pub(in crate::apply) fn commit(txn: &mut Txn<'_>, wall: WallTime, commit: &Commi
     let born = next_revision(txn)?;
     versions::end_current(txn, rules, &key, born)?;
     blobs::write_blob(txn, &new_blob(commit), place, born);
-    recoding::catch_new_blob(txn, &bucket.bucket, commit.blob, &commit.place)?;
+    recoding::catch_new_blob(
+        txn,
+        &bucket.bucket,
+        commit.storage_class,
+        commit.blob,
+        &commit.place,
+    )?;
     let version = VersionRow {
         born,
         superseded: None,
@@ -54,6 +60,7 @@ pub(in crate::apply) fn commit(txn: &mut Txn<'_>, wall: WallTime, commit: &Commi
         shows_id: rules.versioning == Versioning::Enabled,
         lock,
         since: None,
+        storage_class: commit.storage_class,
     };
     let to = (commit.bucket, &commit.key, commit.version);
     copy_records::record(txn, commit.copied_from.as_ref(), to, born)?;

@@ -60,6 +60,7 @@ pub(in crate::apply) fn create(
         sealed: create.sealed.clone(),
         tags: create.tags.clone(),
         lock: create.lock,
+        storage_class: create.storage_class,
     };
     let version = VersionRow {
         born: began,
@@ -89,7 +90,7 @@ pub(in crate::apply) fn commit_part(
     part: &CommitPart,
 ) -> ApplyResult {
     let bucket = blobs::writable_bucket(txn, part.bucket, part.kek_version)?;
-    let (upload_key, _) = find(txn, part.bucket, &part.key, part.upload)?;
+    let (upload_key, upload) = find(txn, part.bucket, &part.key, part.upload)?;
     let max_rows = rows_left(txn, part.upload, part.number)?;
     let new = NewBlob {
         id: part.blob,
@@ -102,7 +103,13 @@ pub(in crate::apply) fn commit_part(
     usage::put_part(txn, &upload_key, (part.upload, part.number), part.length)?.write(txn);
     let born = next_revision(txn)?;
     blobs::write_blob(txn, &new, place, born);
-    recoding::catch_new_blob(txn, &bucket.bucket, part.blob, &part.place)?;
+    recoding::catch_new_blob(
+        txn,
+        &bucket.bucket,
+        upload.storage_class,
+        part.blob,
+        &part.place,
+    )?;
     let row = PartRow {
         born,
         modified: wall,
@@ -195,6 +202,7 @@ pub(in crate::apply) fn complete(
         shows_id: rules.versioning == Versioning::Enabled,
         lock,
         since: None,
+        storage_class: upload.storage_class,
     };
     versions::set_head(txn, &key, Some(&head));
     Ok(Reply::Committed { modified: wall })

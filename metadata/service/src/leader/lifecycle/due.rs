@@ -1,0 +1,145 @@
+//! Which walk over a bucket is due.
+
+use metadata_state::queries::expiry::ExpiryPosition;
+use metadata_state::queries::recoding::has_room;
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{CLOCK, DELETION_HOLD, LIFECYCLES, LifecyclePosition, LifecycleRow};
+use types::id::BucketId;
+use types::lifecycle::DAY_MS;
+use types::wire::metadata::WallTime;
+
+/// When the walks of a day begin, after midnight.
+const STARTS_MS: u64 = 2 * DAY_MS / 24;
+/// Least cluster time between the beginnings of two walks over a bucket, whatever wall clocks show.
+const LEAST_GAP_MS: u64 = DAY_MS / 4;
+
+/// A walk over a bucket.
+pub(super) struct BucketWalk {
+    pub(super) bucket: BucketId,
+    pub(super) day: u64,
+    pub(super) began_ms: u64,
+    pub(super) at: ExpiryPosition,
+    /// Versions read since the position was stored.
+    pub(super) unstored: usize,
+}
+
+impl BucketWalk {
+    pub(super) fn is_at_transitions(&self) -> bool {
+        matches!(self.at, ExpiryPosition::Transitions(..))
+    }
+}
+
+/// The next walk that is due, of the buckets after `last` and then of the others.
+pub(super) fn due_walk(
+    store: &Store,
+    wall: WallTime,
+    last: Option<BucketId>,
+) -> Result<Option<BucketWalk>, StoreError> {
+    if DELETION_HOLD.contains(store, &())? {
+        return Ok(None);
+    }
+    let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+    let mut before = None;
+    for row in LIFECYCLES.entries(store, &[]) {
+        let (bucket, row) = row?;
+        let Some(walk) = walk_of(bucket, &row, wall, now_ms) else {
+            continue;
+        };
+        if walk.is_at_transitions() && !has_room(store)? {
+            continue;
+        }
+        if last.is_none_or(|last| bucket > last) {
+            return Ok(Some(walk));
+        }
+        before.get_or_insert(walk);
+    }
+    Ok(before)
+}
+
+/// The walk that a bucket needs now: one that was not finished, or that of a new day.
+fn walk_of(
+    bucket: BucketId,
+    row: &LifecycleRow,
+    wall: WallTime,
+    now_ms: u64,
+) -> Option<BucketWalk> {
+    let day = wall.0.saturating_sub(STARTS_MS) / DAY_MS;
+    let begun = row.walk.as_ref();
+    let unfinished = begun.and_then(|walk| {
+        Some(BucketWalk {
+            bucket,
+            day: walk.day,
+            began_ms: walk.began_ms,
+            at: ExpiryPosition::stored(bucket, &walk.next)?,
+            unstored: 0,
+        })
+    });
+    // A clock that was wrong may have counted another day, perhaps a later one.
+    let is_new = begun
+        .is_none_or(|walk| walk.day != day && now_ms.saturating_sub(walk.began_ms) >= LEAST_GAP_MS);
+    let new = || BucketWalk {
+        bucket,
+        day,
+        began_ms: now_ms,
+        at: ExpiryPosition::stored(bucket, &LifecyclePosition::Uploads).expect("a beginning"),
+        unstored: 0,
+    };
+    let unfinished = unfinished.filter(|walk| !(is_new && walk.is_at_transitions()));
+    unfinished.or_else(|| is_new.then(new))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use metadata_state::tables::LifecycleWalk;
+
+    const HOUR_MS: u64 = DAY_MS / 24;
+
+    /// Transitions that wait do not keep the next day's objects from expiring. Other unfinished walks go on.
+    #[test]
+    fn a_new_day_overtakes_transitions() {
+        let day_of_walk = |next, days: u64| {
+            let (day, began_ms) = (1000, 0);
+            let walk = Some(LifecycleWalk {
+                day,
+                began_ms,
+                next,
+            });
+            let row = LifecycleRow {
+                walk,
+                ..LifecycleRow::default()
+            };
+            let wall = WallTime((day + days) * DAY_MS + 3 * HOUR_MS);
+            walk_of(BucketId::new(1), &row, wall, days * DAY_MS).map(|walk| walk.day)
+        };
+        assert_eq!(day_of_walk(LifecyclePosition::Transitions, 0), Some(1000));
+        assert_eq!(day_of_walk(LifecyclePosition::Transitions, 1), Some(1001));
+        assert_eq!(day_of_walk(LifecyclePosition::Versions, 1), Some(1000));
+    }
+
+    /// A bucket is walked once a day, at two o'clock. A wrong clock adds a walk or two, and never prevents one.
+    /// Method: ask every minute of ten days; in one night, the wall clock shows another year for some hours.
+    #[test]
+    fn once_a_day() {
+        let mut row = LifecycleRow::default();
+        let mut walks = Vec::new();
+        for minute in 0..10 * 24 * 60 {
+            let now_ms = minute * 60_000;
+            let wrong = match now_ms / HOUR_MS {
+                110..114 => 400 * DAY_MS,
+                _ => 0,
+            };
+            let wall = WallTime(1000 * DAY_MS + now_ms + wrong);
+            if let Some(walk) = walk_of(BucketId::new(1), &row, wall, now_ms) {
+                row.walk = Some(LifecycleWalk {
+                    day: walk.day,
+                    began_ms: walk.began_ms,
+                    next: LifecyclePosition::End,
+                });
+                walks.push(now_ms / HOUR_MS);
+            }
+        }
+        let hours = [0, 6, 26, 50, 74, 98, 110, 116, 122, 146, 170, 194, 218];
+        assert_eq!(walks, hours);
+    }
+}
