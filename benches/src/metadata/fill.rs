@@ -271,6 +271,7 @@ impl Maker {
             lock: Default::default(),
             copied_from: None,
             fence: None,
+            storage_class: Default::default(),
         };
         proposal(number, NamespaceCommand::Commit(commit))
     }

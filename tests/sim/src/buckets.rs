@@ -50,6 +50,7 @@ pub(crate) fn rules() -> LifecycleRules {
         expiration: None,
         old_versions: None,
         abort_uploads: None,
+        transitions: Vec::new(),
     };
     let old = |days, keep| Some(OldVersionExpiration { days, keep });
     LifecycleRules(vec![

@@ -7,7 +7,7 @@ use crate::tables::{
     BLOBS, BUCKETS, BlobRow, CLOCK, DATASETS, DROPPED_DATASETS, NAMESPACE_COUNTERS,
     NAMESPACE_INCARNATION, NamespaceIdKind, QueuedBlobRow, RECODE_FAILURES, RECODE_QUEUE,
     RECODE_TOTALS, RECODINGS, RETIRED_BLOBS, RecodeTotalsRow, RecodingId, RecodingRow,
-    RecodingWalk,
+    RecodingWalk, STAGINGS,
 };
 use types::id::{BlobId, BucketId, ChunkId};
 
@@ -94,7 +94,8 @@ pub fn recodable_bucket(rows: &impl Rows, id: BucketId) -> Result<Option<BucketI
 pub fn is_expired(rows: &impl Rows, id: BucketId, row: &RecodingRow) -> Result<bool, StoreError> {
     let now_ms = CLOCK.get(rows, &())?.unwrap_or_default().now_ms;
     let is_old = matches!(row.walk, RecodingWalk::Ended { at_ms } if now_ms.saturating_sub(at_ms) > SHOWN_FOR_MS);
-    let is_done = row.has_ended() && row.failed.blobs == 0;
+    // The row tells that a staged version is on flash.
+    let is_done = row.has_ended() && row.failed.blobs == 0 && !STAGINGS.contains(rows, &id)?;
     Ok(is_old && is_done || recodable_bucket(rows, id)?.is_none())
 }
 

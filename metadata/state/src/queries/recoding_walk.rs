@@ -15,6 +15,7 @@ use crate::tables::{
     DATASETS, DatasetRow, HeadRow, KEPT_HEADS, KeptVersion, PARTS, RecodingPosition, TableKey,
     UPLOADS, escape, prefix_end,
 };
+use types::StorageClass;
 use types::id::{BlobId, BucketId, VersionId};
 use types::name::ObjectKey;
 
@@ -25,6 +26,8 @@ const PAGE_ITEMS: usize = 600;
 #[derive(Default)]
 pub struct BlobPage {
     pub blobs: Vec<BlobId>,
+    /// Of a bucket, the blobs of objects whose storage class names their disks. They are not in `blobs`.
+    pub classed: Vec<BlobId>,
     /// The lengths of the pieces that refer to them.
     pub bytes: u64,
     /// The part before which the page has ended, if it has ended inside an object or upload.
@@ -133,10 +136,26 @@ impl BlobPage {
         Ok(true)
     }
 
+    /// Adds the blobs of an object or upload in a bucket by `add`, and returns what that returns.
+    fn of_class(
+        &mut self,
+        class: StorageClass,
+        add: impl FnOnce(&mut Self) -> Result<bool, StoreError>,
+    ) -> Result<bool, StoreError> {
+        let before = self.blobs.len();
+        let has_fitted = add(self)?;
+        if class != StorageClass::Standard {
+            self.classed.extend(self.blobs.drain(before..));
+        }
+        Ok(has_fitted)
+    }
+
     fn uploads(&mut self, rows: &impl Rows, from: &[u8], end: &[u8]) -> Stopped {
         for row in UPLOADS.range(rows, from, end) {
             let (row_key, upload) = row?;
-            if self.is_full() || !self.parts(rows, upload.upload)? {
+            if self.is_full()
+                || !self.of_class(upload.storage_class, |it| it.parts(rows, upload.upload))?
+            {
                 return Ok(Some(RecodingPosition::Upload(row_key.into())));
             }
         }
@@ -160,7 +179,8 @@ impl BlobPage {
                 KeptVersion::Object(head) => Some(head),
                 KeptVersion::DeleteMarker(_) => None,
             };
-            if self.is_full() || !self.object(rows, head)? {
+            let class = head.map(|head| head.storage_class).unwrap_or_default();
+            if self.is_full() || !self.of_class(class, |it| it.object(rows, head))? {
                 let at = (found.key.1, found.born.saturating_add(1));
                 return Ok(Some(RecodingPosition::Version(Some(at))));
             }
@@ -171,7 +191,8 @@ impl BlobPage {
     fn kept_heads(&mut self, rows: &impl Rows, from: &[u8], end: &[u8]) -> Stopped {
         for row in KEPT_HEADS.range(rows, from, end) {
             let (row_key, kept) = row?;
-            if self.is_full() || !self.object(rows, Some(&kept.head))? {
+            let class = kept.head.storage_class;
+            if self.is_full() || !self.of_class(class, |it| it.object(rows, Some(&kept.head)))? {
                 return Ok(Some(RecodingPosition::KeptHead(row_key.into())));
             }
         }

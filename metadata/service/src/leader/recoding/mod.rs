@@ -39,7 +39,7 @@ pub(crate) struct RecodingMemory {
     retention: Mutex<retention::Retention>,
     census: Mutex<Option<Arc<dyn BackupCensus>>>,
     /// A recoding has begun or stopped.
-    changed: Notify,
+    pub(crate) changed: Notify,
 }
 
 impl MetadataServer {

@@ -135,7 +135,8 @@ pub(in crate::apply) fn write_runs(
     }
 }
 
-/// Removes one reference. A blob without references is dead. Changes at most two rows.
+/// Removes one reference. A blob without references is dead. Changes at most two rows, or three if the blob
+/// has waited for this to move.
 pub(in crate::apply) fn drop_reference(
     txn: &mut Txn<'_>,
     blob: BlobId,
@@ -152,6 +153,8 @@ pub(in crate::apply) fn drop_reference(
     if row.references == 0 {
         let died = cluster_time_ms(txn)?;
         DEAD_BLOBS.put(txn, &(died, blob), &DeadBlobRow { born: revision });
+    } else {
+        super::shared_blobs::reconsider(txn, blob, row.references)?;
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The queue of blobs to recode, and the blobs that were set aside after a failure.
 
 use super::change_totals;
+use crate::apply::namespace::{shared_blobs, staging};
 use crate::queries::recoding::{find_queued, find_recoding, still_wanted};
 use crate::queries::recoding_walk::BlobPage;
 use crate::store::StoreError;
@@ -45,7 +46,7 @@ pub fn queue_version(
     if head.manifest.is_none() {
         let mut waits = false;
         for extent in &head.extents {
-            waits |= queue_blob(txn, bucket, extent.blob, goal)?;
+            waits |= shared_blobs::queue_piece(txn, (bucket, head.version), extent.blob, goal)?;
         }
         return Ok(waits);
     }
@@ -70,7 +71,7 @@ pub(super) fn queue_parts(txn: &mut Txn<'_>) -> Result<(), StoreError> {
     for (version, row) in versions {
         let next = page.add_parts(txn, version, row.next_part)?;
         for blob in std::mem::take(&mut page.blobs) {
-            queue_blob(txn, row.bucket, blob, row.goal)?;
+            shared_blobs::queue_piece(txn, (row.bucket, version), blob, row.goal)?;
         }
         if let Some(next_part) = next {
             RECODE_VERSIONS.put(txn, &version, &QueuedVersionRow { next_part, ..row });
@@ -115,7 +116,7 @@ pub(super) fn enqueue(
             }
         }
     }
-    row.wanted = goal.applied_to(row.wanted);
+    row.wanted = staging::wanted_profile(txn, id, (profile, row.wanted), goal, recoding)?;
     if row.wanted == profile {
         return Ok(false);
     }

@@ -11,6 +11,7 @@ use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BUCKET_USAGE, BUCKETS, DATASETS, RECODINGS, RecodingId, RecodingRow, RecodingWalk,
 };
+use types::StorageClass;
 use types::id::{BlobId, BucketId};
 use types::size::ByteCount;
 use types::wire::metadata::{Bucket, WallTime};
@@ -107,13 +108,15 @@ pub(super) fn step(txn: &mut Txn<'_>, id: BucketId) -> Result<(), StoreError> {
     };
     // Written first, because each queued blob changes it.
     RECODINGS.put(txn, &id, &row);
-    queue_for(txn, (id, &row), source, page.blobs)
+    queue_for(txn, (id, &row), (source, true), page.classed)?;
+    queue_for(txn, (id, &row), (source, false), page.blobs)
 }
 
 /// Queues the blob of an upload that had begun before its bucket got another profile.
 pub(in crate::apply) fn catch_new_blob(
     txn: &mut Txn<'_>,
     bucket: &Bucket,
+    class: StorageClass,
     blob: BlobId,
     place: &CommittedLocation,
 ) -> Result<(), StoreError> {
@@ -125,20 +128,25 @@ pub(in crate::apply) fn catch_new_blob(
         && row.former.contains(profile)
         && cluster_time_ms(txn)?.saturating_sub(row.began_ms) < UPLOADS_LAST_MS
     {
-        queue_for(txn, (bucket.id, &row), bucket.id, [blob])?;
+        queue_for(
+            txn,
+            (bucket.id, &row),
+            (bucket.id, class != StorageClass::Standard),
+            [blob],
+        )?;
     }
     Ok(())
 }
 
 /// Queues the blobs of a copy by reference into a bucket that is being recoded. The walk may have passed the copy's key,
-/// and may never see its source.
+/// and may never see its source. They are on the copy's class of disks already.
 pub(in crate::apply) fn catch_copied_blobs(
     txn: &mut Txn<'_>,
     bucket: BucketId,
     blobs: impl IntoIterator<Item = BlobId>,
 ) -> Result<(), StoreError> {
     match RECODINGS.get(txn, &bucket)? {
-        Some(row) if !row.has_ended() => queue_for(txn, (bucket, &row), bucket, blobs),
+        Some(row) if !row.has_ended() => queue_for(txn, (bucket, &row), (bucket, true), blobs),
         _ => Ok(()),
     }
 }
@@ -160,12 +168,16 @@ pub(in crate::apply) fn rewind_walks(txn: &mut Txn<'_>) -> Result<(), StoreError
 fn queue_for(
     txn: &mut Txn<'_>,
     (of, row): (BucketId, &RecodingRow),
-    bucket: BucketId,
+    (bucket, keeps_class): (BucketId, bool),
     blobs: impl IntoIterator<Item = BlobId>,
 ) -> Result<(), StoreError> {
+    let goal = match keeps_class {
+        true => row.goal.without_class(),
+        false => row.goal,
+    };
     let recoding = RecodingId { of, born: row.born };
     for blob in blobs {
-        enqueue(txn, bucket, blob, row.goal, Some(recoding))?;
+        enqueue(txn, bucket, blob, goal, Some(recoding))?;
     }
     Ok(())
 }
