@@ -2,7 +2,7 @@
 
 use crate::Client;
 use crate::error::BucketError;
-use types::wire::metadata::{Bucket, Dataset, DropDataset, NameDataset};
+use types::wire::metadata::{Bucket, Dataset, DatasetStaging, DropDataset, NameDataset};
 use types::{BucketId, ObjectKey};
 
 impl Client {
@@ -40,6 +40,30 @@ impl Client {
             })
         };
         Ok(self.context.execute(send).await?)
+    }
+
+    /// Brings a version of a data set to flash and keeps it there, or ends that. `version` is the read-only bucket.
+    ///
+    /// # Errors
+    /// When it does not exist, the cluster has no flash, or the metadata service does not answer.
+    pub async fn stage_dataset(&self, version: &Bucket, staged: bool) -> Result<(), BucketError> {
+        let metadata = &self.context.metadata;
+        let call = || match staged {
+            true => metadata.stage_dataset(version.id),
+            false => metadata.unstage_dataset(version.id),
+        };
+        Ok(metadata.call(call).await?)
+    }
+
+    /// How far a version of a data set is on flash.
+    ///
+    /// # Errors
+    /// When the metadata service does not answer.
+    pub async fn dataset_staging(&self, version: &Bucket) -> Result<DatasetStaging, BucketError> {
+        let metadata = &self.context.metadata;
+        Ok(metadata
+            .call(|| metadata.dataset_staging(version.id))
+            .await?)
     }
 
     /// The next page of the signed list of the objects in a data set version. `version` is the read-only bucket.

@@ -117,6 +117,9 @@ pub enum PutError {
     /// Every group that was tried has too many full disks. That lasts until disks are added or objects are deleted.
     #[error("the disks are full")]
     Full,
+    /// The storage class needs disks of this class, and no group has them.
+    #[error("the cluster has no groups on {0} disks")]
+    NoDisks(types::profile::DiskClass),
     /// A selected part was uploaded again, or is missing. List the parts again.
     #[error("a part was uploaded again or is missing; list the parts again")]
     PartChanged,

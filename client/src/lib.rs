@@ -51,6 +51,7 @@ mod recode;
 mod release;
 mod retry;
 mod session;
+mod storage_class;
 mod task;
 mod version;
 mod write;

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId};
 use types::placement::{Epoch, Group, GroupState, GroupTable, TableUpdate};
-use types::profile::{MAX_SHARDS, Profile};
+use types::profile::{DiskClass, MAX_SHARDS, Profile};
 use types::wire::metadata::MetadataError;
 
 /// In a large table, this many random groups are compared for each choice.
@@ -24,6 +24,8 @@ const SAMPLED_GROUPS: usize = 8;
 /// While disks are unhealthy, all groups of a table up to this size are compared: few of them may do without those
 /// disks.
 const MAX_SCANNED_GROUPS: usize = 1000;
+/// For this long, objects may still get the profile that a class of disks had before.
+const CLASS_PROFILES_LAST: Duration = Duration::from_secs(5);
 
 /// The cached table, and what this gateway noticed about disks and groups.
 pub(crate) struct PlacementCache {
@@ -33,6 +35,8 @@ pub(crate) struct PlacementCache {
     fetching: tokio::sync::Mutex<()>,
     pub(crate) disks: DiskHealth,
     load: Mutex<HashMap<GroupId, GroupLoadToken>>,
+    /// With the time when each was fetched.
+    class_profiles: Mutex<HashMap<DiskClass, (Profile, Instant)>>,
 }
 
 /// A table with an index, so that an upload does not read through all groups.
@@ -65,6 +69,7 @@ impl PlacementCache {
             fetching: tokio::sync::Mutex::default(),
             disks: DiskHealth::default(),
             load: Mutex::default(),
+            class_profiles: Mutex::default(),
         }
     }
 
@@ -107,6 +112,24 @@ impl PlacementCache {
             self.refresh(self.table().version).await?;
         }
         Ok(())
+    }
+
+    /// The profile of new data on a class of disks. `None`: the class has no groups.
+    pub(crate) async fn profile_of_class(
+        &self,
+        class: DiskClass,
+    ) -> Result<Option<Profile>, MetadataError> {
+        let known = lock(&self.class_profiles).get(&class).copied();
+        if let Some((profile, _)) = known.filter(|(_, at)| at.elapsed() < CLASS_PROFILES_LAST) {
+            return Ok(Some(profile));
+        }
+        let all = self
+            .metadata
+            .call(|| self.metadata.class_profiles())
+            .await?;
+        let fetched = all.iter().map(|it| (it.class(), (*it, Instant::now())));
+        *lock(&self.class_profiles) = fetched.collect();
+        Ok(all.into_iter().find(|profile| profile.class() == class))
     }
 
     /// Counts a chunk that is being written to a group, until the token is dropped.

@@ -39,6 +39,19 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "strongroom_usable_free_bytes",
         "Bytes of objects that still fit, after coding",
     ),
+    ("strongroom_class_disks", "Admitted disks of a class"),
+    (
+        "strongroom_class_usable_bytes",
+        "Bytes of objects that the disks of a class can hold",
+    ),
+    (
+        "strongroom_class_usable_free_bytes",
+        "Bytes of objects that still fit on the disks of a class",
+    ),
+    (
+        "strongroom_class_uploads_refused",
+        "1 while uploads to the disks of a class are refused",
+    ),
     (
         "strongroom_uploads_refused",
         "1 while large uploads are refused, and perhaps small ones",

@@ -51,6 +51,9 @@ static OPERATIONS: &[Operation] = operations! {
     PutDatasetVersion           PUT    Bucket  ["dataset"]                      dataset::name();
     CompareDatasetVersions      GET    Bucket  ["dataset", "since"]             dataset::compare();
     GetDatasetManifest          GET    Bucket  ["dataset", "manifest"]          dataset::manifest();
+    GetDatasetStaging           GET    Bucket  ["dataset", "stage"]             dataset::staging::get();
+    StageDatasetVersion         POST   Bucket  ["dataset", "stage"]             dataset::staging::stage();
+    UnstageDatasetVersion       POST   Bucket  ["dataset", "unstage"]           dataset::staging::unstage();
     ListDatasetVersions         GET    Bucket  ["dataset"]                      dataset::list();
     CopyDatasetVersion          POST   Bucket  ["dataset"]                      dataset::fork();
     DeleteDatasetVersion        DELETE Bucket  ["dataset"]                      dataset::remove();

@@ -46,6 +46,7 @@ mod server;
 mod settings;
 mod shares;
 mod sharing;
+mod storage_classes;
 mod sts;
 mod tagging;
 mod upload;

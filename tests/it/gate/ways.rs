@@ -95,6 +95,9 @@ pub(super) const CHANGES: &[Way] = &[
     way("DeleteObjects",           "LAPT..K.", "POST /{b}?delete").body(ONE_VERSION).bypassing().of(&["{b}/shut/g"]),
 
     // Data set versions.
+    way("StageDatasetVersion",     "LA......", "POST /{b}?dataset=v1&stage").shows("bytes_moved"),
+    way("GetDatasetStaging",       "LA......", "GET /{b}?dataset=v1&stage").shows("bytes_moved").unrecorded(),
+    way("UnstageDatasetVersion",   "LA......", "POST /{b}?dataset=v1&unstage").shows("not_staged"),
     way("PutDatasetVersion",       "LA......", "PUT /{b}?dataset=v3"),
     way("DeleteDatasetVersion",    "LA......", "DELETE /{b}?dataset=v2"),
 ];

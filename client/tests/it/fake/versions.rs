@@ -163,6 +163,7 @@ impl State {
             etag: object.attributes.etag.clone(),
             checksums: Vec::new(),
             owner: None,
+            storage_class: Default::default(),
         }
     }
 

@@ -5,10 +5,10 @@ use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::KeyEncoding;
 use crate::s3::sharing::Owners;
 use s3s::dto::{ChecksumAlgorithm, ChecksumType, CommonPrefix, ETag, Object, ObjectStorageClass};
-use types::ObjectKey;
 use types::attributes::{self, ChecksumKind};
 use types::size::ByteCount;
 use types::wire::metadata::WallTime;
+use types::{ObjectKey, StorageClass};
 
 /// How a response shows its entries.
 pub(super) struct EntryFormat<'a> {
@@ -41,6 +41,7 @@ impl EntryFormat<'_> {
         length: ByteCount,
         etag: String,
         checksums: &[(attributes::ChecksumAlgorithm, ChecksumKind)],
+        class: StorageClass,
     ) -> Object {
         let algorithms = checksums
             .iter()
@@ -49,9 +50,7 @@ impl EntryFormat<'_> {
         Object {
             size: i64::try_from(length.get()).ok(),
             e_tag: Some(ETag::Strong(etag)),
-            storage_class: Some(ObjectStorageClass::from_static(
-                ObjectStorageClass::STANDARD,
-            )),
+            storage_class: Some(ObjectStorageClass::from_static(class.name())),
             checksum_type: kind.map(|kind| ChecksumType::from_static(checksum::kind_name(kind))),
             checksum_algorithm: kind.map(|_| algorithms.collect()),
             ..named

@@ -68,7 +68,7 @@ pub(crate) fn refuse_website(document: &Document) -> S3Result<()> {
 pub(crate) fn refuse_analytics(_: &Document) -> S3Result<()> {
     accept(
         false,
-        "Storage class analysis is off, because there is one storage class.",
+        "Storage class analysis is off, and is not implemented.",
     )
 }
 
@@ -92,7 +92,7 @@ pub(crate) fn refuse_metrics(_: &Document) -> S3Result<()> {
 pub(crate) fn refuse_tiering(_: &Document) -> S3Result<()> {
     accept(
         false,
-        "Intelligent tiering is off, because there is one storage class.",
+        "Intelligent tiering is off. Lifecycle rules move objects to spinning disks.",
     )
 }
 

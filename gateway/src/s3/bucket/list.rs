@@ -172,9 +172,10 @@ fn to_response(page: ListPage, encoding: KeyEncoding, owners: Option<&Owners>) -
                 etag,
                 checksums,
                 owner,
+                storage_class,
             } => {
                 let named = format.name(key, modified, owner.as_deref());
-                objects.push(format.object(named, length, etag, &checksums));
+                objects.push(format.object(named, length, etag, &checksums, storage_class));
             }
         }
     }
@@ -219,6 +220,7 @@ mod tests {
             etag: "e".into(),
             checksums: Vec::new(),
             owner: None,
+            storage_class: Default::default(),
         }
     }
 

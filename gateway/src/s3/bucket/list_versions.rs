@@ -135,6 +135,7 @@ fn only_versions(page: ListPage) -> VersionPage {
             etag,
             checksums,
             owner,
+            storage_class,
         } => VersionEntry::Object {
             key,
             version: ObjectVersion::Null,
@@ -144,6 +145,7 @@ fn only_versions(page: ListPage) -> VersionPage {
             etag,
             checksums,
             owner,
+            storage_class,
         },
     });
     VersionPage {
@@ -190,13 +192,14 @@ impl Listing {
                     etag,
                     checksums,
                     owner,
+                    storage_class,
                 } => {
                     let named = format.name(key, modified, owner.as_deref());
                     entries.push(ListedVersion {
                         element: "Version",
                         version,
                         current,
-                        object: format.object(named, length, etag, &checksums),
+                        object: format.object(named, length, etag, &checksums, storage_class),
                     });
                 }
                 _ => {}
@@ -254,6 +257,7 @@ mod tests {
             etag: "e".into(),
             checksums: Vec::new(),
             owner: None,
+            storage_class: Default::default(),
         }
     }
 

@@ -139,6 +139,10 @@ impl Setting {
                 return self.remove(&permit).await.map(|()| ok());
             }
             BucketSetting::Notification => call.resources.notifications.check_targets(&checked)?,
+            BucketSetting::Lifecycle => {
+                let class = lifecycle::target_class(&checked)?;
+                permit.require_disks(class.unwrap_or_default()).await?;
+            }
             BucketSetting::Policy => policy::check(&permit, &checked).await?,
             BucketSetting::Ownership => check_ownership(&permit, &checked).await?,
             _ => {}

@@ -29,6 +29,7 @@ use crate::s3::protocol::encryption::{Method, is_named};
 use crate::s3::protocol::error::{ToS3, invalid_argument};
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::response::{Response, WithHeaders, xml};
+use crate::s3::protocol::storage_class;
 use crate::s3::protocol::version_headers::version_text;
 use client::{ObjectHead, PutError, StoredObject};
 use s3s::dto::{ChecksumType, CopyObjectResult, ETag};
@@ -60,6 +61,8 @@ struct CopyTarget {
     algorithm: Option<ChecksumAlgorithm>,
     /// Whether the request names the encryption.
     names_encryption: bool,
+    /// Whether it names the storage class.
+    names_class: bool,
 }
 
 /// The copy that was made.
@@ -97,6 +100,7 @@ pub(crate) async fn copy(call: &Call) -> S3Result<Response> {
         tags,
         algorithm,
         names_encryption: is_named(request.headers()),
+        names_class: request.header(storage_class::HEADER)?.is_some(),
         object: requested.permit(call).await?,
     };
     let source = source.permit(call).await?;
@@ -107,7 +111,8 @@ pub(crate) async fn copy(call: &Call) -> S3Result<Response> {
     Ok(response.with("x-amz-copy-source-version-id", head.name.map(version_text)))
 }
 
-/// Copies an object of any length as it is, to the same key of another bucket. It stays under a named key.
+/// Copies an object of any length as it is, to the same key of another bucket. It stays under a named key, and on
+/// its class of disks.
 pub(crate) async fn copy_to_bucket(
     call: &Call,
     source: &CopySourceObject,
@@ -115,8 +120,11 @@ pub(crate) async fn copy_to_bucket(
 ) -> S3Result<()> {
     let (key, head) = (source.permit.key(), source.look_up().await?);
     let path = format!("{}/{}", source.permit.bucket().name, key.as_str());
+    let class = head.attributes.storage_class;
+    let class = class.carried(source.permit.bucket().profile.class(), bucket.disk_class());
     let change_with = |encryption: Option<&ObjectEncryption>| {
         let asked = encryption.map_or_else(Change::default, |it| Change::encrypting(Some(it)));
+        let asked = asked.with(storage_class::HEADER, storage_class::shown(class));
         asked.with(COPY_SOURCE, Some(&path)).creating(true)
     };
     let original = head.attributes.encryption.as_ref();
@@ -140,7 +148,10 @@ pub(crate) async fn copy_to_bucket(
         _ => Method::Plain,
     };
     let requested = RequestedObject {
-        attributes: Attributes::default(),
+        attributes: Attributes {
+            storage_class: class,
+            ..Attributes::default()
+        },
         change,
         acl: RequestedAcl::Default,
         encryption: Ok((method, None)),
@@ -152,6 +163,7 @@ pub(crate) async fn copy_to_bucket(
         tags: Origin::Source,
         algorithm: None,
         names_encryption: false,
+        names_class: false,
     };
     let any_length = |_| Ok(());
     match target.make(call, source, Some(head), any_length).await {
@@ -215,6 +227,7 @@ impl CopyTarget {
             && self.tags == Origin::Source
             && self.object.attributes.content.website_redirect.is_none()
             && !self.names_encryption
+            && !self.names_class
             && self.source_has_checksum(head);
         if self.is_source(source) && changes_nothing {
             return Err(s3_error!(
@@ -249,7 +262,7 @@ impl CopyTarget {
             content,
             user: origin.user.clone(),
             checksums: head.attributes.checksums.clone(),
-            // Encryption, owner and list are never those of the source.
+            // Encryption, storage class, owner and list are never those of the source.
             ..self.object.attributes.clone()
         }
     }
@@ -342,7 +355,7 @@ impl CopyTarget {
         let upload = self
             .object
             .permit
-            .put_copy(&source.permit, head)
+            .put_copy(&source.permit, head, attributes.storage_class)
             .await
             .map_err(ToS3::to_s3)?
             .bound_to(self.object.encryption.binding());

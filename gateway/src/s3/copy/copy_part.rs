@@ -186,7 +186,12 @@ impl PartTarget {
         };
         let part = self
             .permit
-            .put_copied_part(self.number, (&source.permit, head), length)
+            .put_copied_part(
+                self.number,
+                self.upload.attributes.storage_class,
+                (&source.permit, head),
+                length,
+            )
             .await
             .map_err(ToS3::to_s3)?
             .bound_to(encryption.binding());

@@ -6,6 +6,8 @@
 //! GET    /corpus?dataset=v4&since=v3          says what has changed from version 3 to 4
 //! GET    /corpus?dataset=v4&manifest          lists its objects, signed by a metadata server
 //! POST   /corpus?dataset=v4&fork=other        copies its objects into the bucket `other`
+//! POST   /corpus?dataset=v4&stage             brings it to flash; `unstage` lets it go back
+//! GET    /corpus?dataset=v4&stage             says how far that is
 //! DELETE /corpus?dataset=v3                   removes version 3
 //! ```
 //!
@@ -13,6 +15,7 @@
 
 mod comparison;
 mod fork;
+pub(crate) mod staging;
 
 use crate::auth::action::{
     Action, DELETE_BUCKET, LIST_BUCKET, LIST_BUCKET_VERSIONS, PUT_BUCKET_VERSIONING,
@@ -24,7 +27,7 @@ use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::request::{Request, bucket_name, object_key};
 use crate::s3::protocol::response::{self, Response, no_content, typed};
 use client::BucketError;
-use s3s::{S3Result, s3_error};
+use s3s::{S3Error, S3Result, s3_error};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use types::wire::metadata::Dataset;
@@ -110,10 +113,11 @@ async fn version(call: &Call, number: u32, action: Action) -> S3Result<Arc<SeenB
     call.gate
         .permit(&bucket, Access::new(action, Whole))
         .await?;
-    Err(s3_error!(
-        NoSuchBucket,
-        "The data set has no version v{number}."
-    ))
+    Err(no_such_version(number))
+}
+
+fn no_such_version(number: u32) -> S3Error {
+    s3_error!(NoSuchBucket, "The data set has no version v{number}.")
 }
 
 /// The number of a version: `v3` or `3`.

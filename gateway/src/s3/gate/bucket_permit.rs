@@ -1,6 +1,7 @@
 //! The data path for a bucket as a whole, and for listings.
 
 use super::access::{Listing, Whole};
+use super::decision::SeenBucket;
 use super::permit::Permit;
 use crate::auth::caller::Requester;
 use crate::auth::label_names;
@@ -9,8 +10,8 @@ use client::{BucketError, ListError};
 use s3s::S3Result;
 use types::wire::accounts::AccessKeyState;
 use types::wire::metadata::{
-    BucketLock, BucketSetting, Dataset, ListObjects, ListPage, ListUploads, ListVersions, Tags,
-    UploadPage, VersionPage, VersionPosition, Versioning,
+    Bucket, BucketLock, BucketSetting, Dataset, DatasetStaging, ListObjects, ListPage, ListUploads,
+    ListVersions, Tags, UploadPage, VersionPage, VersionPosition, Versioning,
 };
 use types::wire::trail::{AuditFilter, BucketReport, BucketReportPage};
 use types::{Label, LabelCatalogue, ObjectKey, VersionId};
@@ -118,6 +119,35 @@ impl Permit<Whole> {
 
     pub(crate) async fn datasets(&self) -> Result<Vec<Dataset>, BucketError> {
         self.read(|client, bucket| client.datasets(bucket.id)).await
+    }
+
+    /// Brings a version of this bucket to flash, or lets it go back.
+    pub(crate) async fn stage(
+        &self,
+        version: &SeenBucket,
+        staged: bool,
+    ) -> Result<(), BucketError> {
+        let version = self.own_version(version);
+        self.write(|client, _| client.stage_dataset(version, staged))
+            .await
+    }
+
+    pub(crate) async fn staging(
+        &self,
+        version: &SeenBucket,
+    ) -> Result<DatasetStaging, BucketError> {
+        let version = self.own_version(version);
+        self.read(|client, _| client.dataset_staging(version)).await
+    }
+
+    fn own_version<'v>(&self, version: &'v SeenBucket) -> &'v Bucket {
+        let source = version.bucket.dataset.as_ref().map(|source| source.bucket);
+        assert_eq!(
+            source,
+            Some(self.bucket().id),
+            "the permit is for the version's bucket"
+        );
+        &version.bucket
     }
 
     pub(crate) async fn name_dataset(

@@ -24,6 +24,7 @@ use s3s::S3Result;
 use std::sync::Arc;
 use types::TenantId;
 use types::acl::AclPermission;
+use types::profile::DiskClass;
 use types::wire::metadata::{
     Bucket, BucketSetting, ListParts, LookupRange, ObjectGuards, ObjectVersion, Versioning,
 };
@@ -35,6 +36,12 @@ pub(crate) struct SeenBucket {
     settings: Option<AccessSettings>,
     /// `None`: it was looked up for this request.
     pub(super) recalled: Option<Arc<RecalledBuckets>>,
+}
+
+impl SeenBucket {
+    pub(crate) fn disk_class(&self) -> DiskClass {
+        self.bucket.profile.class()
+    }
 }
 
 /// One question to [`Asker::decide`].

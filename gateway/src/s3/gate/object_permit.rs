@@ -15,7 +15,7 @@ use types::wire::metadata::{
     CopySource, DeletedObject, ListParts, LockChange, LookupRange, ObjectLock, ObjectVersion,
     PartPage, Tags, VersionTags, Versioning, WriteCondition,
 };
-use types::{Attributes, ObjectKey, VersionId};
+use types::{Attributes, ObjectKey, StorageClass, VersionId};
 
 impl Permit<Object> {
     pub(crate) fn key(&self) -> &ObjectKey {
@@ -114,13 +114,17 @@ impl Permit<Object> {
     }
 
     /// Begins to write the object. [`Self::commit`] makes it visible.
-    pub(crate) async fn put(&self, length: Option<ByteCount>) -> Result<Upload, PutError> {
+    pub(crate) async fn put(
+        &self,
+        class: StorageClass,
+        length: Option<ByteCount>,
+    ) -> Result<Upload, PutError> {
+        let placed = self.placed(class).await?;
         // New data keys would be recorded for this request.
         if !self.seen.is_confirmed() && !self.asker.client().has_issued_blob(self.bucket()) {
             self.asker.confirm(&self.seen).await?;
         }
-        let upload =
-            self.write_fenced(|client, known| client.put(known.bucket, self.key().clone(), length));
+        let upload = self.write_fenced(|client, _| client.put(&placed, self.key().clone(), length));
         Ok(upload.await?.fenced_by(self.seen.recalled.clone()))
     }
 
@@ -129,8 +133,9 @@ impl Permit<Object> {
         &self,
         source: &Self,
         head: &ObjectHead,
+        class: StorageClass,
     ) -> Result<Upload, PutError> {
-        let upload = self.put(Some(head.length)).await?;
+        let upload = self.put(class, Some(head.length)).await?;
         Ok(upload.copied_from(source.located(head)))
     }
 

@@ -11,11 +11,13 @@ use crate::auth::caller::Requester;
 use crate::fair::Meter;
 use crate::s3::protocol::error::{ToS3, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::ownership::ObjectOwnership;
-use client::{Client, GetError, KnownBucket};
+use client::{Client, GetError, KnownBucket, PutError};
 use s3s::dto::Owner;
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use seal::binding::BindingKey;
+use std::borrow::Cow;
 use std::sync::Arc;
+use types::StorageClass;
 use types::encryption::ObjectEncryption;
 use types::secret::OutsideKey;
 use types::wire::metadata::Bucket;
@@ -134,6 +136,17 @@ impl<T: Target> Permit<T> {
             .has_feature_level(level)
             .await
             .map_err(ToS3::to_s3)
+    }
+
+    /// Refuses a storage class for which the cluster has no disks.
+    pub(crate) async fn require_disks(&self, class: StorageClass) -> S3Result<()> {
+        let placed = self.placed(class).await;
+        placed.map(drop).map_err(ToS3::to_s3)
+    }
+
+    /// The bucket, with the profile that an object of this class gets in it.
+    pub(super) async fn placed(&self, class: StorageClass) -> Result<Cow<'_, Bucket>, PutError> {
+        self.asker.client().placed(self.bucket(), class).await
     }
 
     /// The name of a user of the bucket's tenant. `None`: no user has this id.

@@ -11,7 +11,7 @@ use types::wire::metadata::{
     ListParts, LookupRange, ObjectVersion, PartPage, SelectedPart, Upload, Versioning, WallTime,
     WriteCondition,
 };
-use types::{Attributes, ObjectKey, VersionId};
+use types::{Attributes, ObjectKey, StorageClass, VersionId};
 
 impl Permit<OpenUpload> {
     pub(crate) fn key(&self) -> &ObjectKey {
@@ -59,10 +59,12 @@ impl Permit<OpenUpload> {
     pub(crate) async fn put_part(
         &self,
         number: u32,
+        class: StorageClass,
         length: Option<ByteCount>,
     ) -> Result<PartUpload, PutError> {
         let (key, upload) = self.name(PutError::NoSuchUpload)?;
-        self.write(|client, bucket| client.put_part(bucket, key, upload, number, length))
+        let placed = self.placed(class).await?;
+        self.write(|client, _| client.put_part(&placed, key, upload, number, length))
             .await
     }
 
@@ -70,10 +72,11 @@ impl Permit<OpenUpload> {
     pub(crate) async fn put_copied_part(
         &self,
         number: u32,
+        class: StorageClass,
         (source, head): (&Permit<Object>, &ObjectHead),
         length: ByteCount,
     ) -> Result<PartUpload, PutError> {
-        let part = self.put_part(number, Some(length)).await?;
+        let part = self.put_part(number, class, Some(length)).await?;
         Ok(part.copied_from(source.located(head)))
     }
 

@@ -40,7 +40,7 @@ pub(crate) async fn upload(call: &Call, mut payload: Payload) -> S3Result<Respon
         NewEncryption::of_part(call, &permit, upload.attributes.encryption.as_ref()).await?;
 
     let part = permit
-        .put_part(number, declared.length)
+        .put_part(number, upload.attributes.storage_class, declared.length)
         .await
         .map_err(ToS3::to_s3)?;
     let received = declared.receive(
@@ -106,7 +106,9 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
         upload_id: Some(upload.id.to_string()),
         initiator: Some(initiator),
         owner: Some(owner),
-        storage_class: Some(StorageClass::from_static(StorageClass::STANDARD)),
+        storage_class: Some(StorageClass::from_static(
+            upload.attributes.storage_class.name(),
+        )),
         checksum_algorithm,
         checksum_type,
         max_parts: Some(limit),

@@ -183,7 +183,9 @@ fn upload_entry(
         initiated: Some(timestamp(upload.initiated)),
         initiator: Some(initiator),
         owner: Some(owner),
-        storage_class: Some(StorageClass::from_static(StorageClass::STANDARD)),
+        storage_class: Some(StorageClass::from_static(
+            upload.attributes.storage_class.name(),
+        )),
         checksum_algorithm,
         checksum_type,
     }

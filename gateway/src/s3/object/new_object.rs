@@ -21,7 +21,7 @@ use crate::s3::protocol::encryption::{KEY_ID, METHOD, Method, parse_method};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::lock::requested_lock;
 use crate::s3::protocol::request::Request;
-use crate::s3::protocol::{headers, tags};
+use crate::s3::protocol::{headers, storage_class, tags};
 use crate::s3::sharing::{self, ACL_HEADERS};
 use client::GetError;
 use s3s::S3Result;
@@ -33,7 +33,7 @@ const HEADERS: [&str; 5] = [
     METHOD,
     KEY_ID,
     OBJECT_KEY.algorithm,
-    "x-amz-storage-class",
+    storage_class::HEADER,
     "x-amz-website-redirect-location",
 ];
 /// The headers of a conditional write.
@@ -116,6 +116,7 @@ impl RequestedObject {
         }
         (attributes.owner, attributes.acl) =
             sharing::of_new_object(&permit, self.acl, &change).await?;
+        permit.require_disks(attributes.storage_class).await?;
         let (method, customer) = self.encryption?;
         let encryption = NewEncryption::of_object(call, &permit, method, customer).await?;
         attributes.encryption.clone_from(&encryption.stored);

@@ -159,7 +159,7 @@ impl RequestedAttributes {
             fill_checksums(&mut shown, sums, head.parts);
             shown
         });
-        let standard = || StorageClass::from_static(StorageClass::STANDARD);
+        let class = || StorageClass::from_static(head.attributes.storage_class.name());
         GetObjectAttributesOutput {
             checksum,
             object_size: self
@@ -168,7 +168,7 @@ impl RequestedAttributes {
             e_tag: self
                 .etag
                 .then(|| ETag::Strong(head.attributes.etag.clone())),
-            storage_class: self.storage_class.then(standard),
+            storage_class: self.storage_class.then(class),
             object_parts,
             ..Default::default()
         }

@@ -59,7 +59,8 @@ async fn put_once(call: &Call, payload: &mut Payload) -> S3Result<Response> {
     let events = call.events(&permit, permit.key()).await?;
     let event = payload.form_lengths().map_or("Put", |_| "Post");
 
-    let upload = permit.put(declared.length).await.map_err(ToS3::to_s3)?;
+    let upload = permit.put(attributes.storage_class, declared.length);
+    let upload = upload.await.map_err(ToS3::to_s3)?;
     let received = declared.receive(
         upload.bound_to(encryption.binding()),
         payload,

@@ -37,6 +37,7 @@
 //! Errors with status 500 and above are logged here with their causes, and the client gets only the code. Errors that
 //! the client has caused are not logged.
 
+use super::storage_class;
 use super::version_headers::{deleted_error, marker_error};
 use crate::error_details::ErrorDetail;
 use crate::http::body_error::BodyError;
@@ -85,10 +86,11 @@ impl ToS3 for PutError {
             Self::NoSuchUpload => S3ErrorCode::NoSuchUpload.into(),
             Self::QuotaExceeded(exceeded) => quota_exceeded(exceeded),
             Self::Full => storage_full(),
+            Self::NoDisks(disks) => storage_class::no_disks(disks),
             Self::Length { .. } => S3ErrorCode::IncompleteBody.into(),
-            Self::Refused(ref refused @ MetadataError::LevelTooLow(_)) => {
-                S3Error::with_message(S3ErrorCode::NotImplemented, refused.to_string())
-            }
+            Self::Refused(
+                ref refused @ (MetadataError::LevelTooLow(_) | MetadataError::NoSuchCall),
+            ) => S3Error::with_message(S3ErrorCode::NotImplemented, refused.to_string()),
             Self::Refused(ref refused) => refusal(refused, &self),
             _ => log_and_hide(S3ErrorCode::InternalError, &self),
         }
@@ -191,7 +193,7 @@ fn quota_exceeded(exceeded: ExceededQuota) -> S3Error {
 /// user sees the reason at once, and not after attempts that cannot succeed.
 fn storage_full() -> S3Error {
     tracing::warn!("an upload was refused: the disks are full");
-    let message = "The cluster is full. Delete objects, or ask its operator to add disks.";
+    let message = "The cluster is full: the disks for this bucket or storage class have no room. Delete objects, or ask its operator to add disks.";
     custom_error(StatusCode::INSUFFICIENT_STORAGE, "StorageFull", message)
 }
 

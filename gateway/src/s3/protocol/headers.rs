@@ -2,6 +2,7 @@
 
 use super::error::custom_error;
 use super::request::{Request, malformed};
+use super::storage_class;
 use crate::checksum;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use s3s::dto::{Timestamp, TimestampFormat};
@@ -94,9 +95,12 @@ pub(crate) fn attributes(request: &Request) -> S3Result<Attributes> {
     if user_length > MAX_USER_METADATA_BYTES || content_length > MAX_CONTENT_HEADERS_BYTES {
         return Err(S3ErrorCode::MetadataTooLarge.into());
     }
+    let class = request.header(storage_class::HEADER)?;
+    let class = class.map(storage_class::parse).transpose()?;
     Ok(Attributes {
         content,
         user,
+        storage_class: class.unwrap_or_default(),
         ..Attributes::default()
     })
 }
@@ -177,6 +181,10 @@ pub(crate) fn response_headers(
         (
             HeaderName::from_static("x-amz-website-redirect-location"),
             content.website_redirect.clone(),
+        ),
+        (
+            HeaderName::from_static(storage_class::HEADER),
+            storage_class::shown(attributes.storage_class).map(str::to_owned),
         ),
         (header::ETAG, Some(format!("\"{}\"", attributes.etag))),
         (header::ACCEPT_RANGES, Some("bytes".to_owned())),

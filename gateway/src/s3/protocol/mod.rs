@@ -19,6 +19,7 @@ pub(crate) mod range;
 pub(crate) mod request;
 pub(crate) mod request_guard;
 pub(crate) mod response;
+pub(crate) mod storage_class;
 mod supported_headers;
 pub(crate) mod tags;
 pub(crate) mod version;

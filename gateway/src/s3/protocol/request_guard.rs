@@ -8,13 +8,13 @@
 
 use super::acl::{ACL_HEADER, CannedAcl, GRANT_PREFIX};
 use super::error::invalid_argument;
-use super::methods;
 use super::request::Request;
 use super::supported_headers::{
     ACL_OPERATIONS, ALLOWED_HEADERS, ALLOWED_PREFIXES, ALLOWED_VALUES, BUCKET_SUBRESOURCES,
-    ENCRYPTION_HEADER, HEADERS_BY_OPERATION, IGNORED_HEADERS, LISTINGS, STORAGE_CLASSES,
-    SUBRESOURCES, WHOLE_OPERATIONS,
+    ENCRYPTION_HEADER, HEADERS_BY_OPERATION, IGNORED_HEADERS, LISTINGS, SUBRESOURCES,
+    WHOLE_OPERATIONS,
 };
+use super::{methods, storage_class};
 use crate::query::Query;
 use http::HeaderMap;
 use s3s::{S3Result, s3_error};
@@ -74,11 +74,8 @@ fn check_headers(operation: &str, headers: &HeaderMap) -> S3Result<()> {
                 .iter()
                 .any(|(known, only)| *known == name && value == only)
             || replaces && name == "x-amz-metadata-directive";
-        if name == "x-amz-storage-class" && !STORAGE_CLASSES.contains(&value.as_bytes()) {
-            return Err(s3_error!(
-                InvalidStorageClass,
-                "The storage class you specified is not valid"
-            ));
+        if name == storage_class::HEADER {
+            storage_class::parse(value.to_str().unwrap_or_default())?;
         }
         if !is_supported {
             return Err(s3_error!(
@@ -164,6 +161,7 @@ mod tests {
             ("x-amz-acl", "public-read", ""),
             ("x-amz-acl", "open", "InvalidArgument"),
             ("x-amz-storage-class", "STANDARD", ""),
+            ("x-amz-storage-class", "GLACIER_IR", ""),
             ("x-amz-storage-class", "GLACIER", "NotImplemented"),
             ("x-amz-storage-class", "glacier", "InvalidStorageClass"),
             ("x-amz-checksum-sha256", "x", ""),
@@ -203,7 +201,7 @@ mod tests {
     fn headers_pass_for_their_operations() {
         for (name, operations) in HEADERS_BY_OPERATION.iter().chain(&IGNORED_HEADERS) {
             let mut map = HeaderMap::new();
-            map.insert(*name, HeaderValue::from_static("x"));
+            map.insert(*name, HeaderValue::from_static("GLACIER_IR"));
             for operation in *operations {
                 assert_eq!(answer(check_headers(operation, &map)), "", "{operation}");
             }

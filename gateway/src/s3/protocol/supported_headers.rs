@@ -2,7 +2,7 @@
 //!
 //! [`request_guard`](super::request_guard) refuses all others.
 
-/// From which size on S3 moves objects to other storage classes. There are none here, so only S3's default is accepted.
+/// From which size on S3 moves objects to other storage classes. Only S3's default is accepted.
 pub(crate) const SMALLEST_TRANSITION: (&str, &str) = (
     "x-amz-transition-default-minimum-object-size",
     "all_storage_classes_128K",
@@ -75,6 +75,10 @@ pub(super) const HEADERS_BY_OPERATION: &[(&str, &[&str])] = &[
         &["PutObject", "CreateMultipartUpload", "CopyObject"],
     ),
     ("x-amz-tagging-directive", &["CopyObject"]),
+    (
+        "x-amz-storage-class",
+        &["PutObject", "CreateMultipartUpload", "CopyObject"],
+    ),
     (ENCRYPTION_HEADER, ENCRYPTING_OPERATIONS),
     (
         "x-amz-server-side-encryption-aws-kms-key-id",
@@ -175,8 +179,9 @@ pub(super) const MULTIPART_OPERATIONS: &[&str] = &[
 
 /// Ignored for these operations, as on S3, because a similar operation applies them. s3cmd and s3fs-fuse copy parts
 /// with the headers of CopyObject; other clients tag each part like the upload.
-pub(super) const IGNORED_HEADERS: [(&str, &[&str]); 3] = [
+pub(super) const IGNORED_HEADERS: [(&str, &[&str]); 4] = [
     ("x-amz-metadata-directive", MULTIPART_OPERATIONS),
+    ("x-amz-storage-class", MULTIPART_OPERATIONS),
     ("x-amz-tagging", MULTIPART_OPERATIONS),
     ("x-amz-tagging-directive", MULTIPART_OPERATIONS),
 ];
@@ -249,21 +254,6 @@ pub(super) const BUCKET_SUBRESOURCES: [&str; 6] =
 
 /// Query parameters of listings. An object has none.
 pub(super) const LISTINGS: [&str; 2] = ["uploads", "versions"];
-
-/// The storage classes of S3. Only the first exists here.
-pub(super) const STORAGE_CLASSES: [&[u8]; 11] = [
-    b"STANDARD",
-    b"DEEP_ARCHIVE",
-    b"EXPRESS_ONEZONE",
-    b"FSX_ONTAP",
-    b"FSX_OPENZFS",
-    b"GLACIER",
-    b"GLACIER_IR",
-    b"INTELLIGENT_TIERING",
-    b"ONEZONE_IA",
-    b"REDUCED_REDUNDANCY",
-    b"STANDARD_IA",
-];
 
 /// Query parameters that name a part or a setting of an object or bucket.
 pub(super) const SUBRESOURCES: [&str; 34] = [

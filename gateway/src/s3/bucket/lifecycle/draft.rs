@@ -1,5 +1,6 @@
 //! Lifecycle rules as a document has them, and the checks that make [`LifecycleRules`] out of them.
 
+use super::transitions::{self, TransitionDraft};
 use s3s::xml::{DeError, DeResult, Deserialize, Deserializer};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use std::collections::HashSet;
@@ -27,7 +28,7 @@ struct RuleDraft {
     expiration: Option<ExpirationDraft>,
     old_versions: Option<OldVersionDraft>,
     abort_uploads: Option<Option<i64>>,
-    moves_objects: bool,
+    transitions: Vec<TransitionDraft>,
 }
 
 #[derive(Default)]
@@ -84,17 +85,13 @@ fn read_rule(xml: &mut Deserializer<'_>) -> DeResult<RuleDraft> {
             set(&mut rule.abort_uploads, days)
         }
         b"Transition" | b"NoncurrentVersionTransition" => {
-            rule.moves_objects = true;
-            skip(xml)
+            let old = name != b"Transition";
+            rule.transitions.push(TransitionDraft::read(xml, old)?);
+            Ok(())
         }
         _ => Err(DeError::UnexpectedTagName),
     })?;
     Ok(rule)
-}
-
-/// Skips the content of an element.
-fn skip(xml: &mut Deserializer<'_>) -> DeResult {
-    xml.for_each_element(|xml, _| skip(xml))
 }
 
 fn read_filter(xml: &mut Deserializer<'_>) -> DeResult<FilterDraft> {
@@ -164,18 +161,18 @@ fn read_old_versions(xml: &mut Deserializer<'_>) -> DeResult<OldVersionDraft> {
 }
 
 /// Sets what an element says. An element may be there once.
-fn set<T>(field: &mut Option<T>, value: T) -> DeResult {
+pub(super) fn set<T>(field: &mut Option<T>, value: T) -> DeResult {
     match field.replace(value) {
         None => Ok(()),
         Some(_) => Err(DeError::DuplicateField),
     }
 }
 
-fn read_text(xml: &mut Deserializer<'_>) -> DeResult<String> {
+pub(super) fn read_text(xml: &mut Deserializer<'_>) -> DeResult<String> {
     xml.text(|text| Ok(text.to_owned()))
 }
 
-fn read_number(xml: &mut Deserializer<'_>) -> DeResult<i64> {
+pub(super) fn read_number(xml: &mut Deserializer<'_>) -> DeResult<i64> {
     xml.text(|text| text.trim().parse().map_err(|_| DeError::InvalidContent))
 }
 
@@ -238,12 +235,7 @@ impl RuleDraft {
             Some("Disabled") => true,
             _ => return Err(S3ErrorCode::MalformedXML.into()),
         };
-        if self.moves_objects {
-            return Err(s3_error!(
-                InvalidStorageClass,
-                "There is no storage class but STANDARD, so lifecycle rules cannot move objects to another one. Remove the transitions."
-            ));
-        }
+        let transitions = transitions::check(self.transitions)?;
         let filter = check_filter(self.prefix, self.filter)?;
         let has_tags = !filter.tags.is_empty();
         let has_sizes = filter.larger_than.is_some() || filter.smaller_than.is_some();
@@ -270,7 +262,8 @@ impl RuleDraft {
             )
         });
         let abort_uploads = abort_uploads.transpose()?;
-        if expiration.is_none() && old_versions.is_none() && abort_uploads.is_none() {
+        let removes = expiration.is_some() || old_versions.is_some() || abort_uploads.is_some();
+        if !removes && transitions.is_empty() {
             return Err(s3_error!(
                 InvalidRequest,
                 "At least one action needs to be specified in a rule."
@@ -283,6 +276,7 @@ impl RuleDraft {
             expiration,
             old_versions,
             abort_uploads,
+            transitions,
         })
     }
 }
@@ -333,18 +327,20 @@ impl OldVersionDraft {
     fn check(self) -> S3Result<OldVersionExpiration> {
         let days = self.days.ok_or(S3ErrorCode::MalformedXML)?;
         let days = check_days(days, "NoncurrentDays", "NoncurrentVersionExpiration")?;
-        let keep = self.keep.map(|keep| match u32::try_from(keep) {
-            Ok(kept) if (1..=MAX_KEPT).contains(&keep) => Ok(kept),
-            _ => Err(s3_error!(
-                InvalidArgument,
-                "'NewerNoncurrentVersions' for NoncurrentVersionExpiration action must be between 1 and {MAX_KEPT}"
-            )),
-        });
-        Ok(OldVersionExpiration {
-            days,
-            keep: keep.transpose()?,
-        })
+        let keep = check_kept(self.keep, "NoncurrentVersionExpiration")?;
+        Ok(OldVersionExpiration { days, keep })
     }
+}
+
+pub(super) fn check_kept(keep: Option<i64>, action: &str) -> S3Result<Option<u32>> {
+    let keep = keep.map(|keep| match u32::try_from(keep) {
+        Ok(kept) if (1..=MAX_KEPT).contains(&keep) => Ok(kept),
+        _ => Err(s3_error!(
+            InvalidArgument,
+            "'NewerNoncurrentVersions' for {action} action must be between 1 and {MAX_KEPT}"
+        )),
+    });
+    keep.transpose()
 }
 
 fn check_days(days: i64, element: &str, action: &str) -> S3Result<u32> {

@@ -4,11 +4,13 @@
 //! compact form: a thousand rules in XML would be too long. Clients get a document that says the same.
 
 mod draft;
+mod transitions;
 mod writer;
 
 use crate::s3::protocol::document::{Document, write_document};
 use draft::RuleDrafts;
 use s3s::{S3ErrorCode, S3Result, s3_error};
+use types::StorageClass;
 use types::lifecycle::LifecycleRules;
 use types::wire::metadata::MAX_SETTING_BYTES;
 use writer::write_rule;
@@ -27,6 +29,16 @@ pub(crate) fn stored(document: &Document) -> S3Result<String> {
         ));
     }
     Ok(stored)
+}
+
+/// The storage class of some transition in the stored form, also of a disabled rule.
+///
+/// # Errors
+/// The rules are damaged.
+pub(crate) fn target_class(stored: &str) -> S3Result<Option<StorageClass>> {
+    let rules = parse_stored(stored)?;
+    let mut transitions = rules.0.iter().flat_map(|rule| &rule.transitions);
+    Ok(transitions.next().map(|transition| transition.to))
 }
 
 /// Reads the stored form.
@@ -91,6 +103,12 @@ mod tests {
                  <Tag><Key>k</Key><Value>v</Value></Tag><Tag><Key>l</Key><Value>v</Value></Tag></And></Filter>{days}"
             ),
             "<Filter></Filter><Expiration><Date>2030-01-31T00:00:00.000Z</Date></Expiration>".into(),
+            format!(
+                "<Filter></Filter>{days}<Transition><Days>0</Days><StorageClass>STANDARD_IA</StorageClass></Transition>\
+                 <Transition><Date>2030-01-31T00:00:00.000Z</Date><StorageClass>GLACIER_IR</StorageClass></Transition>\
+                 <NoncurrentVersionTransition><NoncurrentDays>4</NoncurrentDays><NewerNoncurrentVersions>5\
+                 </NewerNoncurrentVersions><StorageClass>STANDARD_IA</StorageClass></NoncurrentVersionTransition>"
+            ),
             "<Filter></Filter><Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>\
              <NoncurrentVersionExpiration><NoncurrentDays>4</NoncurrentDays>\
              <NewerNoncurrentVersions>5</NewerNoncurrentVersions></NoncurrentVersionExpiration>\
@@ -112,13 +130,17 @@ mod tests {
         }
     }
 
-    /// What S3 refuses is refused with S3's codes, and so is moving objects to other storage classes.
+    /// What S3 refuses is refused with S3's codes, and so are storage classes that do not exist here.
     /// Method: a table of rules.
     #[test]
     fn mistakes_are_refused() {
         let days = "<Expiration><Days>3</Days></Expiration>";
         let tag = "<Filter><Tag><Key>k</Key><Value>v</Value></Tag></Filter>";
         let all = "<Prefix></Prefix>";
+        let moves = |when: &str, class: &str| {
+            format!("<Transition>{when}<StorageClass>{class}</StorageClass></Transition>")
+        };
+        let soon = "<Days>1</Days>";
         for (content, code) in [
             (days.to_owned(), "MalformedXML"),
             (format!("<Filter>tmp/</Filter>{days}"), "MalformedXML"),
@@ -166,6 +188,19 @@ mod tests {
                 "InvalidArgument",
             ),
             (all.to_owned(), "InvalidRequest"),
+            (
+                all.to_owned() + &moves(soon, "STANDARD"),
+                "InvalidStorageClass",
+            ),
+            (all.to_owned() + &moves("", "GLACIER_IR"), "MalformedXML"),
+            (
+                all.to_owned() + &moves("<Days>-1</Days>", "GLACIER_IR"),
+                "InvalidArgument",
+            ),
+            (
+                all.to_owned() + &moves(soon, "GLACIER_IR").repeat(2),
+                "InvalidRequest",
+            ),
             (
                 format!(
                     "{tag}<AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload>"

@@ -2,7 +2,10 @@
 
 use crate::xml;
 use time::{Date, OffsetDateTime};
-use types::lifecycle::{Expiration, FilterForm, LifecycleRule, RuleFilter};
+use types::lifecycle::{
+    Expiration, FilterForm, LifecycleRule, OldVersionExpiration, RuleFilter, Transition,
+    TransitionTime,
+};
 
 /// Writes a rule as an element.
 pub(super) fn write_rule(xml: &mut String, rule: &LifecycleRule) {
@@ -24,10 +27,7 @@ pub(super) fn write_rule(xml: &mut String, rule: &LifecycleRule) {
     }
     if let Some(old) = rule.old_versions {
         xml.push_str("<NoncurrentVersionExpiration>");
-        element(xml, "NoncurrentDays", &old.days.to_string());
-        if let Some(keep) = old.keep {
-            element(xml, "NewerNoncurrentVersions", &keep.to_string());
-        }
+        write_old_versions(xml, old);
         xml.push_str("</NoncurrentVersionExpiration>");
     }
     if let Some(days) = rule.abort_uploads {
@@ -35,7 +35,32 @@ pub(super) fn write_rule(xml: &mut String, rule: &LifecycleRule) {
         element(xml, "DaysAfterInitiation", &days.to_string());
         xml.push_str("</AbortIncompleteMultipartUpload>");
     }
+    for transition in &rule.transitions {
+        write_transition(xml, *transition);
+    }
     xml.push_str("</Rule>");
+}
+
+fn write_transition(xml: &mut String, Transition { when, to }: Transition) {
+    let name = match when {
+        TransitionTime::Old(_) => "NoncurrentVersionTransition",
+        _ => "Transition",
+    };
+    xml.extend(["<", name, ">"]);
+    match when {
+        TransitionTime::Days(days) => element(xml, "Days", &days.to_string()),
+        TransitionTime::Date(date) => element(xml, "Date", &date_text(date)),
+        TransitionTime::Old(old) => write_old_versions(xml, old),
+    }
+    element(xml, "StorageClass", to.name());
+    xml.extend(["</", name, ">"]);
+}
+
+fn write_old_versions(xml: &mut String, old: OldVersionExpiration) {
+    element(xml, "NoncurrentDays", &old.days.to_string());
+    if let Some(keep) = old.keep {
+        element(xml, "NewerNoncurrentVersions", &keep.to_string());
+    }
 }
 
 fn write_filter(xml: &mut String, filter: &RuleFilter) {
