@@ -30,8 +30,8 @@ pub(crate) struct DiskOperations {
     pub(crate) keeper: Arc<UpkeepWorker>,
     pub(crate) upkeep: Arc<dyn UpkeepService>,
     pub(crate) folders: DiskFolders,
-    /// Of disks that replace others.
-    pub(crate) class: DiskClass,
+    /// Held while a folder gets a new disk.
+    pub(crate) admitting: tokio::sync::Mutex<()>,
     pub(crate) server: NodeId,
     pub(crate) setup: Option<Arc<dyn ClusterSetup>>,
     /// The check that runs, or ran last.
@@ -39,7 +39,9 @@ pub(crate) struct DiskOperations {
 }
 
 impl DiskOperations {
-    async fn replace(&self, lost: DiskId, request: ReplaceRequest) -> Result<DiskId> {
+    pub(super) async fn replace(&self, lost: DiskId, request: ReplaceRequest) -> Result<DiskId> {
+        let _turn = self.admitting.lock().await;
+        let class = self.class_of(lost).await?;
         let reports = self.node.report().await;
         let report = reports.iter().find(|report| report.disk == lost);
         let folder = match report.map(|report| &report.state) {
@@ -48,12 +50,21 @@ impl DiskOperations {
             }
             Some(_) => self.folders.folder_of(lost).context("the disk has no folder here")?,
             // The metadata servers check whether its server was revoked.
-            None => self.folders.free_folder().with_context(|| {
+            None => self.folders.free_folder(class.unwrap_or(DiskClass::Flash)).with_context(|| {
                 format!(
-                    "there is no {lost} on this server, and no empty folder for one of a revoked server"
+                    "there is no {lost} on this server, and no empty folder of its class for one of a revoked server"
                 )
             })?,
         };
+        let configured = self.folders.configured.class_of(&folder);
+        if let Some(class) = class.filter(|class| *class != configured) {
+            bail!(
+                "{lost} is a {class} disk, and {} is configured for a {configured} one. Correct the configuration, or wait until \
+                 {lost} is healed and remove it: strongroom disk remove {}",
+                folder.display(),
+                lost.number()
+            );
+        }
         folders::ensure_empty(&folder)?;
         if !request.lost {
             self.ensure_replaceable(lost).await?;
@@ -71,7 +82,7 @@ impl DiskOperations {
         let disk = Disk {
             id,
             node: self.server,
-            class: self.class,
+            class: configured,
         };
         // Before the folder is stamped: if the metadata servers refuse, the folder is still empty.
         self.hand_over(lost, disk).await?;
@@ -82,6 +93,12 @@ impl DiskOperations {
             format!("{id} has replaced {lost}, but its folder cannot be used; replace {id} in turn")
         })?;
         Ok(id)
+    }
+
+    /// `None`: the cluster does not have the disk.
+    pub(super) async fn class_of(&self, disk: DiskId) -> Result<Option<DiskClass>> {
+        let disks = self.upkeep.table(0).await?.unwrap_or_default().disks;
+        Ok(disks.iter().find(|it| it.id == disk).map(|it| it.class))
     }
 
     /// A replaced disk is never read again, should it turn up. So a disk is only given up if the others have

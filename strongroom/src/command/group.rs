@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use gateway::{AddedNode, GroupCount};
 use types::Profile;
+use types::profile::DiskClass;
 use types::wire::AdminService;
 
 #[derive(clap::Args)]
@@ -18,11 +19,14 @@ pub(crate) struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Lay out the groups over all admitted disks, once; later disks get their share by themselves
+    /// Lay out the groups over all admitted disks, once for each class; later disks get their share by themselves
     Create {
         /// How they are coded [default: the profile of `init`, or the closest one that fits the servers]
         #[arg(long, value_name = "K+M")]
         profile: Option<Profile>,
+        /// The disks for that profile: flash or spinning
+        #[arg(long, requires = "profile", default_value_t = DiskClass::Flash)]
+        class: DiskClass,
     },
 }
 
@@ -42,7 +46,8 @@ enum NodeAction {
 
 pub(crate) fn run(options: Options) -> Result<()> {
     match options.action {
-        Action::Create { profile } => {
+        Action::Create { profile, class } => {
+            let profile = profile.map(|profile| profile.on(class));
             let created =
                 create_groups(&options.cluster, profile).context("laying out the groups")?;
             if options.cluster.json {

@@ -10,6 +10,7 @@
 
 use super::first_server::{ensure_reachable, server_names};
 use super::write_line;
+use crate::disk_folders::configured::ConfiguredFolders;
 use crate::files::{self, FileAccess};
 use crate::metadata_connection::connect_metadata;
 use crate::role::metadata::write_server_secrets;
@@ -64,9 +65,12 @@ pub(crate) struct Options {
     /// A name or IP address that operators or S3 clients use for it; can be repeated
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     name: Vec<String>,
-    /// For a storage server: the folders that disks are mounted at
+    /// For a storage server: the folders that flash disks are mounted at
     #[arg(long, value_name = "DIR,…", value_delimiter = ',')]
     disks: Vec<PathBuf>,
+    /// For a storage server: the folders that spinning disks are mounted at
+    #[arg(long, value_name = "DIR,…", value_delimiter = ',')]
+    spinning_disks: Vec<PathBuf>,
     /// For a gateway: address of S3 over http
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_S3")]
     s3: Option<HostAddress>,
@@ -104,8 +108,10 @@ struct ServerConfigFile {
     s3_key: Option<PathBuf>,
     admin: HostAddress,
     health: Option<HostAddress>,
+    /// A storage server has this line even if it is empty, because `deploy` edits it.
+    disks: Option<Vec<PathBuf>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    disks: Vec<PathBuf>,
+    spinning_disks: Vec<PathBuf>,
     certificate: PathBuf,
     ca: PathBuf,
     metadata: BTreeMap<String, String>,
@@ -185,10 +191,14 @@ fn check_options(options: &Options, role: ServerRole) -> Result<()> {
         bail!("the token is not for a gateway, so the server needs --listen");
     };
     ensure_reachable(options.advertise.as_ref().unwrap_or(listen))?;
-    ensure!(
-        role != ServerRole::Storage || !options.disks.is_empty(),
-        "the token is for a storage server, which needs --disks"
-    );
+    if role == ServerRole::Storage {
+        let (flash, spinning) = (options.disks.clone(), options.spinning_disks.clone());
+        ensure!(
+            !flash.is_empty() || !spinning.is_empty(),
+            "the token is for a storage server, which needs --disks or --spinning-disks"
+        );
+        ConfiguredFolders::new(flash, spinning)?;
+    }
     Ok(())
 }
 
@@ -299,7 +309,10 @@ fn configuration(
         })?);
     }
     let gateway = enrolled.role == ServerRole::Gateway;
-    let disks = options.disks.iter().map(std::path::absolute);
+    let absolute = |folders: &[PathBuf]| -> std::io::Result<Vec<PathBuf>> {
+        let folders = folders.iter().filter(|_| !gateway);
+        folders.map(std::path::absolute).collect()
+    };
     let metadata = enrolled.metadata.iter();
     Ok(toml::to_string(&ServerConfigFile {
         listen: options.listen.clone().filter(|_| !gateway),
@@ -309,11 +322,8 @@ fn configuration(
         s3_key: options.s3_key.clone().filter(|_| gateway),
         admin: options.admin.clone(),
         health: options.health.clone(),
-        disks: if gateway {
-            Vec::new()
-        } else {
-            disks.collect::<Result<_, _>>()?
-        },
+        disks: Some(absolute(&options.disks)?).filter(|_| !gateway),
+        spinning_disks: absolute(&options.spinning_disks)?,
         certificate: home.certificate(),
         ca: home.ca(),
         metadata: metadata

@@ -6,6 +6,7 @@
 use crate::dev::metadata_servers::{ELECTION_TIMEOUT, MetadataServers, POLL_INTERVAL};
 use crate::dev::root_user::ensure_root_user;
 use crate::dev::settings::{ClusterSettings, DEV_NODE};
+use crate::disk_folders::configured::ConfiguredFolders;
 use crate::disk_folders::discovery::{StorageIdentity, admit_empty_folders};
 use crate::disk_folders::folders;
 use anyhow::{Context, Result};
@@ -72,7 +73,7 @@ async fn make_groups(leader: &Replica, data: &Path, settings: &ClusterSettings) 
             cluster: settings.cluster,
             node: DEV_NODE,
         };
-        let folders = folders::disk_paths(data, settings.disks);
+        let folders = ConfiguredFolders::flash(folders::disk_paths(data, settings.disks));
         let admitted = admit_empty_folders(&folders, owner, metadata).await;
         admitted.context("making the disks of a new cluster")?;
     }

@@ -10,6 +10,7 @@ use crate::dev::certificates::{Issuer, gateway_names};
 use crate::dev::metadata_servers::{LocalCalls, MetadataServers};
 use crate::dev::options::Options;
 use crate::dev::settings::{ClusterSettings, DEV_NODE, FixedFlags};
+use crate::disk_folders::configured::ConfiguredFolders;
 use crate::disk_folders::folders::{self, DiskFolders};
 use crate::files::{self, FolderLock};
 use crate::listen_address::connectable;
@@ -172,7 +173,8 @@ impl Foundation {
             listen: SocketAddr::new(ip, 0).into(),
             admin: None,
             folders: Some(DiskFolders::load(data, &disks, &table)?),
-            disks,
+            disks: ConfiguredFolders::flash(disks),
+            admit_empty_disks: None,
             upkeep,
             setup: Some(Arc::new(AdminRoutes {
                 servers: Arc::clone(&self.metadata),

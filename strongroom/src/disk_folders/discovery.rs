@@ -1,24 +1,23 @@
 //! Which disk is in which folder: each folder's stamp says it.
 //!
 //! - A disk that the group table has for this server, but no stamp shows, is lost. It is expected in one of the folders
-//!   without a stamp, so that it is reported as absent.
+//!   without a stamp, if possible one for its class, so that it is reported as absent.
 //! - A folder whose stamp is not in the table is left alone: its disk was replaced, or is not admitted yet.
 //! - A disk that is stamped for another server is ours if the table has it here: it was adopted.
 //!
-//! An empty folder becomes a disk only when an operator asks for it (`--admit-disks`), or at the first start of
+//! Here an empty folder becomes a disk only when an operator asks for it (`--admit-disks`), or at the first start of
 //! `strongroom dev`.
 
+use crate::disk_folders::configured::ConfiguredFolders;
 use crate::disk_folders::folders::{DiskFolders, ensure_no_shards};
 use crate::disk_folders::mounts;
 use crate::files;
 use anyhow::{Context, Result, bail};
 use disk::EngineChoice;
-use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use storage_node::DiskFolder;
 use storage_node::stamp::{self, FolderContent, Stamp};
 use types::placement::{Disk, GroupTable};
-use types::profile::DiskClass;
 use types::wire::UpkeepService;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::DiskCapacityReport;
@@ -33,22 +32,43 @@ pub(crate) struct StorageIdentity {
 
 /// Each folder with the disk that is expected in it.
 pub(crate) async fn assign_folders(
-    folders: &[PathBuf],
+    configured: &ConfiguredFolders,
     owner: StorageIdentity,
     table: &GroupTable,
 ) -> (Vec<DiskFolder>, DiskFolders) {
-    let shown = stamped_disks(folders, owner, table).await;
-    let mut lost = VecDeque::from(owner.missing_disks(table, &shown));
+    let shown = stamped_disks(configured.all(), owner, table).await;
+    let mut lost = owner.missing_disks(table, &shown);
+    let class_of = |disk| {
+        table
+            .disks
+            .iter()
+            .find(|it| it.id == disk)
+            .map(|it| it.class)
+    };
     let mut places = Vec::new();
-    for (folder, stamped) in folders.iter().zip(shown) {
+    for (folder, stamped) in configured.all().iter().zip(shown) {
+        let class = configured.class_of(folder);
         match stamped {
             Some(disk) if !owner.owns_disk(table, disk) => {
                 let folder = folder.display();
                 tracing::error!(%folder, %disk, "this disk is not in use: it was replaced, or not admitted yet (start once with --admit-disks)");
             }
-            Some(disk) => places.push((folder.clone(), Some(disk))),
-            None => places.push((folder.clone(), lost.pop_front())),
+            Some(disk) => {
+                if let Some(admitted) = class_of(disk).filter(|admitted| *admitted != class) {
+                    let folder = folder.display();
+                    tracing::warn!(%folder, %disk, "this disk is configured as {class}, but was admitted as {admitted} and stays so: drain, remove and empty it to change that");
+                }
+                places.push((folder.clone(), Some(disk)));
+            }
+            None => {
+                let at = lost.iter().position(|disk| class_of(*disk) == Some(class));
+                places.push((folder.clone(), at.map(|at| lost.remove(at))));
+            }
         }
+    }
+    let free = places.iter_mut().filter(|(_, disk)| disk.is_none());
+    for ((_, expected), disk) in free.zip(lost) {
+        *expected = Some(disk);
     }
     let (found, free): (Vec<_>, Vec<_>) =
         places.iter().cloned().partition(|(_, disk)| disk.is_some());
@@ -56,7 +76,7 @@ pub(crate) async fn assign_folders(
         .into_iter()
         .filter_map(|(folder, disk)| Some((folder, disk?)));
     let free = free.into_iter().map(|(folder, _)| folder);
-    let found = DiskFolders::discovered(found.collect(), free.collect());
+    let found = DiskFolders::discovered(configured.clone(), found.collect(), free.collect());
     let place = |(folder, expected)| DiskFolder { folder, expected };
     (places.into_iter().map(place).collect(), found)
 }
@@ -82,15 +102,22 @@ async fn stamped_disks(
 /// This is refused while a disk is lost: an empty folder may be the one of that disk, for which there is `disk
 /// replace`.
 pub(crate) async fn admit_empty_folders(
-    folders: &[PathBuf],
+    configured: &ConfiguredFolders,
     owner: StorageIdentity,
     upkeep: &dyn UpkeepService,
 ) -> Result<Vec<DiskId>> {
+    let folders = configured.all();
     let table = upkeep.table(0).await?.unwrap_or_default();
-    if let Some(lost) = owner
-        .missing_disks(&table, &stamped_disks(folders, owner, &table).await)
-        .first()
-    {
+    let mut shown = stamped_disks(folders, owner, &table).await;
+    let mut unused = Vec::new();
+    for (folder, shown) in folders.iter().zip(&mut shown) {
+        let in_use = stamp_in_use(folder).await;
+        match in_use.filter(|stamp| owner.owns_stamp(stamp, &table)) {
+            Some(stamp) => *shown = Some(stamp.disk),
+            None => unused.push(folder),
+        }
+    }
+    if let Some(lost) = owner.missing_disks(&table, &shown).first() {
         bail!(
             "no folder holds {lost}, which this server had; bring it back, or start the server and replace the disk: \
              strongroom disk replace {}",
@@ -98,7 +125,7 @@ pub(crate) async fn admit_empty_folders(
         );
     }
     let mut admitted = Vec::new();
-    for folder in folders {
+    for folder in unused {
         let context = || format!("admitting {}", folder.display());
         let disk = read_or_stamp(folder, owner, &table, upkeep)
             .await
@@ -110,7 +137,7 @@ pub(crate) async fn admit_empty_folders(
         let new = Disk {
             id: disk,
             node: owner.node,
-            class: DiskClass::Flash,
+            class: configured.class_of(folder),
         };
         upkeep.admit_disk(new).await.with_context(context)?;
         let note = describe_new_disk(folder, disk)
@@ -126,6 +153,14 @@ pub(crate) async fn admit_empty_folders(
         admitted.push(disk);
     }
     Ok(admitted)
+}
+
+/// The stamp of a folder that a running server has locked. Disks are added beside it, and it restarts afterwards.
+async fn stamp_in_use(folder: &Path) -> Option<Stamp> {
+    let refused = stamp::read(folder).await.err()?;
+    let is_locked = refused.kind() == std::io::ErrorKind::ResourceBusy;
+    let bytes = is_locked.then(|| std::fs::read(folder.join("stamp")))?;
+    Stamp::decode(&bytes.ok()?).ok()
 }
 
 /// The id of the disk in a folder. An empty folder is stamped with a new one.
@@ -204,6 +239,7 @@ impl StorageIdentity {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use types::profile::DiskClass;
 
     const OWNER: StorageIdentity = StorageIdentity {
         cluster: ClusterId::new([7; 16]),
@@ -246,7 +282,8 @@ mod tests {
         }
         // 12 was replaced by 15, which is lost like 14; 16 is another server's.
         let table = table(&[(11, 4), (13, 4), (14, 4), (15, 4), (16, 5)]);
-        let (places, found) = assign_folders(&folders, OWNER, &table).await;
+        let flash = ConfiguredFolders::flash(folders.clone());
+        let (places, found) = assign_folders(&flash, OWNER, &table).await;
         let at = |n: usize| folders[n].clone();
         let expected = [(at(0), 11), (at(1), 14), (at(3), 13), (at(4), 15)];
         let places = places
@@ -256,20 +293,27 @@ mod tests {
         assert!(places.eq(expected));
         assert_eq!(found.folder_of(DiskId::new(14)), Some(at(1)));
         assert_eq!(found.folder_of(DiskId::new(12)), None);
+
+        let mixed = ConfiguredFolders::new(folders[..4].to_vec(), vec![at(4)]).unwrap();
+        let mut table = table;
+        table.disks[2].class = DiskClass::Spinning;
+        let (_, found) = assign_folders(&mixed, OWNER, &table).await;
+        let lost = [14, 15].map(|disk| found.folder_of(DiskId::new(disk)));
+        assert_eq!(lost, [Some(at(4)), Some(at(1))], "by their classes");
     }
 
     /// Another server's disk is ours once the table has it here, and not before.
     #[tokio::test]
     async fn an_adopted_disk_is_expected() {
         let scratch = tempfile::tempdir().unwrap();
-        let folders = [scratch.path().to_owned()];
+        let folders = ConfiguredFolders::flash(vec![scratch.path().to_owned()]);
         let disk = DiskId::new(11);
         let stamp = Stamp {
             cluster: OWNER.cluster,
             node: NodeId::new(5),
             disk,
         };
-        stamp::format(&folders[0], &stamp).await.unwrap();
+        stamp::format(scratch.path(), &stamp).await.unwrap();
         for (node, expected) in [(5, None), (4, Some(disk))] {
             let (places, _) = assign_folders(&folders, OWNER, &table(&[(11, node)])).await;
             assert_eq!(places[0].expected, expected);

@@ -4,6 +4,7 @@
 //! server finds it out at each start ([`discovery`](super::discovery)). An empty folder never becomes a disk again
 //! under the old id: its disk is absent until an operator replaces it by a new one in the same place.
 
+use crate::disk_folders::configured::ConfiguredFolders;
 use crate::disk_folders::mounts;
 use crate::files::{self, FileAccess};
 use anyhow::{Context, Result, bail};
@@ -17,6 +18,7 @@ use storage_node::stamp;
 use storage_node::volume::VolumeId;
 use types::DiskId;
 use types::placement::GroupTable;
+use types::profile::DiskClass;
 
 const FILE_NAME: &str = "disks.toml";
 
@@ -32,6 +34,7 @@ pub(crate) struct DiskFolders {
     disks: Mutex<Vec<(PathBuf, DiskId)>>,
     /// Folders without a disk.
     unassigned: Vec<PathBuf>,
+    pub(crate) configured: ConfiguredFolders,
     /// The folder of `disks.toml`; none in a storage server.
     data: Option<PathBuf>,
 }
@@ -66,6 +69,7 @@ impl DiskFolders {
         let of_folders = Self {
             disks: Mutex::new(folders.iter().cloned().zip(ids).collect()),
             unassigned: Vec::new(),
+            configured: ConfiguredFolders::flash(folders.to_vec()),
             data: Some(data.to_owned()),
         };
         of_folders.save()?;
@@ -73,10 +77,15 @@ impl DiskFolders {
     }
 
     /// As found at this start.
-    pub(crate) fn discovered(disks: Vec<(PathBuf, DiskId)>, free: Vec<PathBuf>) -> Self {
+    pub(crate) fn discovered(
+        configured: ConfiguredFolders,
+        disks: Vec<(PathBuf, DiskId)>,
+        free: Vec<PathBuf>,
+    ) -> Self {
         Self {
             disks: Mutex::new(disks),
             unassigned: free,
+            configured,
             data: None,
         }
     }
@@ -98,10 +107,19 @@ impl DiskFolders {
         found.map(|(folder, _)| folder.clone())
     }
 
+    /// The disk that belongs into a folder.
+    pub(crate) fn disk_in(&self, folder: &Path) -> Option<DiskId> {
+        let folders = self.lock();
+        let found = folders.iter().find(|(at, _)| at == folder);
+        found.map(|(_, disk)| *disk)
+    }
+
     /// An empty folder for a disk that replaces one of another server.
-    pub(crate) fn free_folder(&self) -> Option<PathBuf> {
-        let taken = |folder: &PathBuf| self.lock().iter().any(|(at, _)| at == folder);
-        let mut free = self.unassigned.iter().filter(|folder| !taken(folder));
+    pub(crate) fn free_folder(&self, class: DiskClass) -> Option<PathBuf> {
+        let suits = |folder: &&PathBuf| {
+            self.disk_in(folder).is_none() && self.configured.class_of(folder) == class
+        };
+        let mut free = self.unassigned.iter().filter(suits);
         free.find(|folder| ensure_empty(folder).is_ok()).cloned()
     }
 
@@ -182,7 +200,6 @@ mod tests {
     use super::*;
     use types::NodeId;
     use types::placement::Disk;
-    use types::profile::DiskClass;
 
     fn table(ids: &[u64]) -> GroupTable {
         let disk = |id: &u64| Disk {

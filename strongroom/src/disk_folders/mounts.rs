@@ -12,7 +12,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// The mounted file systems.
-const MOUNT_INFO: &str = "/proc/self/mountinfo";
+pub(super) const MOUNT_INFO: &str = "/proc/self/mountinfo";
 /// The file systems that should be mounted.
 const FSTAB: &str = "/etc/fstab";
 const SYSTEMD_UNITS: &str = "/etc/systemd/system";
@@ -56,7 +56,7 @@ fn paths_in_column(table: &str, at: usize) -> impl Iterator<Item = PathBuf> {
     lines.filter_map(move |line| Some(unescaped(line.split_whitespace().nth(at)?)))
 }
 
-fn unescaped(text: &str) -> PathBuf {
+pub(super) fn unescaped(text: &str) -> PathBuf {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();
     while let Some((first, behind)) = rest.split_first() {

@@ -27,6 +27,10 @@ pub(crate) struct MetadataArgs {
     #[arg(long, value_name = "K+M", env = "STRONGROOM_PROFILE")]
     #[serde(default, with = "profile_text")]
     pub(crate) profile: Option<Profile>,
+    /// How data on spinning disks is coded, unless `strongroom settings` has a value [default: as by --profile]
+    #[arg(long, value_name = "K+M", env = "STRONGROOM_SPINNING_PROFILE")]
+    #[serde(default, with = "profile_text")]
+    pub(crate) spinning_profile: Option<Profile>,
     /// Seconds after which unfinished multipart uploads expire, while the cluster runs [default: 604800]
     #[arg(
         long,
@@ -40,6 +44,9 @@ pub(crate) struct MetadataArgs {
     /// Seconds for which a disk may be away before other disks rebuild it, while the cluster runs [default: 900]
     #[arg(long, value_name = "SECONDS", env = "STRONGROOM_HEAL_AFTER_SECONDS")]
     pub(crate) heal_after_seconds: Option<u64>,
+    /// Let storage servers admit an empty disk that is mounted at one of their folders (true or false) [default: false]
+    #[arg(long, value_name = "BOOL", env = "STRONGROOM_ADMIT_EMPTY_DISKS")]
+    pub(crate) admit_empty_disks: Option<bool>,
     /// Days before the certificate expires when it is renewed; 0: never [default: 30]
     #[arg(long, value_name = "DAYS", env = "STRONGROOM_RENEW_BEFORE_DAYS")]
     pub(crate) renew_before_days: Option<u32>,
@@ -135,9 +142,11 @@ impl MetadataArgs {
             admin,
             health,
             profile,
+            spinning_profile,
             abandoned_after_seconds,
             reclaim_after_seconds,
             heal_after_seconds,
+            admit_empty_disks,
             renew_before_days,
             backups,
             backup_hours,

@@ -208,12 +208,18 @@ mod tests {
     #[test]
     fn keys_are_values_of_settings() {
         let text = "audit = true\naudit_days = 90\nreclaim_after_seconds = 0\nabandoned_after_seconds = 5\n\
-                    backup_hours = 0\nbackup_keep = 3\nprofile = '2+1'\nheal_after_seconds = 7";
+                    backup_hours = 0\nbackup_keep = 3\nprofile = '2+1'\nspinning_profile = '8+3'\n\
+                    heal_after_seconds = 7\nadmit_empty_disks = true";
         let keys: MetadataArgs = toml::from_str(text).unwrap();
         let values = keys.setting_values().unwrap();
         let shown = |setting: &Setting| values.get(*setting).unwrap().to_string();
         let shown: Vec<_> = Setting::ALL.iter().map(shown).collect();
-        assert_eq!(shown, ["true", "90", "0", "5", "never", "3", "2+1", "7"]);
+        assert_eq!(
+            shown,
+            [
+                "true", "90", "0", "5", "never", "3", "8+3", "2+1", "7", "true"
+            ]
+        );
     }
 
     /// Every size has a default. A size that is out of bounds is refused by the name of its key.

@@ -20,13 +20,14 @@ use crate::admin::report::{
     DiskSources, HealthEndpoint, ReadyWhen, Report, cluster_profile, default_profile,
 };
 use crate::background_task::BackgroundTask;
+use crate::disk_folders::configured::ConfiguredFolders;
 use crate::disk_folders::discovery::{self, StorageIdentity};
 use crate::disk_folders::folders::DiskFolders;
 use crate::disk_folders::mounts;
 use crate::listen_address::{listen_address, optional_listen_address};
 use crate::shutdown_signal::ShutdownSignal;
 use crate::stdout::{write_endpoints, write_line};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use ca::{PeerCertificate, Role};
 use client::{RemoteMetadata, StorageNodes};
 use futures::FutureExt;
@@ -69,6 +70,8 @@ struct StorageFile {
     listen: Option<HostAddress>,
     admin: Option<HostAddress>,
     disks: Option<Vec<PathBuf>>,
+    spinning_disks: Option<Vec<PathBuf>>,
+    admit_empty_disks: Option<bool>,
     look_through_seconds: Option<u32>,
     scrub_days: Option<u32>,
     certificate: Option<PathBuf>,
@@ -89,7 +92,7 @@ struct StorageArgs {
     /// Address of the operator's API, over mutual TLS
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_ADMIN")]
     admin: Option<HostAddress>,
-    /// The folders that disks are mounted at
+    /// The folders that flash disks are mounted at
     #[arg(
         long,
         value_name = "DIR,…",
@@ -97,6 +100,18 @@ struct StorageArgs {
         value_delimiter = ','
     )]
     disks: Option<Vec<PathBuf>>,
+    /// The folders that spinning disks are mounted at
+    #[arg(
+        long,
+        value_name = "DIR,…",
+        env = "STRONGROOM_SPINNING_DISK_FOLDERS",
+        value_delimiter = ','
+    )]
+    spinning_disks: Option<Vec<PathBuf>>,
+    /// Admit an empty disk that is mounted at one of these folders, without a command (true or false) [default: as
+    /// `strongroom settings` says]
+    #[arg(long, value_name = "BOOL", env = "STRONGROOM_ADMIT_EMPTY_DISKS")]
+    admit_empty_disks: Option<bool>,
 }
 
 /// The checked configuration.
@@ -105,7 +120,9 @@ pub(crate) struct StorageSettings {
     pub(crate) listen: HostAddress,
     /// `None`: a gateway in this process answers for it.
     pub(crate) admin: Option<HostAddress>,
-    pub(crate) disks: Vec<PathBuf>,
+    pub(crate) disks: ConfiguredFolders,
+    /// `None`: as the cluster's setting says.
+    pub(crate) admit_empty_disks: Option<bool>,
     /// Which disk is in which folder. `None`: their stamps say it.
     pub(crate) folders: Option<DiskFolders>,
     pub(crate) upkeep: UpkeepConfig,
@@ -132,10 +149,10 @@ impl StorageSettings {
             storage: file.storage,
             written_in: AddressSources::file(config.as_deref()),
         };
-        let disks = required("disks", keys.disks.or(file.disks))?;
-        if disks.is_empty() {
-            bail!("disks names no folder; a storage server needs at least one");
-        }
+        let spinning = keys.spinning_disks.or(file.spinning_disks);
+        let flash = keys.disks.or(file.disks);
+        let flash = required("disks", flash.or(spinning.as_ref().map(|_| Vec::new())))?;
+        let disks = ConfiguredFolders::new(flash, spinning.unwrap_or_default())?;
         let upkeep = upkeep.config(&UpkeepArgs {
             look_through_seconds: file.look_through_seconds,
             scrub_days: file.scrub_days,
@@ -145,6 +162,7 @@ impl StorageSettings {
             listen: required("listen", keys.listen.or(file.listen))?,
             admin: Some(required("admin", keys.admin.or(file.admin))?),
             disks,
+            admit_empty_disks: keys.admit_empty_disks.or(file.admit_empty_disks),
             folders: None,
             upkeep,
             setup: None,
@@ -237,7 +255,7 @@ impl RunningStorageServer {
             servers.0.storage_addresses(),
         );
         let identity = config.identity();
-        mounts::warn_of_shared_devices(&config.disks);
+        mounts::warn_of_shared_devices(config.disks.all());
         let (disks, folders) = match config.folders {
             Some(folders) => (folders.expected(&table), folders),
             None => discovery::assign_folders(&config.disks, identity, &table).await,
@@ -247,7 +265,7 @@ impl RunningStorageServer {
             identity,
             disks,
             folders,
-            class: profile.class(),
+            admit_empty_disks: config.admit_empty_disks,
             upkeep: UpkeepConfig {
                 table_copies: Some(Arc::new(copies)),
                 ..config.upkeep
@@ -350,6 +368,8 @@ mod tests {
             listen = "10.0.0.4:9100"
             admin = "10.0.0.4:9101"
             disks = ["/srv/disk-0", "/srv/disk-1"]
+            spinning_disks = ["/srv/disk-2"]
+            admit_empty_disks = true
             look_through_seconds = 60
             scrub_days = 14
             health = "10.0.0.4:9102"

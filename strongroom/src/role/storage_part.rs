@@ -1,6 +1,8 @@
 //! The storage part of a process: its disks, their upkeep, and what an operator may do to them. It opens no socket.
 
 use crate::admin::disk_operations::DiskOperations;
+use crate::admin::empty_disks;
+use crate::background_task::BackgroundTask;
 use crate::disk_folders::discovery::StorageIdentity;
 use crate::disk_folders::folders::DiskFolders;
 use anyhow::{Result, bail};
@@ -11,7 +13,6 @@ use std::time::Duration;
 use storage_node::upkeep::{BackgroundShardStore, UpkeepConfig, UpkeepWorker};
 use storage_node::{DiskFolder, Node, NodeConfig, VolumeLimits, WatchConfig};
 use types::placement::GroupTable;
-use types::profile::DiskClass;
 use types::wire::{ShardStore, UpkeepService};
 
 /// The running part.
@@ -19,6 +20,7 @@ pub(crate) struct StoragePart {
     pub(crate) node: Arc<Node>,
     pub(crate) keeper: Arc<UpkeepWorker>,
     pub(crate) operations: Arc<DiskOperations>,
+    empty_disks: BackgroundTask,
 }
 
 pub(crate) struct StoragePartConfig {
@@ -26,7 +28,8 @@ pub(crate) struct StoragePartConfig {
     /// Every folder, and the disk that is expected in it.
     pub(crate) disks: Vec<DiskFolder>,
     pub(crate) folders: DiskFolders,
-    pub(crate) class: DiskClass,
+    /// `None`: as the cluster's setting says.
+    pub(crate) admit_empty_disks: Option<bool>,
     pub(crate) upkeep: UpkeepConfig,
     pub(crate) setup: Option<Arc<dyn ClusterSetup>>,
 }
@@ -67,12 +70,14 @@ impl StoragePart {
             keeper: Arc::clone(&keeper),
             upkeep: Arc::clone(upkeep),
             folders: config.folders,
-            class: config.class,
+            admitting: tokio::sync::Mutex::default(),
             server: id,
             setup: config.setup,
             check: Mutex::default(),
         });
+        let watch = empty_disks::run(Arc::clone(&operations), config.admit_empty_disks);
         Self {
+            empty_disks: BackgroundTask::spawn(watch),
             node,
             keeper,
             operations,
@@ -81,6 +86,7 @@ impl StoragePart {
 
     /// Gives up the upkeep, then closes the disks.
     pub(crate) async fn stop(&self) {
+        self.empty_disks.abort();
         self.operations.shutdown();
         self.keeper.shutdown().await;
         self.node.shutdown().await;

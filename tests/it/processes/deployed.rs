@@ -21,7 +21,7 @@ fn machine(hall: &Hall, name: &str, address: &str, roles: &str, more: &str) -> S
 
 /// A file and a command make a cluster whose servers know each other by name. A server is found again after its address
 /// has changed. The upgrade restarts every server, and nothing while one is away. A machine takes the place of another
-/// by two words in the file.
+/// by two words in the file, and another one gets spinning disks.
 /// Method: three machines with all commands of the manual, and a fourth that replaces one of them.
 #[test]
 fn a_file_makes_a_cluster_and_changes_it() {
@@ -135,7 +135,11 @@ fn a_file_makes_a_cluster_and_changes_it() {
     let refused = hall.refused(&["deploy", "plan", &too_few]);
     assert!(refused.contains("cannot take the data from b"), "{refused}");
     let d = machine(&hall, "d", address(&hosts, "d"), r#""storage""#, "");
-    let c = machine(&hall, "c", address(&hosts, "c"), r#""storage""#, "");
+    let spinning = format!(
+        "spinning_disks = [\"{}/c/slow-{{0..2}}\"]",
+        hall.folder.display()
+    );
+    let c = machine(&hall, "c", address(&hosts, "c"), r#""storage""#, &spinning);
     let file = hall.describe(&[&*a, &leaving, &c, &d, "[settings]\nbackup_keep = 9\n"].concat());
     let plan = hall.run(&["deploy", "plan", &file]);
     assert!(plan.contains("settings set backup_keep 9"), "{plan}");
@@ -143,6 +147,8 @@ fn a_file_makes_a_cluster_and_changes_it() {
         hall.run(&["deploy", "apply", &file]);
         hall.run(&["deploy", "plan", &file]) == "the cluster is as the file says\n"
     });
+    let status = hall.run(&["status"]);
+    assert!(status.contains("\nspinning 3 disks at 2+1: "), "{status}");
     let servers = hall.run(&["server", "ls"]);
     let of_b = servers
         .lines()

@@ -18,19 +18,10 @@ impl Mounted {
     /// onto it.
     pub(crate) fn mount(cluster: &Cluster, disk: u8, bytes: u64) -> Self {
         let folder = cluster.disk(disk);
-        let image = folder.with_extension("image");
-        fs::File::create(&image).unwrap().set_len(bytes).unwrap();
-        run(Command::new("mkfs.ext4")
-            .args(["-q", "-m", "0"])
-            .arg(&image));
         let kept = folder.with_extension("kept");
         fs::rename(&folder, &kept).unwrap();
         fs::create_dir(&folder).unwrap();
-        run(Command::new("mount")
-            .args(["-o", "loop"])
-            .arg(&image)
-            .arg(&folder));
-        let mounted = Self { folder, image };
+        let mounted = Self::new_at(folder, bytes);
         fs::remove_dir(mounted.folder.join("lost+found")).unwrap();
         for entry in fs::read_dir(&kept).unwrap() {
             let path = entry.unwrap().path();
@@ -40,6 +31,20 @@ impl Mounted {
                 .arg(&mounted.folder));
         }
         mounted
+    }
+
+    /// Mounts a new file system of so many bytes on a folder.
+    pub(crate) fn new_at(folder: PathBuf, bytes: u64) -> Self {
+        let image = folder.with_extension("image");
+        fs::File::create(&image).unwrap().set_len(bytes).unwrap();
+        run(Command::new("mkfs.ext4")
+            .args(["-q", "-m", "0"])
+            .arg(&image));
+        run(Command::new("mount")
+            .args(["-o", "loop"])
+            .arg(&image)
+            .arg(&folder));
+        Self { folder, image }
     }
 
     /// From now on, writes hang.

@@ -1,5 +1,6 @@
 //! A lost disk is replaced by a new one.
 
+use super::mounted::Mounted;
 use super::{Aside, bears_loss_of, exact, fill, ids, serving, status, until, whole};
 use crate::sizes;
 use crate::support::{self, MIB};
@@ -8,7 +9,8 @@ use strongroom_tests::{Cluster, Content};
 
 /// A lost disk can be replaced by an empty folder. Its shards are repaired while objects are read and written. Then any
 /// two other disks may fail. A disk that serves, an unknown disk and a folder with files are refused. If the old disk
-/// comes back, it is not used. All this also holds after a restart.
+/// comes back, it is not used. All this also holds after a restart. With `admit_empty_disks`, a new file system in its
+/// place takes no command, and nothing else is taken for one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_disk_is_replaced() {
     let mut cluster = Cluster::start("replace").unwrap();
@@ -63,5 +65,30 @@ async fn a_lost_disk_is_replaced() {
     aside.back();
     cluster.start_again().unwrap();
     assert_eq!(serving(&cluster), 5);
+
+    fs::remove_dir_all(cluster.disk(3)).unwrap();
+    fs::create_dir(cluster.disk(3)).unwrap();
+    let printed = |words: &[&str]| String::from_utf8(cluster.run(words).unwrap().stdout).unwrap();
+    let is_logged = |why: &str| fs::read_to_string(cluster.log()).unwrap().contains(why);
+    printed(&["settings", "set", "admit_empty_disks", "true"]);
+    until("the folder is refused", || {
+        is_logged("no disk is mounted there")
+    })
+    .await;
+    cluster.signal("STOP").unwrap();
+    let mounted = Mounted::new_at(cluster.disk(3), 1000 * MIB);
+    let other = cluster.disk(3).join("lost+found/mail");
+    fs::write(&other, "private").unwrap();
+    cluster.signal("CONT").unwrap();
+    until("the data is seen", || is_logged("lost+found holds files")).await;
+    assert_eq!(ids(&cluster), after);
+    fs::remove_file(other).unwrap();
+    let event = format!(", in place of disk{}", after[3]);
+    until("the disk is admitted", || {
+        printed(&["events"]).contains(&event)
+    })
+    .await;
+    assert_eq!(serving(&cluster), 6);
     assert!(cluster.stop().unwrap().success());
+    drop(mounted);
 }

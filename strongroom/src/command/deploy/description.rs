@@ -12,6 +12,7 @@ use std::path::Path;
 use toml::de::{DeTable, DeValue};
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::host_address::is_host_name;
+use types::profile::DiskClass;
 use types::wire::admin::{ServerRole, is_rack_name};
 use types::{HostAddress, Profile};
 
@@ -45,7 +46,10 @@ pub(in crate::command) struct Machine {
     pub(in crate::command) listen: IpAddr,
     pub(in crate::command) roles: BTreeSet<ServerRole>,
     pub(in crate::command) rack: Option<String>,
+    /// The folders of both classes.
     pub(in crate::command) disks: Vec<String>,
+    /// Those of `disks` that are for spinning disks.
+    pub(in crate::command) spinning: Vec<String>,
     /// Those of `disks` that are emptied.
     pub(in crate::command) drain: Vec<String>,
     /// Further names in its certificate.
@@ -106,6 +110,19 @@ pub(in crate::command) fn ports(role: ServerRole) -> Ports {
 }
 
 impl Machine {
+    /// The class that a new disk gets in a folder.
+    pub(super) fn class_of(&self, folder: &String) -> DiskClass {
+        match self.spinning.contains(folder) {
+            true => DiskClass::Spinning,
+            false => DiskClass::Flash,
+        }
+    }
+
+    pub(super) fn folders(&self, class: DiskClass) -> Vec<&str> {
+        let folders = self.disks.iter().filter(|it| self.class_of(it) == class);
+        folders.map(String::as_str).collect()
+    }
+
     /// An address at which others reach it.
     pub(in crate::command) fn at(&self, port: u16) -> HostAddress {
         match self.host.parse::<IpAddr>() {
@@ -200,10 +217,10 @@ impl ClusterDescription {
         let mistakes = reader.into_mistakes();
         match profile {
             Some(profile) if mistakes.is_empty() => Ok(Self {
+                warnings: warnings(profile, &settings, &machines),
                 profile,
                 settings,
                 commands,
-                warnings: warnings(profile, &machines),
                 machines,
             }),
             _ => Err(mistakes),
@@ -269,7 +286,16 @@ fn read_machine(
     folder: &Path,
 ) -> Machine {
     let keys = [
-        "host", "listen", "roles", "rack", "disks", "drain", "names", "s3_cert", "s3_key",
+        "host",
+        "listen",
+        "roles",
+        "rack",
+        "disks",
+        "spinning_disks",
+        "drain",
+        "names",
+        "s3_cert",
+        "s3_key",
         "leaving",
     ];
     reader.only(table, &keys);
@@ -292,7 +318,10 @@ fn read_machine(
         }
     };
     let roles = read_roles(reader, line, name, table);
-    let disks = disk_folders::read(reader, table, "disks");
+    let mut disks = disk_folders::read(reader, table, "disks");
+    let flash = disks.len();
+    disks.extend(disk_folders::read(reader, table, "spinning_disks"));
+    let spinning = disks[flash..].iter().map(|it| it.value.clone()).collect();
     let drain = disk_folders::read(reader, table, "drain");
     check_storage_role(reader, line, name, &roles, &disks);
     disk_folders::check(reader, name, &disks, &drain);
@@ -317,6 +346,7 @@ fn read_machine(
         roles,
         rack: rack.map(|rack| rack.value),
         disks: values(disks),
+        spinning,
         drain: values(drain),
         names: values(names),
         s3_certificate,
@@ -442,7 +472,7 @@ fn check_together(reader: &mut TomlReader<'_>, machines: &[Lined<Machine>]) {
     }
 }
 
-fn warnings(profile: Profile, machines: &[Machine]) -> Vec<String> {
+fn warnings(profile: Profile, settings: &SettingValues, machines: &[Machine]) -> Vec<String> {
     let mut warnings = Vec::new();
     let metadata = with_role(machines, ServerRole::Metadata).count();
     match metadata {
@@ -454,14 +484,24 @@ fn warnings(profile: Profile, machines: &[Machine]) -> Vec<String> {
             "there are {count} metadata servers; 3 bear the loss of one, 5 of two, and other numbers are no better"
         )),
     }
-    let disks = with_role(machines, ServerRole::Storage)
-        .map(|machine| machine.disks.len().saturating_sub(machine.drain.len()));
-    let disks: usize = disks.sum();
-    let shards = profile.total_shards();
-    if disks < shards {
-        warnings.push(format!(
-            "the profile {profile} takes {shards} disks, and there are {disks}: the closest one that fits is used"
-        ));
+    for class in DiskClass::ALL {
+        let staying = |machine: &Machine| {
+            let folders = machine.folders(class).into_iter();
+            folders
+                .filter(|it| machine.drain.iter().all(|drained| drained != it))
+                .count()
+        };
+        let disks: usize = with_role(machines, ServerRole::Storage).map(staying).sum();
+        let profile = match (class, settings.get(Setting::SPINNING_PROFILE)) {
+            (DiskClass::Spinning, Some(SettingValue::Profile(own))) => own,
+            _ => profile,
+        };
+        let shards = profile.total_shards();
+        if (1..shards).contains(&disks) {
+            warnings.push(format!(
+                "the profile {profile} takes {shards} disks, and there are {disks} {class} ones: the closest one that fits is used"
+            ));
+        }
     }
     let mut racks: BTreeMap<&str, usize> = BTreeMap::new();
     for machine in with_role(machines, ServerRole::Metadata) {

@@ -33,10 +33,9 @@ pub(super) struct FutureDisks<'a> {
 
 impl<'a> FutureDisks<'a> {
     pub(super) fn new(wanted: &'a ClusterDescription, state: &'a ClusterState) -> Self {
-        let class = DiskClass::Flash;
         let (mut disks, mut takers, mut emptied) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
         for known in &state.disks {
-            let (id, node) = (known.disk, known.node);
+            let (id, node, class) = (known.disk, known.node, state.class_of(known.disk));
             disks.push(Disk { id, node, class });
             // Its server answers, and the disk does not.
             let is_dead = known.folder.is_some() && !state.space.contains_key(&id);
@@ -68,6 +67,7 @@ impl<'a> FutureDisks<'a> {
             for folder in &machine.disks {
                 if !folders.contains(&folder) && !machine.drain.contains(folder) {
                     let id = DiskId::new(u64::MAX - disks.len() as u64);
+                    let class = machine.class_of(folder);
                     disks.push(Disk { id, node, class });
                     takers.insert(id);
                 }
@@ -114,11 +114,19 @@ impl<'a> FutureDisks<'a> {
                 "{refusal}: below feature level 8, no server takes more shards of a chunk than it has. Add a server to the file, or upgrade all servers and run: strongroom metadata raise"
             );
         }
+        let mut classes = DiskClass::ALL.into_iter();
+        classes.try_for_each(|class| self.check_room(class, &refusal))
+    }
+
+    /// Fails if the data of a class's drained disks does not fit on its other disks.
+    fn check_room(&self, class: DiskClass, refusal: &str) -> Result<()> {
+        let own = self.disks.iter().filter(|disk| disk.class == class);
+        let own: BTreeSet<DiskId> = own.map(|disk| disk.id).collect();
         // The size of a new disk is not known yet.
         let space = |disk: &DiskId| self.state.space.get(disk);
         let Some(staying) = self
             .takers
-            .iter()
+            .intersection(&own)
             .map(space)
             .collect::<Option<Vec<&DiskSpace>>>()
         else {
@@ -131,6 +139,7 @@ impl<'a> FutureDisks<'a> {
         let data: u64 = self
             .emptied
             .keys()
+            .filter(|disk| own.contains(disk))
             .filter_map(space)
             .map(|disk| disk.used)
             .sum();
@@ -172,8 +181,13 @@ impl<'a> FutureDisks<'a> {
     /// # Errors
     /// When the file changes the profile to one that the disks cannot hold.
     pub(super) fn plan_profile(&self) -> Result<(Option<Step>, Vec<String>)> {
-        let (profile, state) = (self.wanted.profile, self.state);
-        let is_named = self.wanted.settings.get(Setting::PROFILE).is_some();
+        let state = self.state;
+        // New buckets are on spinning disks if the cluster has no others.
+        let class = state.profile.map_or(DiskClass::Flash, Profile::class);
+        let profile = self.wanted.profile.on(class);
+        let names = |setting| self.wanted.settings.get(setting).is_some();
+        let is_named = names(Setting::PROFILE)
+            && (class == DiskClass::Flash || !names(Setting::SPINNING_PROFILE));
         let Some(in_use) = state
             .profile
             .filter(|it| is_named && *it != profile && !state.profiles.is_empty())
@@ -219,10 +233,14 @@ impl<'a> FutureDisks<'a> {
                 ),
                 (Some(true), true) if state.profiles.contains(&profile) => (None, Vec::new()),
                 (Some(true), true) => {
-                    let words =
-                        ["group", "create", "--profile", &profile.to_string()].map(str::to_owned);
+                    let mut words = Vec::from(
+                        ["group", "create", "--profile", &profile.to_string()].map(str::to_owned),
+                    );
+                    if class != DiskClass::Flash {
+                        words.extend(["--class".to_owned(), class.to_string()]);
+                    }
                     let about = format!("new buckets get {profile} in place of {in_use}");
-                    let action = Action::Here(words.to_vec());
+                    let action = Action::Here(words);
                     (Some(Step { about, action }), vec![effect])
                 }
             },

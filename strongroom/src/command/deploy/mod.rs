@@ -8,6 +8,7 @@
 //!
 //! `restore` brings the cluster of a file back from a backup of its metadata.
 
+mod classes;
 pub(super) mod description;
 mod disk_folders;
 mod layout_check;

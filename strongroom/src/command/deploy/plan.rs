@@ -13,12 +13,13 @@
 //! What the file does not name is never touched: a lost line must not cost a server. Such servers are only reported.
 
 use super::description::{ClusterDescription, CommandTemplates, Machine, ROLES, ports};
-use super::settings;
 use super::state::{ClusterState, KnownDisk, KnownServer};
 use super::steps::{Action, Input, NUMBER, Step, quoted};
+use super::{classes, settings};
 use metadata::feature_level;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use types::profile::DiskClass;
 use types::wire::admin::ServerRole;
 use types::{HostAddress, NodeId};
 
@@ -46,7 +47,6 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
         planner.make_cluster(first, wanted);
     }
     let state = state.unwrap_or(&none);
-    let has_groups = state.disks.iter().any(|disk| disk.slots > 0);
     // Disks are new, or stand elsewhere.
     let mut slots_move = false;
     for role in ROLES {
@@ -69,9 +69,12 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
     let (steps, notes) = settings::plan(&wanted.settings, report);
     planner.plan.steps.extend(steps);
     planner.plan.notes.extend(notes);
-    if !has_groups {
+    let classes = classes::after(wanted, state);
+    if classes.iter().any(|class| !state.has_groups(*class)) {
         planner.here("the data is laid out over all disks", &["group", "create"]);
-    } else if slots_move {
+    }
+    planner.plan.notes.extend(classes::notes(wanted, state));
+    if slots_move && classes.iter().any(|class| state.has_groups(*class)) {
         planner.here(
             "the disks get their share of the data",
             &["rebalance", "start"],
@@ -177,12 +180,15 @@ impl Planner<'_> {
     fn join(&mut self, machine: &Machine, role: ServerRole) {
         let data = self.commands.data(machine, role);
         let addresses = addresses(machine, role);
-        let (disks, names) = (machine.disks.join(","), machine.names.join(","));
+        let names = machine.names.join(",");
+        let disks = DiskClass::ALL.map(|class| machine.folders(class).join(","));
         let [certificate, key] = ["s3.pem", "s3.key"].map(|file| format!("{data}/{file}"));
         let mut words = vec!["join", "--token", "-", "--data", &data];
         words.extend(addresses.iter().map(String::as_str));
-        if role == ServerRole::Storage {
-            words.extend(["--disks", &disks]);
+        for (option, folders) in ["--disks", "--spinning-disks"].into_iter().zip(&disks) {
+            if role == ServerRole::Storage && !folders.is_empty() {
+                words.extend([option, folders]);
+            }
         }
         if role == ServerRole::Metadata {
             words.push("--copy-settings");
@@ -304,13 +310,17 @@ impl Planner<'_> {
             return false;
         }
         let config = format!("{}/storage.toml", self.commands.data(machine, role));
-        let all: Vec<String> = machine
-            .disks
-            .iter()
-            .map(|disk| format!("\"{disk}\""))
-            .collect();
+        let [flash, spinning] = DiskClass::ALL.map(|class| {
+            let folders = machine.folders(class).into_iter();
+            Vec::from_iter(folders.map(|folder| format!("\"{folder}\""))).join(", ")
+        });
+        // Earlier builds refuse a file with this key.
+        let spinning = match spinning.is_empty() {
+            true => spinning,
+            false => format!("\\nspinning_disks = [{spinning}]"),
+        };
         let line = r"^disks = \[.*\]$";
-        let edit = format!("s|{line}|disks = [{}]|", all.join(", "));
+        let edit = format!(r"/^spinning_disks = \[.*\]$/d; s|{line}|disks = [{flash}]{spinning}|");
         let command = format!(
             "{} && {}",
             self.commands.as_user(&["grep", "-q", line, &config]),
@@ -620,6 +630,29 @@ mod tests {
                 "old: sudo systemctl disable --now strongroom-storage"
             ]
         );
+    }
+
+    /// The first spinning disks get groups, once. A disk stays in the class with which it was admitted.
+    #[test]
+    fn spinning_disks_are_admitted_and_laid_out() {
+        let mixed = wanted("spinning_disks = ['/srv/s{0..1}']\n");
+        let joined = commands(&plan(&mixed, None)).concat();
+        assert!(joined.contains("--disks /srv/a,/srv/b --spinning-disks /srv/s0,/srv/s1"));
+        let mut state = present();
+        let steps = commands(&plan(&mixed, Some(&state)));
+        let edit = r#""/srv/b"]\nspinning_disks = ["/srv/s0", "/srv/s1"]"#;
+        assert!(steps[0].contains(edit), "{steps:#?}");
+        assert_eq!(steps[3..], ["group create", "rebalance start"]);
+
+        state
+            .disks
+            .extend([disk(3, "/srv/s0", 9, false), disk(4, "/srv/s1", 9, false)]);
+        let as_flash = plan(&mixed, Some(&state));
+        assert!(as_flash.steps.is_empty(), "{as_flash:?}");
+        assert!(as_flash.notes[0].contains("/srv/s0 (disk3) was admitted as flash"));
+        state.spinning = [3, 4].map(DiskId::new).into();
+        let done = plan(&mixed, Some(&state));
+        assert!(done.steps.is_empty() && done.notes.is_empty(), "{done:?}");
     }
 
     /// A server that the file does not name stays, and is reported.

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_rustls::TlsConnector;
 use types::cluster_settings::SettingsReport;
+use types::profile::DiskClass;
 use types::wire::admin::ServerRole;
 use types::wire::metadata::MetadataError;
 use types::wire::shard_store::DiskState;
@@ -29,6 +30,8 @@ pub(super) struct ClusterState {
     /// The metadata servers that are members.
     pub(super) members: BTreeSet<NodeId>,
     pub(super) disks: Vec<KnownDisk>,
+    /// Those of `disks` that were admitted as spinning.
+    pub(super) spinning: BTreeSet<DiskId>,
     /// Of the disks that serve.
     pub(super) space: BTreeMap<DiskId, DiskSpace>,
     /// The profiles that have groups.
@@ -71,6 +74,19 @@ pub(super) struct DiskSpace {
 }
 
 impl ClusterState {
+    pub(super) fn class_of(&self, disk: DiskId) -> DiskClass {
+        match self.spinning.contains(&disk) {
+            true => DiskClass::Spinning,
+            false => DiskClass::Flash,
+        }
+    }
+
+    pub(super) fn has_groups(&self, class: DiskClass) -> bool {
+        let mut used = self.disks.iter().filter(|disk| disk.slots > 0);
+        self.profiles.iter().any(|profile| profile.class() == class)
+            || used.any(|disk| self.class_of(disk.disk) == class)
+    }
+
     /// The server that a machine runs in a role. Gateways that joined by hand have no recorded address; the operator's
     /// profile names them.
     pub(super) fn find(&self, machine: &Machine, role: ServerRole) -> Option<&KnownServer> {
@@ -117,7 +133,10 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
     let answered = status.as_ref().filter(|status| status.health.is_some());
     let profile = answered.map(|status| status.profile);
     let has_groups = slots.disks.iter().any(|disk| disk.slots > 0);
+    let classes = status.iter().flat_map(|status| &status.classes);
+    let spinning = classes.filter(|of| of.class == DiskClass::Spinning);
     let mut state = ClusterState {
+        spinning: spinning.flat_map(|of| &of.disks).copied().collect(),
         members: members.iter().map(|member| member.node).collect(),
         admin: target.connection_file()?.admin,
         settings: Some(settings),

@@ -114,3 +114,20 @@ fn another_profile_is_never_passed_over() {
         );
     }
 }
+
+/// Method: the second disk of each server is spinning and almost full; the flash disks have room.
+#[test]
+fn only_disks_of_its_class_take_the_data_of_a_disk() {
+    let (wanted, mut state) = cluster(7, 0, "", "drain = ['/b']");
+    state.spinning = (1..=7).map(|server| DiskId::new(10 * server + 1)).collect();
+    for disk in &state.spinning {
+        let (used, free) = (800, 200);
+        state.space.insert(*disk, DiskSpace { used, free });
+    }
+    let refusal = FutureDisks::new(&wanted, &state)
+        .check_drains()
+        .unwrap_err();
+    assert!(refusal.to_string().contains("have room for"), "{refusal}");
+    state.spinning.clear();
+    FutureDisks::new(&wanted, &state).check_drains().unwrap();
+}
