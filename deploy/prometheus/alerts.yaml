@@ -73,6 +73,18 @@ groups:
           description: Add disks, then run `strongroom rebalance start`. Or delete objects.
           runbook: docs/operating/disks.md#add-disks
 
+      # Large spinning disks hide full flash in the sum above.
+      - alert: StrongroomClassSpaceLow
+        expr: >-
+          min by (job, class) (strongroom_class_usable_free_bytes / (strongroom_class_usable_bytes > 0)) < 0.15
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The {{ $labels.class }} disks of {{ $labels.job }} have only {{ $value | humanizePercentage }} of their space left
+          description: Add disks of this class, delete objects, or move data to the other class.
+          runbook: docs/operating/disks.md#flash-and-spinning-disks
+
       - alert: StrongroomQuotaAlmostUsed
         expr: >-
           max by (job, bucket) (strongroom_bucket_bytes / strongroom_bucket_quota_bytes) > 0.9

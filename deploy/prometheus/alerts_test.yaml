@@ -316,3 +316,21 @@ tests:
         exp_samples:
           - labels: '{alertname="StrongroomMetadataAuditLate"}'
             value: 1
+
+  - name: one class of disks is nearly full
+    interval: 5m
+    input_series:
+      - series: strongroom_class_usable_bytes{job="strongroom", instance="a", class="flash"}
+        values: 100x30
+      - series: strongroom_class_usable_free_bytes{job="strongroom", instance="a", class="flash"}
+        values: 10x30
+      - series: strongroom_class_usable_bytes{job="strongroom", instance="a", class="spinning"}
+        values: 1000x30
+      - series: strongroom_class_usable_free_bytes{job="strongroom", instance="a", class="spinning"}
+        values: 900x30
+    promql_expr_test:
+      - expr: count by (alertname, class) (ALERTS{alertstate="firing", alertname=~".*SpaceLow"})
+        eval_time: 2h
+        exp_samples:
+          - labels: '{alertname="StrongroomClassSpaceLow", class="flash"}'
+            value: 1

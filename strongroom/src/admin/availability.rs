@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use types::placement::{Group, GroupTable};
+use types::profile::DiskClass;
 use types::size::MIB;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, Profile};
@@ -51,7 +52,7 @@ pub(crate) fn upload_refusal(
     ))
 }
 
-/// Fails if most groups cannot be read.
+/// Fails if most groups of each class of disks cannot be read.
 pub(crate) fn ensure_readable(table: &GroupTable, disks: &[DiskReport]) -> Result<()> {
     let all = table.groups.len();
     ensure!(all > 0, "there are no groups yet");
@@ -60,8 +61,13 @@ pub(crate) fn ensure_readable(table: &GroupTable, disks: &[DiskReport]) -> Resul
     let readable =
         |group: &&Group| disks_in_group(group, &disks_read) >= group.profile.data_shards();
     let unreadable = all - table.groups.iter().filter(readable).count();
+    let is_readable = |class: DiskClass| {
+        let groups = || table.groups.iter().filter(|it| it.profile.class() == class);
+        let all = groups().count();
+        all > 0 && 2 * groups().filter(readable).count() >= all
+    };
     ensure!(
-        2 * unreadable <= all,
+        DiskClass::ALL.into_iter().any(is_readable),
         "{} of {} disks can be read, and {unreadable} of {all} groups cannot",
         disks_read.len(),
         disks.len()

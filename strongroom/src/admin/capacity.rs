@@ -11,7 +11,7 @@ use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, Profile};
 
 /// The space of the disks that serve, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Capacity {
     /// On the disks, parity included.
     pub(crate) raw_used: u64,
@@ -38,13 +38,31 @@ impl Capacity {
             0 => in_groups(&|of| of.is_fallback_for(profile)),
             room => room,
         };
-        let raw_used: u64 = serving().map(|disk| disk.used.get()).sum();
-        let stored = raw_used / profile.total_shards() as u64 * profile.data_shards() as u64;
+        let raw = Self::unusable(disks);
+        let stored = raw.raw_used / profile.total_shards() as u64 * profile.data_shards() as u64;
         Self {
-            raw_used,
-            raw_free: serving().map(|disk| disk.free.get()).sum(),
             usable_free,
             usable: stored + usable_free,
+            ..raw
+        }
+    }
+
+    /// Of disks without groups.
+    pub(crate) fn unusable(disks: &[DiskReport]) -> Self {
+        let serving = || disks.iter().filter(|disk| disk.state == DiskState::Serving);
+        Self {
+            raw_used: serving().map(|disk| disk.used.get()).sum(),
+            raw_free: serving().map(|disk| disk.free.get()).sum(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self {
+            raw_used: self.raw_used + other.raw_used,
+            raw_free: self.raw_free + other.raw_free,
+            usable_free: self.usable_free + other.usable_free,
+            usable: self.usable + other.usable,
         }
     }
 }

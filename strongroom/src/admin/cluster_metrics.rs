@@ -3,6 +3,7 @@
 //!
 //! Buckets, users and jobs have only their ids: names may be secret, and monitoring has many readers.
 
+use super::classes::ClassStatus;
 use super::status::ClusterStatus;
 use super::verdict::Verdict;
 use std::fmt::{Display, Write};
@@ -78,6 +79,24 @@ impl ClusterMetrics {
             "strongroom_usable_free_bytes",
             space.map(|space| space.usable_free),
         );
+        self.classes(&status.classes);
+    }
+
+    fn classes(&mut self, classes: &[ClassStatus]) {
+        let labels = classes.iter().map(|of| [("class", of.class.to_string())]);
+        let labels: Vec<_> = labels.collect();
+        let mut each = |name, value: fn(&ClassStatus) -> u64| {
+            let labels = labels.iter().map(|labels| &labels[..]);
+            self.metric(name, labels.zip(classes.iter().map(value)));
+        };
+        each("strongroom_class_disks", |of| of.disks.len() as u64);
+        each("strongroom_class_usable_bytes", |of| of.capacity.usable);
+        each("strongroom_class_usable_free_bytes", |of| {
+            of.capacity.usable_free
+        });
+        each("strongroom_class_uploads_refused", |of| {
+            of.refused.is_some().into()
+        });
     }
 
     /// Usage and quotas of buckets. A bucket that is still being counted is left out.

@@ -2,9 +2,11 @@
 
 pub(crate) mod availability;
 pub(crate) mod capacity;
+pub(crate) mod classes;
 pub(crate) mod cluster_metrics;
 pub(crate) mod disk_check;
 pub(crate) mod disk_operations;
+pub(crate) mod empty_disks;
 pub(crate) mod healing;
 pub(crate) mod name_cache;
 pub(crate) mod recoding;

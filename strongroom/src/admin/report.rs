@@ -5,6 +5,7 @@
 
 use crate::admin::availability::{ensure_readable, upload_refusal};
 use crate::admin::capacity::Capacity;
+use crate::admin::classes::ClassStatus;
 use crate::admin::cluster_metrics::{ClusterMetrics, METADATA_TIMEOUT, TRAFFIC_ROWS};
 use crate::admin::name_cache::NameCache;
 use crate::admin::status::{ClusterStatus, MetadataStatus, UpkeepStatus};
@@ -116,6 +117,7 @@ impl Report {
             withheld_events: self.withheld(),
             trial: self.trial,
             capacity: None,
+            classes: Vec::new(),
             server_names: ServerNames::default(),
         };
         let Some(sources) = &self.disks else {
@@ -130,11 +132,19 @@ impl Report {
         let table = timeout(METADATA_TIMEOUT, sources.table());
         let (health, table) = join(sources.health(all_disks), table).await;
         let table = table.ok().and_then(Result::ok);
+        let of_classes = health.iter().flat_map(|health| &health.class_profiles);
         let set = health.as_ref().and_then(|health| health.profile);
+        let profiles: Vec<Profile> = of_classes.copied().chain(set).collect();
+        let set = profiles.first().copied();
         status.shared_servers = table.as_ref().and_then(SharedServers::of);
         status.profile = set.unwrap_or(self.known_profile(table.as_ref()));
-        status.refused = self.upload_refusal(table.as_ref(), set, all_disks);
-        status.capacity = table.map(|table| Capacity::of(&table, status.profile, all_disks));
+        if let Some(table) = &table {
+            status.classes = ClassStatus::all(table, &profiles, all_disks);
+            let classes = status.classes.iter().map(|class| class.capacity);
+            let of_flash = || Capacity::of(table, status.profile, all_disks);
+            status.capacity = Some(classes.reduce(Capacity::plus).unwrap_or_else(of_flash));
+        }
+        status.refused = self.upload_refusal(table.as_ref(), set, &status.classes, all_disks);
         status.health = health;
         status.all_disks = others;
         if let Some(keeper) = &sources.keeper {
@@ -163,6 +173,7 @@ impl Report {
         &self,
         table: Option<&GroupTable>,
         of_new_buckets: Option<Profile>,
+        classes: &[ClassStatus],
         disks: &[DiskReport],
     ) -> Option<String> {
         let mut profiles = of_new_buckets
@@ -170,7 +181,8 @@ impl Report {
             .chain([self.known_profile(table)]);
         match self.ready {
             ReadyWhen::MetadataAnswers => None,
-            _ => profiles.find_map(|profile| upload_refusal(table, profile, disks)),
+            _ => (classes.iter().find_map(ClassStatus::refusal))
+                .or_else(|| profiles.find_map(|profile| upload_refusal(table, profile, disks))),
         }
     }
 

@@ -1,12 +1,14 @@
 //! The status of a cluster, as servers send it and as programs get it. `status_text.rs` has it for people.
 
 use super::capacity::Capacity;
+use super::classes::ClassStatus;
 use super::recovery;
 use super::verdict::Verdict;
 use super::withheld_events::WithheldAt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage_node::upkeep::UpkeepTotals;
+use types::profile::DiskClass;
 use types::server_names::ServerNames;
 use types::wire::recovery::RecoveryStatus;
 use types::wire::shard_store::{DiskReport, DiskState};
@@ -48,6 +50,9 @@ pub(crate) struct ClusterStatus {
     /// None while the metadata servers do not answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) capacity: Option<Capacity>,
+    /// Empty in a cluster that has only flash, and while the metadata servers do not answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) classes: Vec<ClassStatus>,
     #[serde(default, skip_serializing_if = "ServerNames::is_empty")]
     pub(crate) server_names: ServerNames,
 }
@@ -151,15 +156,6 @@ fn orphans_text(disk: DiskId, orphans: u64) -> String {
     )
 }
 
-/// A disk for programs, with the texts of the table.
-pub(crate) fn disk_json(disk: &DiskReport) -> Value {
-    let (state, why) = disk_state_text(disk);
-    let mut value = json!(disk);
-    value["state_text"] = state.into();
-    value["why"] = why.into();
-    value
-}
-
 impl ClusterStatus {
     /// Whether a gateway has answered, or a storage server that has asked the others.
     pub(crate) fn knows_all_disks(&self) -> bool {
@@ -180,6 +176,9 @@ impl ClusterStatus {
                 self.metadata = earlier.metadata;
             }
             if !is_complete {
+                if self.classes.is_empty() {
+                    self.classes = earlier.classes;
+                }
                 self.disks.extend(earlier.disks);
                 self.disks.sort_by_key(|report| report.disk);
                 self.disks.dedup_by_key(|report| report.disk);
@@ -189,13 +188,36 @@ impl ClusterStatus {
         self
     }
 
+    /// `None` while the metadata servers do not answer.
+    pub(crate) fn class_of(&self, disk: DiskId) -> Option<DiskClass> {
+        let mut classes = self.classes.iter();
+        let found = classes.find(|it| it.disks.binary_search(&disk).is_ok());
+        let only_flash = self.classes.is_empty() && self.health.is_some();
+        found
+            .map(|it| it.class)
+            .or(only_flash.then_some(DiskClass::Flash))
+    }
+
+    /// The disks for programs, with the texts of the table.
+    pub(crate) fn disks_json(&self) -> Value {
+        let disks = self.disks.iter().map(|disk| {
+            let (state, why) = disk_state_text(disk);
+            let mut value = json!(disk);
+            value["state_text"] = state.into();
+            value["why"] = why.into();
+            value["class"] = json!(self.class_of(disk.disk));
+            value
+        });
+        disks.collect()
+    }
+
     /// The status for programs.
     pub(crate) fn json(&self) -> Value {
         let mut value = json!(self);
         if let Some(fields) = value.as_object_mut() {
             fields.remove("all_disks");
         }
-        value["disks"] = self.disks.iter().map(disk_json).collect();
+        value["disks"] = self.disks_json();
         let healing = self.health.iter().flat_map(|health| &health.healing);
         for (at, disk) in healing.flat_map(|it| &it.away).enumerate() {
             let text = self.server_names.in_text(&disk.state.to_string());
@@ -273,6 +295,7 @@ pub(super) mod samples {
             withheld_events: Vec::new(),
             trial: false,
             capacity: None,
+            classes: Vec::new(),
             server_names: ServerNames::default(),
         }
     }

@@ -1,5 +1,6 @@
 //! The status of a cluster as lines for people.
 
+use super::capacity::Capacity;
 use super::recovery;
 use super::status::{ClusterStatus, MetadataStatus, disk_state_text};
 use super::verdict::{AwayServer, Level, Verdict, plural};
@@ -106,17 +107,21 @@ impl fmt::Display for ClusterStatus {
             )?;
             self.write_safety(f, &verdict)?;
             if let Some(space) = self.capacity {
-                let [free, usable, used, raw] = [
-                    space.usable_free,
-                    space.usable,
-                    space.raw_used,
-                    space.raw_used + space.raw_free,
-                ]
-                .map(size);
-                writeln!(
-                    f,
-                    "space    {free} of {usable} free for objects; on the disks {used} of {raw} are used"
-                )?;
+                writeln!(f, "space    {}", space_text(space))?;
+            }
+            for of in &self.classes {
+                let (class, disks) = (of.class, plural(of.disks.len() as u64, "disk", "disks"));
+                match of.profile {
+                    Some(profile) => writeln!(
+                        f,
+                        "{class:<8} {disks} at {profile}: {}",
+                        space_text(of.capacity)
+                    ),
+                    None => writeln!(
+                        f,
+                        "{class:<8} {disks} without groups; to use them: strongroom group create"
+                    ),
+                }?;
             }
             if let Some(why) = &self.refused {
                 writeln!(f, "uploads  REFUSED: {why}")?;
@@ -177,6 +182,17 @@ impl ClusterStatus {
         }
         Ok(())
     }
+}
+
+fn space_text(space: Capacity) -> String {
+    let [free, usable, used, raw] = [
+        space.usable_free,
+        space.usable,
+        space.raw_used,
+        space.raw_used + space.raw_free,
+    ]
+    .map(size);
+    format!("{free} of {usable} free for objects; on the disks {used} of {raw} are used")
 }
 
 fn content_text(content: Option<DiskContent>) -> String {

@@ -1,4 +1,4 @@
-//! `strongroom bucket`: usage, quotas, encryption keys and labels of buckets. Buckets are created and deleted over S3.
+//! `strongroom bucket`: usage, quotas, disks, encryption keys and labels of buckets. Buckets are created and deleted over S3.
 
 use super::quota::{self, QuotaArgs, row};
 use super::{bucket_release, relabel, write_json, write_line};
@@ -9,10 +9,11 @@ use crate::command::output::json_text::write_json_with_names;
 use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
 use serde_json::{Value, json};
+use types::profile::DiskClass;
 use types::wire::accounts::User;
 use types::wire::metadata::{Bucket, Dataset};
 use types::wire::usage::{BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder};
-use types::wire::{AccountService, MetadataService, UsageService};
+use types::wire::{AccountService, AdminService, MetadataService, UsageService};
 use types::{BucketId, BucketName};
 
 #[derive(clap::Args)]
@@ -43,6 +44,21 @@ enum Action {
         id: Option<BucketId>,
         #[command(flatten)]
         change: QuotaArgs,
+    },
+    /// Put a bucket's new objects on flash or on spinning disks. Objects with a storage class other than STANDARD stay
+    /// where that says
+    Class {
+        /// The name
+        #[arg(value_parser = bucket_name)]
+        name: BucketName,
+        /// flash or spinning
+        class: DiskClass,
+        /// Move its existing objects too, in the background
+        #[arg(long = "move")]
+        moves: bool,
+        /// The id, as `bucket stat` shows it, if buckets at several labels have this name
+        #[arg(long)]
+        id: Option<BucketId>,
     },
     /// Give a bucket a new encryption key. Its data stays readable. The old key is destroyed when nothing uses it any
     /// more, after six hours at the earliest
@@ -99,6 +115,27 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
             let quota = servers.set_quota(bucket, change.to_change()).await;
             let quota = quota.with_context(|| format!("setting the quota of bucket {name}"))?;
             quota::write_quota(json, &format!("bucket {name}"), &quota)
+        }
+        Action::Class {
+            name,
+            class,
+            moves,
+            id,
+        } => {
+            let bucket = find_bucket(servers, &name, id).await?.bucket.id;
+            let profile = servers.set_bucket_class(bucket, class, moves).await;
+            let profile =
+                profile.with_context(|| format!("changing the disks of bucket {name}"))?;
+            let existing = match moves {
+                true => "Existing objects follow; `strongroom recode status` shows how far",
+                false => "Existing objects stay where they are, unless you add --move",
+            };
+            match json {
+                true => write_json(&json!({ "id": bucket, "profile": profile, "moves": moves })),
+                false => write_line(&format!(
+                    "bucket {name}: new objects go to {class} disks, at {profile}. {existing}"
+                )),
+            }
         }
         Action::RotateKey { name, id } => {
             let of = find_bucket(servers, &name, id).await?;
@@ -233,6 +270,7 @@ fn table(of: &BucketUsage, owner: &str, label: &str) -> String {
         row("owner id", &bucket.owner),
         row("label", label),
         row("profile", &bucket.profile.to_string()),
+        row("disks", &bucket.profile.class().to_string()),
         row("created", &display::date(bucket.created)),
     ];
     if bucket.owner_only {

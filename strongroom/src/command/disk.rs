@@ -1,7 +1,7 @@
 //! `strongroom disk`: lists disks, replaces lost ones, and takes others out of the cluster.
 
 use super::{write_json, write_line};
-use crate::admin::status::{disk_json, disk_state_text};
+use crate::admin::status::disk_state_text;
 use crate::command::client::cluster::Cluster;
 use crate::command::client::server_names::{Among, ServerArg, named, server_cell};
 use crate::command::output::display;
@@ -94,11 +94,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
 fn list(cluster: &Cluster) -> Result<()> {
     let status = cluster.status().context("asking for the disks")?;
     if cluster.json {
-        return write_json(&status.disks.iter().map(disk_json).collect::<Vec<_>>());
+        return write_json(&status.disks_json());
     }
     let heading = [
         "DISK", "STATE", "SHARDS", "USED MiB", "FREE MiB", "SERVER", "FOLDER", "SERIAL", "ENGINE",
-        "WHY",
+        "CLASS", "WHY",
     ];
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let mut rows = vec![heading.map(str::to_owned).to_vec()];
@@ -115,6 +115,7 @@ fn list(cluster: &Cluster) -> Result<()> {
             or_dash(disk.folder.clone()),
             or_dash(disk.serial.clone()),
             disk.engine.clone(),
+            or_dash(status.class_of(disk.disk).map(|it| it.to_string())),
             named(&why),
         ]);
     }

@@ -9,6 +9,7 @@ mod cut;
 mod damage;
 mod deployed;
 mod disaster;
+mod disk_classes;
 mod face;
 mod failover;
 mod full;

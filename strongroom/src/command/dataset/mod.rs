@@ -1,6 +1,7 @@
 //! `strongroom dataset`: versions of data sets. For users: it speaks to the S3 endpoint with an access key.
 
 mod manifest;
+mod staging;
 
 use super::{write_done, write_json, write_line};
 use crate::command::client::label_names::composed;
@@ -11,6 +12,7 @@ use clap::Subcommand;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use staging::Staging;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -58,6 +60,33 @@ enum Action {
         /// The bucket for the copies, such as s3://fork; it is made if it does not exist
         #[arg(value_parser = source)]
         target: Source,
+    },
+    /// Bring a version to flash, and keep it there whatever lifecycle rules say
+    Stage {
+        /// The bucket, such as s3://corpus
+        #[arg(value_parser = source)]
+        source: Source,
+        /// The version, such as v3
+        version: String,
+        /// Show the progress until all of it is on flash
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Show how far a version is on flash
+    Status {
+        /// The bucket, such as s3://corpus
+        #[arg(value_parser = source)]
+        source: Source,
+        /// The version, such as v3
+        version: String,
+    },
+    /// Let a staged version go back to the disks where it belongs
+    Unstage {
+        /// The bucket, such as s3://corpus
+        #[arg(value_parser = source)]
+        source: Source,
+        /// The version, such as v3
+        version: String,
     },
     /// Print all objects of a version with their checksums, signed by the cluster
     Manifest {
@@ -154,6 +183,17 @@ pub(crate) fn run(options: Options) -> Result<()> {
         } => {
             let buckets = (whole_bucket(&source)?, whole_bucket(&target)?);
             fork(&client, buckets, &version, options.json)
+        }
+        Action::Stage {
+            source,
+            version,
+            wait,
+        } => Staging::new(&client, &source, &version, options.json)?.stage(wait),
+        Action::Status { source, version } => {
+            Staging::new(&client, &source, &version, options.json)?.status()
+        }
+        Action::Unstage { source, version } => {
+            Staging::new(&client, &source, &version, options.json)?.unstage()
         }
         Action::Tag { source, version } => {
             let query = [("dataset", version.as_str()), ("prefix", &source.prefix)];

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::fmt::Display;
+use types::profile::DiskClass;
 use types::wire::healing::HealingState;
 use types::wire::metadata::WallTime;
 use types::{BucketId, ClusterId, DiskId, Label, LabelCatalogue, NodeId, Profile, TenantId};
@@ -20,6 +21,7 @@ type ToText = fn(&Value) -> Option<String>;
 const TEXT_FIELDS: &[(&str, ToText)] = &[
     ("cluster", text::<ClusterId>),
     ("profile", text::<Profile>),
+    ("class", text::<DiskClass>),
     ("label", text::<Label>),
     ("disk", text::<DiskId>),
     ("node", text::<NodeId>),
@@ -99,7 +101,12 @@ fn add_text_fields(fields: Map<String, Value>, names: &LabelCatalogue) -> Map<St
         {
             with_twins.insert("label_name".to_owned(), named.into());
         }
-        with_twins.insert(name, with_text_fields(value, names));
+        // Scripts compare profiles as a whole.
+        let value = match name.as_str() {
+            "profile" => value,
+            _ => with_text_fields(value, names),
+        };
+        with_twins.insert(name, value);
     }
     with_twins
 }

@@ -53,9 +53,11 @@ function confirm({ title, effects, run, argument, confirm, done }) {
 export function drainEffects(disk, status, slots) {
   const own = slots.disks.find((one) => one.disk === disk.disk)
   const draining = new Set(slots.disks.filter((one) => one.draining).map((one) => one.disk))
-  const others = status.disks.filter((one) => isServing(one) && one.disk !== disk.disk && !draining.has(one.disk))
+  const alike = status.disks.filter((one) => one.class === disk.class)
+  const others = alike.filter((one) => isServing(one) && one.disk !== disk.disk && !draining.has(one.disk))
+  const profile = status.classes?.find((one) => one.class === disk.class)?.profile_text ?? status.profile_text
   const room = others.reduce((sum, one) => sum + one.free, 0)
-  const needed = profileDisks(status.profile_text)
+  const needed = profileDisks(profile)
   const left = domains(others)
   const effects = [
     `${plural(own?.slots ?? 0, 'slot')} with ${bytes(disk.used)} move to ${plural(others.length, 'other disk')}, which have ${bytes(room)} free.`,
@@ -65,7 +67,7 @@ export function drainEffects(disk, status, slots) {
   if (room < 1.1 * disk.used)
     effects.push(['warn', 'The other disks do not have enough room: some slots will wait until you add disks.'])
   if (left.count < needed) {
-    const what = `${status.profile_text} needs ${needed} ${left.kind}s, and ${count(left.count)} would be left`
+    const what = `${profile} needs ${needed} ${left.kind}s, and ${count(left.count)} would be left`
     effects.push(['warn', `${what}: some slots will wait until you add one.`])
   }
   return effects

@@ -103,8 +103,19 @@ function diskFindings(disk, slots, readable) {
   return findings
 }
 
+/** A class of disks is full on its own, however much room the other one has. */
 function fullFindings(status) {
   const serving = status.disks.filter(isServing)
+  if (!status.classes) return spaceFindings(serving, 'the space')
+  return status.classes.flatMap((of) =>
+    spaceFindings(
+      serving.filter((disk) => disk.class === of.class),
+      `the space on ${of.class_text} disks`,
+    ),
+  )
+}
+
+function spaceFindings(serving, space) {
   const full = serving.filter((disk) => disk.full)
   const free = serving.reduce((sum, disk) => sum + disk.free, 0)
   const all = serving.reduce((sum, disk) => sum + disk.free + disk.used, 0)
@@ -121,7 +132,7 @@ function fullFindings(status) {
     return [
       {
         level: 'warn',
-        title: `Only ${percent(free, all)} of the space is left`,
+        title: `Only ${percent(free, all)} of ${space} is left`,
         detail: `${bytes(free)} of ${bytes(all)} are free.`,
         ...more,
       },

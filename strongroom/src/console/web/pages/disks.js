@@ -100,6 +100,9 @@ export function disks({ status, slots, scrubs, listed }, chosen) {
     },
     { title: 'Server', value: serverOf },
     ...(racks.size ? [{ title: 'Rack', value: (disk) => racks.get(serverOf(disk)) ?? '' }] : []),
+    ...(disks.some((disk) => disk.class_text === 'spinning')
+      ? [{ title: 'Class', value: (disk) => disk.class_text ?? '' }]
+      : []),
     { title: 'Used', value: used, show: usage, number: true },
     { title: 'Free', value: (disk) => disk.free, show: (disk) => bytes(disk.free), number: true },
     { title: 'Shards', value: (disk) => disk.shards, show: (disk) => count(disk.shards), number: true },

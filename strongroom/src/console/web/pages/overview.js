@@ -47,12 +47,13 @@ function facts(status, buckets) {
       meter(used, all, used > 0.85 * all ? 'warn' : 'plain'),
       h('small', {}, `${bytes(all - used)} free on the disks`),
     ),
-    status.capacity &&
+    ...(status.classes ?? (status.capacity ? [status] : [])).map(({ capacity, class_text }) =>
       fact(
-        'Room for objects',
-        bytes(status.capacity.usable_free),
-        h('small', {}, `of ${bytes(status.capacity.usable)} after coding`),
+        class_text ? `Room on ${class_text} disks` : 'Room for objects',
+        bytes(capacity.usable_free),
+        h('small', {}, `of ${bytes(capacity.usable)} after coding`),
       ),
+    ),
     buckets && fact('Stored by users', bytes(stored), h('small', {}, plural(objects, 'object'))),
     fact('Coding', status.profile_text, h('small', {}, 'data + parity')),
   )
