@@ -33,13 +33,14 @@ const APART: [&str; 2] = [
     "pressure::",
 ];
 /// Long whole-system tests, which run only with `--all`, one after the other.
-const LONG: [&str; 4] = [
+const LONG: [&str; 5] = [
     // 40 s of load to see whether memory grows, as in `cargo xtask soak mixed`.
     "soak::",
     // With other clusters on the same machine, it did not settle in time in two of three runs, for an unknown reason.
     // Alone it always did.
     "nemesis::",
     "processes::week::",
+    "processes::disk_classes::",
     "processes::linear::five_servers",
 ];
 /// How many whole-system tests run at once.

@@ -33,12 +33,14 @@ use strongroom_tests::Joined;
 use strongroom_tests::roles::Server;
 
 /// Metrics that a healthy cluster does not have, or not within minutes, and when they appear.
-const RARE: [(&str, &str); 9] = [
+const RARE: [(&str, &str); 11] = [
     ("ALERTS", "while an alert fires"),
     (
         "strongroom_audit_export_failing",
         "with a syslog server or an archive for audit records",
     ),
+    ("strongroom_class_usable_bytes", "with spinning disks"),
+    ("strongroom_class_usable_free_bytes", "with spinning disks"),
     (
         "strongroom_disk_errors_total",
         "once an operation on a disk has failed",
