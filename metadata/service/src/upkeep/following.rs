@@ -23,7 +23,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId, NodeId};
 use types::profile::DiskClass;
-use types::wire::metadata::MetadataError;
 use types::{ByteCount, Profile};
 
 /// How often the leader looks at a layout in which nothing moves.
