@@ -65,6 +65,14 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "Bytes of missing shards that this server has rebuilt",
     ),
     (
+        "strongroom_recoded_bytes_total",
+        "Bytes of objects that this leader has switched to another coding",
+    ),
+    (
+        "strongroom_recoding_retired_bytes",
+        "Old shards of recoded objects that are kept for backups",
+    ),
+    (
         "strongroom_bucket_bytes",
         "Bytes of objects and open uploads in a bucket",
     ),
