@@ -5,7 +5,7 @@ use crate::world::World;
 use disk::sim::SimDisk;
 use disk::{BLOCK, DiskIo};
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use storage_node::Node;
 use storage_node::record::RecordHeader;
@@ -22,12 +22,24 @@ const FOUND_WITHIN: u32 = 90;
 /// nobody.
 const ARRIVED: u32 = 10;
 
-/// Damaged shards that are not known to be repaired or deleted yet.
 #[derive(Default)]
-pub(crate) struct Damaged(Mutex<BTreeSet<(DiskId, ShardKey)>>, Mutex<Spoilt>);
+pub(crate) struct Damaged {
+    /// Damaged shards that are not known to be repaired or deleted yet.
+    left: Mutex<BTreeSet<(DiskId, ShardKey)>>,
+    /// All shards that were ever damaged.
+    spoilt: Mutex<BTreeSet<(DiskId, ShardKey)>>,
+    unreadable: UnreadablePlaces,
+}
 
-/// All shards that were ever damaged.
-type Spoilt = BTreeSet<(DiskId, ShardKey)>;
+/// Bay, disk, file and position of reads that failed twice in a row. A disk that is being opened takes a record there
+/// for damaged, and leaves it out.
+type UnreadablePlaces = Arc<Mutex<Vec<(usize, DiskId, (String, ByteOffset))>>>;
+
+impl Damaged {
+    pub(crate) fn unreadable(&self) -> UnreadablePlaces {
+        Arc::clone(&self.unreadable)
+    }
+}
 
 /// The record of a shard, or an earlier record with the same key.
 struct Record {
@@ -66,8 +78,8 @@ impl World {
                 "bay {at}: {key} is damaged at {inside}, bit {bit}"
             ));
             self.faults.note("damaged shard");
-            lock(&self.damaged.0).insert((id, key));
-            lock(&self.damaged.1).insert((id, key));
+            lock(&self.damaged.left).insert((id, key));
+            lock(&self.damaged.spoilt).insert((id, key));
         }
     }
 
@@ -78,7 +90,15 @@ impl World {
         };
         let disks = self.disks().into_iter();
         let held = disks.filter_map(|(_, disk)| Some((disk, living(&node, disk)?)));
-        let spoilt = lock(&self.damaged.1);
+        let mut spoilt = lock(&self.damaged.spoilt);
+        for (bay, disk, (file, at)) in lock(&self.damaged.unreadable).drain(..) {
+            let bytes = self.bays[bay].disk().content(&file).unwrap_or_default();
+            let record = VolumeId::of_file(&file)
+                .zip(bytes.get(usize::try_from(at.get()).expect("small")..));
+            let header =
+                record.and_then(|(volume, it)| RecordHeader::decode(it, disk, volume).ok());
+            spoilt.extend(header.map(|header| (disk, header.key)));
+        }
         self.wires.watch.look_at_disks(&held.collect(), &spoilt);
     }
 
@@ -86,7 +106,7 @@ impl World {
     pub(crate) async fn still_damaged(&self) -> Vec<(DiskId, ShardKey)> {
         let node = self.node();
         let disks: BTreeSet<DiskId> = self.disks().into_iter().map(|(_, disk)| disk).collect();
-        let damaged = lock(&self.damaged.0).clone();
+        let damaged = lock(&self.damaged.left).clone();
         for (disk, key) in damaged {
             let settled = !disks.contains(&disk)
                 || matches!(
@@ -94,10 +114,10 @@ impl World {
                     Ok(()) | Err(ReadError::Missing { .. })
                 );
             if settled {
-                lock(&self.damaged.0).remove(&(disk, key));
+                lock(&self.damaged.left).remove(&(disk, key));
             }
         }
-        lock(&self.damaged.0).iter().copied().collect()
+        lock(&self.damaged.left).iter().copied().collect()
     }
 
     /// Waits until all damaged shards are repaired or deleted, except those that belong to nobody. No gateway may be
@@ -112,7 +132,7 @@ impl World {
             if second >= ARRIVED {
                 for (disk, key) in std::mem::take(&mut left) {
                     if self.is_nobodys(key).await {
-                        lock(&self.damaged.0).remove(&(disk, key));
+                        lock(&self.damaged.left).remove(&(disk, key));
                     } else {
                         left.push((disk, key));
                     }

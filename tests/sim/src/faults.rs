@@ -301,22 +301,21 @@ impl Nemesis {
     }
 
     async fn trouble_disk(&self, dice: &mut Dice) {
-        let Some((at, _)) = self.take(dice) else {
+        let Some((at, id)) = self.take(dice) else {
             return;
         };
         let bay = &self.world.bays[at];
         let disk = bay.disk();
+        let fail = |operation, kind, fate, dice| self.fail((at, id), operation, kind, fate, dice);
         match dice.below(5) {
             0 => self.cut_soon(&disk, dice),
-            1 => self.fail(
-                &disk,
+            1 => fail(
                 Operation::Sync,
                 "failed sync",
                 CallOutcome::Fail(BROKEN),
                 dice,
             ),
-            2 => self.fail(
-                &disk,
+            2 => fail(
                 Operation::Read,
                 "failed read",
                 CallOutcome::Fail(BROKEN),
@@ -324,7 +323,7 @@ impl Nemesis {
             ),
             3 => {
                 let operation = *dice.pick(&[Operation::Sync, Operation::Read]);
-                self.fail(&disk, operation, "stalled call", CallOutcome::Stall, dice);
+                fail(operation, "stalled call", CallOutcome::Stall, dice);
             }
             _ => self.fill(&disk, dice).await,
         }
@@ -355,15 +354,16 @@ impl Nemesis {
     /// Makes some of the next calls of one kind fail.
     fn fail(
         &self,
-        disk: &SimDisk,
+        (at, id): (usize, DiskId),
         operation: Operation,
         kind: &'static str,
         fate: CallOutcome,
         dice: &mut Dice,
     ) {
         let (mut before, mut times) = (dice.below(4), 1 + dice.below(3));
-        let faults = self.faults.clone();
-        disk.script(move |call| {
+        let (faults, unreadable) = (self.faults.clone(), self.world.damaged.unreadable());
+        let mut last = None;
+        self.world.bays[at].disk().script(move |call| {
             if call.operation != operation || times == 0 {
                 return CallOutcome::Proceed;
             }
@@ -373,6 +373,11 @@ impl Nemesis {
             }
             times -= 1;
             faults.note(kind);
+            let place = (call.name.clone(), call.at);
+            let is_again = last.replace(place.clone()).as_ref() == Some(&place);
+            if is_again && operation == Operation::Read && fate != CallOutcome::Stall {
+                lock(&unreadable).push((at, id, place));
+            }
             fate
         });
     }
