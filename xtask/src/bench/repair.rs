@@ -28,6 +28,9 @@ pub(crate) struct Options {
     /// The size of all objects. With much less, the disks mostly wait for their next slots
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..))]
     gib: u64,
+    /// Set `strongroom repair limit` to this while the readers are measured, such as 1MiB
+    #[arg(long, default_value = "none")]
+    limit: String,
     #[command(flatten)]
     programs: Given,
 }
@@ -42,7 +45,9 @@ struct Hall<'a> {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let programs = options.programs.build()?;
     let mut hall = Hall::start(&programs, options.gib)?;
+    hall.cluster.command(&["repair", "limit", &options.limit])?;
     heal_beside_readers(&mut hall)?;
+    hall.cluster.command(&["repair", "limit", "none"])?;
     let (began, before) = (Instant::now(), hall.rebuilt()?);
     hall.wait_for("healed")?;
     let (seconds, bytes) = (began.elapsed().as_secs_f64(), hall.rebuilt()? - before);
