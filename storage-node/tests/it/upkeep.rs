@@ -149,6 +149,14 @@ impl UpkeepService for Service {
         async { Err(MetadataError::NoSuchCall) }.boxed()
     }
 
+    fn admits_empty_disks(&self) -> MetadataFuture<'_, bool> {
+        async { Err(MetadataError::NoSuchCall) }.boxed()
+    }
+
+    fn note_found_disk(&self, _: DiskId, _: Option<DiskId>) -> MetadataFuture<'_, ()> {
+        async { Err(MetadataError::NoSuchCall) }.boxed()
+    }
+
     fn note_slot_sizes(&self, _: Vec<SlotSizes>) -> MetadataFuture<'_, u64> {
         async { Err(MetadataError::NoSuchCall) }.boxed()
     }

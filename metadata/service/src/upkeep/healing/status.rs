@@ -38,7 +38,7 @@ impl MetadataServer {
     /// The used and the free bytes of each disk that has reported lately.
     pub(crate) fn reported_space(&self) -> BTreeMap<DiskId, (u64, u64)> {
         let reports = lock(&self.disk_reports);
-        let disks = reports.healing.space.all();
+        let disks = reports.space.all();
         disks
             .map(|it| (it.disk, (it.used.get(), it.free.get())))
             .collect()

@@ -1,9 +1,9 @@
 //! Disks that stay away are healed: when, in which order, and what a disk that comes back changes.
 
 mod brakes;
+mod classes;
 mod cost;
 mod events;
-mod classes;
 mod hall;
 
 use crate::fixture::{Machine, OverMemoryLog};
