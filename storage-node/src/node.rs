@@ -300,6 +300,12 @@ impl Node {
         self.manager.watch.stall_timeout
     }
 
+    /// Tells how busy the machine's processors have been lately. The busier, the more background work gives way to
+    /// clients.
+    pub fn note_processor_load(&self, percent: u8) {
+        self.throttle().note_processor_load(percent);
+    }
+
     /// Throttle of background work, which gives way to client requests.
     pub(crate) fn throttle(&self) -> &BackgroundThrottle {
         &self.manager.throttle

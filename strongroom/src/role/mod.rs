@@ -26,6 +26,7 @@ pub(crate) mod metadata;
 pub(crate) mod metadata_args;
 pub(crate) mod metadata_settings;
 pub(crate) mod process_config;
+mod processor_load;
 mod remembered_servers;
 mod server_addresses;
 pub(crate) mod shared_settings;

@@ -1,5 +1,6 @@
 //! The storage part of a process: its disks, their upkeep, and what an operator may do to them. It opens no socket.
 
+use super::processor_load;
 use crate::admin::disk_operations::DiskOperations;
 use crate::admin::empty_disks;
 use crate::background_task::BackgroundTask;
@@ -21,6 +22,7 @@ pub(crate) struct StoragePart {
     pub(crate) keeper: Arc<UpkeepWorker>,
     pub(crate) operations: Arc<DiskOperations>,
     empty_disks: BackgroundTask,
+    processor_load: BackgroundTask,
 }
 
 pub(crate) struct StoragePartConfig {
@@ -78,6 +80,7 @@ impl StoragePart {
         let watch = empty_disks::run(Arc::clone(&operations), config.admit_empty_disks);
         Self {
             empty_disks: BackgroundTask::spawn(watch),
+            processor_load: BackgroundTask::spawn(processor_load::report_to(Arc::clone(&node))),
             node,
             keeper,
             operations,
@@ -87,6 +90,7 @@ impl StoragePart {
     /// Gives up the upkeep, then closes the disks.
     pub(crate) async fn stop(&self) {
         self.empty_disks.abort();
+        self.processor_load.abort();
         self.operations.shutdown();
         self.keeper.shutdown().await;
         self.node.shutdown().await;

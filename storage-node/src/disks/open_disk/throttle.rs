@@ -4,14 +4,17 @@
 //! There is no rate to configure. Work is done in pieces. Without client requests, many pieces run at once, and
 //! each may be large: the disks are as busy as they can be. With client requests, the storage server runs one small
 //! piece at a time in each of its lanes, followed by a pause as long as the piece took. So the slower the machine, the
-//! longer the pauses, and a client waits for one small piece at most. The lanes take an eighth of the cores at most.
+//! longer the pauses, and a client waits for one small piece at most. There is a lane for every four cores.
+//!
+//! The server may share its machine with a gateway, or with other storage servers. So the pauses also grow with the load
+//! of the machine's processors, whoever causes it.
 //!
 //! Pauses have a maximum, so that background work makes progress under any load.
 
 use crate::lock;
 use std::pin::pin;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
@@ -19,8 +22,10 @@ use types::profile::DiskClass;
 
 /// Clients count as active for this long after the last request.
 const IDLE_AFTER: Duration = Duration::from_millis(500);
-/// Length of a pause, in multiples of the piece before it.
-const PAUSE_FACTOR: u32 = 1;
+/// Up to this load of the processors, in percent, a pause is as long as the piece before it.
+const EASY_LOAD: u8 = 40;
+/// Above it, the pause doubles with each such step.
+const LOAD_STEP: u8 = 10;
 /// Maximum length of a pause. So a shard of 1 MiB is delayed by a third of a second at most, whatever the
 /// load.
 const MAX_PAUSE: Duration = Duration::from_millis(20);
@@ -42,6 +47,8 @@ const MAX_LANES: u32 = 16;
 pub(crate) struct BackgroundThrottle {
     /// Pieces that may run at once while there are client requests.
     lanes: u32,
+    /// Length of a pause, in multiples of the piece before it.
+    pause_factor: AtomicU32,
     /// Number of client requests so far.
     foreground_requests: AtomicU64,
     /// The number of requests when it was last read, and since when it has been the same.
@@ -49,6 +56,13 @@ pub(crate) struct BackgroundThrottle {
     permits: Semaphore,
     /// When the next piece should start.
     next_start: Mutex<Instant>,
+}
+
+/// What background work may ask of one class of disks while there are client requests.
+struct DiskShare {
+    /// Blocks of a shard in one piece.
+    blocks: u32,
+    rebuilding_lanes: u32,
 }
 
 impl Default for BackgroundThrottle {
@@ -62,6 +76,7 @@ impl BackgroundThrottle {
         let lanes = u32::try_from(cores / CORES_PER_LANE).unwrap_or(MAX_LANES);
         Self {
             lanes: lanes.clamp(1, MAX_LANES),
+            pause_factor: AtomicU32::new(1),
             foreground_requests: AtomicU64::new(0),
             last_foreground: Mutex::new((0, Instant::now())),
             permits: Semaphore::new(MAX_CONCURRENT as usize),
@@ -73,13 +88,30 @@ impl BackgroundThrottle {
         self.foreground_requests.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub(crate) fn note_processor_load(&self, percent: u8) {
+        let steps = percent.min(100).saturating_sub(EASY_LOAD) / LOAD_STEP;
+        self.pause_factor.store(1 << steps, Ordering::Relaxed);
+    }
+
     /// How many blocks of a shard one piece covers. It reads as many of each other shard that it needs.
     pub(crate) fn blocks_per_piece(&self, class: DiskClass) -> u32 {
+        match self.is_foreground_active() {
+            true => self.share_of(class).blocks,
+            false => u32::MAX,
+        }
+    }
+
+    fn share_of(&self, class: DiskClass) -> DiskShare {
         match class {
-            _ if !self.is_foreground_active() => u32::MAX,
-            // A seek takes as long as reading a megabyte.
-            DiskClass::Spinning => 16,
-            _ => 1,
+            // A seek takes as long as reading a megabyte, and all lanes would read from the same few disks.
+            DiskClass::Spinning => DiskShare {
+                blocks: 16,
+                rebuilding_lanes: 1,
+            },
+            _ => DiskShare {
+                blocks: 1,
+                rebuilding_lanes: self.lanes,
+            },
         }
     }
 
@@ -89,17 +121,13 @@ impl BackgroundThrottle {
         self.run_as_one_of(self.lanes, work).await
     }
 
-    /// The same for a piece that reads other disks to rebuild a shard. All lanes would read from the same few disks, so
-    /// for spinning disks it takes all of them.
+    /// The same for a piece that reads other disks to rebuild a shard.
     pub(crate) async fn run_rebuild_piece<T>(
         &self,
         class: DiskClass,
         work: impl Future<Output = T>,
     ) -> T {
-        let at_once = match class {
-            DiskClass::Spinning => 1,
-            _ => self.lanes,
-        };
+        let at_once = self.share_of(class).rebuilding_lanes;
         self.run_as_one_of(at_once, work).await
     }
 
@@ -131,7 +159,7 @@ impl BackgroundThrottle {
             let mut due = lock(&self.next_start);
             let now = Instant::now();
             // Corrects for pauses that were too short for a timer, or that took longer than planned.
-            let ideal = *due + took * (1 + PAUSE_FACTOR);
+            let ideal = *due + took * (1 + self.pause_factor.load(Ordering::Relaxed));
             *due = ideal.max(now - MAX_CATCH_UP).min(now + MAX_PAUSE);
             if *due < now + MIN_PAUSE {
                 return;
@@ -196,7 +224,7 @@ mod tests {
         assert_eq!(throttle.blocks_per_piece(DiskClass::Flash), 1);
         let took = take(&throttle, 20, PIECE, true).await;
         assert!(
-            took.abs_diff(20 * (1 + PAUSE_FACTOR) * PIECE) <= MAX_CATCH_UP,
+            took.abs_diff(20 * 2 * PIECE) <= MAX_CATCH_UP,
             "{took:?}"
         );
         tokio::time::advance(IDLE_AFTER).await;
@@ -221,10 +249,25 @@ mod tests {
             let pieces = (0..400).map(|_| throttle.run_rebuild_piece(class, piece()));
             let most = join_all(pieces).await.into_iter().max();
             assert_eq!(most, Some(u64::from(at_once)));
-            let (took, expected) = (began.elapsed(), 400 * (1 + PAUSE_FACTOR) * PIECE / at_once);
+            let (took, expected) = (began.elapsed(), 400 * 2 * PIECE / at_once);
             assert!(
                 took.abs_diff(expected) <= MAX_CATCH_UP,
                 "{class:?}: {took:?}"
+            );
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn pauses_grow_with_the_load_of_the_processors() {
+        for (percent, pause) in [(45, PIECE), (65, 4 * PIECE), (100, MAX_PAUSE)] {
+            let throttle = BackgroundThrottle::for_cores(2);
+            throttle.note_processor_load(percent);
+            assert_eq!(take(&throttle, 20, PIECE, false).await, PIECE);
+            throttle.count_foreground_request();
+            let took = take(&throttle, 20, PIECE, true).await;
+            assert!(
+                took.abs_diff(20 * (PIECE + pause)) <= MAX_CATCH_UP,
+                "{percent}: {took:?}"
             );
         }
     }
@@ -271,9 +314,8 @@ mod tests {
             worked += short;
         }
         let paused = began.elapsed() - worked;
-        let expected = worked * PAUSE_FACTOR;
         assert!(
-            paused.abs_diff(expected) <= MAX_CATCH_UP + MAX_PAUSE,
+            paused.abs_diff(worked) <= MAX_CATCH_UP + MAX_PAUSE,
             "{paused:?}"
         );
     }
