@@ -164,6 +164,8 @@ mod tests {
         assert_eq!(own[1].end_request(), 12);
         drop(others);
         assert_eq!(own[1].end_request(), 24);
+        let _second = callers.seat(gateway(2));
+        assert_eq!(own[1].end_request(), 16);
     }
 
     #[test]

@@ -68,14 +68,8 @@ struct Goal {
     #[arg(long, value_name = "K+M")]
     profile: Option<Profile>,
     /// The disks to move the objects to [default: each object stays on its kind of disk]
-    #[arg(long)]
-    class: Option<Class>,
-}
-
-#[derive(Clone, Copy, clap::ValueEnum)]
-enum Class {
-    Flash,
-    Spinning,
+    #[arg(long, value_name = "flash|spinning")]
+    class: Option<DiskClass>,
 }
 
 pub(crate) fn run(options: Options) -> Result<()> {
@@ -209,10 +203,7 @@ impl Buckets {
 
 impl Goal {
     fn parsed(&self) -> Result<RecodeGoal> {
-        let class = self.class.map(|class| match class {
-            Class::Flash => RecodeGoal::class(DiskClass::Flash),
-            Class::Spinning => RecodeGoal::class(DiskClass::Spinning),
-        });
+        let class = self.class.map(RecodeGoal::class);
         let parts = self.profile.map(RecodeGoal::coding).into_iter();
         let goal = parts.chain(class).reduce(RecodeGoal::then);
         goal.context("give --profile, --class or both")
