@@ -26,7 +26,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1200);
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// The size of all objects. With much less, the disks mostly wait for their next slots
-    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..))]
     gib: u64,
     /// Set `strongroom repair limit` to this while the readers are measured, such as 1MiB
     #[arg(long, default_value = "none")]
