@@ -1,4 +1,5 @@
 //! The leader's clock. Every second it proposes how much time has passed, and starts the other periodic work.
+//! Sweeps and the rotation of keys run beside it and beside each other, so none of them waits for another.
 //!
 //! It measures with the monotonic clock, from the cluster time that this server saw last. A new leader begins to
 //! measure when it first reads cluster time. So no tick adds the time without a leader; only two operators can
@@ -20,102 +21,151 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Leftover keys are destroyed every this many ticks.
-const TICKS_PER_ROUND: u32 = 10;
+/// Work that is seldom due is looked for every this many ticks.
+const TICKS_PER_LOOK: u64 = 10;
+/// For how long sweeps and the rotation of keys work after a tick.
+pub(super) const ROUND: Duration = Duration::from_millis(750);
+
+/// What the last tick has found.
+#[derive(Clone, Copy, Default)]
+struct Beat {
+    /// Rises whenever this server is found not to lead. What it has remembered as the leader is then void.
+    reign: u64,
+    /// Ticks so far.
+    ticks: u64,
+}
 
 pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
+    let (beats, beat) = watch::channel(Beat::default());
+    let rounds = || Rounds::new(beat.clone(), server.config.pace);
+    let work = async {
+        tokio::join!(
+            tick(&server, &beats),
+            sweep(&server, rounds()),
+            rotate_keys(&server, rounds()),
+            look_after_keys(&server, rounds()),
+        )
+    };
+    // A proposal may wait for a quorum, and a shutdown must not wait for that.
+    tokio::select! {
+        biased;
+        _ = stopped.wait_for(|stop| *stop) => {}
+        _ = work => {}
+    }
+}
+
+async fn tick(server: &MetadataServer, beats: &watch::Sender<Beat>) {
     let mut interval = tokio::time::interval(INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut last = None;
-    let mut intervals = 0;
+    let (mut last, mut beat) = (None, Beat::default());
+    loop {
+        interval.tick().await;
+        last = propose_tick(server, last).await;
+        *lock(&server.clock) = last;
+        if last.is_some() {
+            beat.ticks += 1;
+            beats.send_replace(beat);
+        } else if !server.log.leads() {
+            // Another leader may destroy keys and delete buckets without telling this server.
+            server.keys.forget_all();
+            server.forget_buckets();
+            beat.reign += 1;
+        }
+    }
+}
+
+/// The ticks as one kind of work sees them. It misses those that pass while it works.
+struct Rounds {
+    beats: watch::Receiver<Beat>,
+    ticks_per_look: u64,
+    reign: u64,
+    next_look: u64,
+}
+
+impl Rounds {
+    fn new(beats: watch::Receiver<Beat>, pace: Pace) -> Self {
+        Self {
+            beats,
+            ticks_per_look: match pace {
+                Pace::Normal => TICKS_PER_LOOK,
+                Pace::Trial => 1,
+            },
+            reign: 0,
+            next_look: 0,
+        }
+    }
+
+    /// Waits for a tick, and resets `memory` if another server may have led meanwhile. Returns whether it is time to look
+    /// for new work.
+    async fn next(&mut self, memory: &mut impl Default) -> bool {
+        let changed = self.beats.changed().await;
+        changed.expect("the sender outlives the rounds");
+        let Beat { reign, ticks } = *self.beats.borrow_and_update();
+        if std::mem::replace(&mut self.reign, reign) != reign {
+            *memory = Default::default();
+        }
+        let looks = ticks >= self.next_look;
+        if looks {
+            self.next_look = ticks + self.ticks_per_look;
+        }
+        looks
+    }
+}
+
+async fn sweep(server: &MetadataServer, mut rounds: Rounds) {
+    loop {
+        rounds.next(&mut ()).await;
+        if let Err(error) = server.sweep_round().await {
+            tracing::debug!(%error, "sweeping dead data failed, and will be tried again");
+        }
+    }
+}
+
+async fn rotate_keys(server: &MetadataServer, mut rounds: Rounds) {
     let mut rekeying = KeyRotationState::default();
-    // Whether a destruction is deleting what operators have named.
-    let mut deletes = false;
-    let mut search = TargetSearch::default();
+    loop {
+        let looks = rounds.next(&mut rekeying).await;
+        if let Err(error) = server.rekey_round(&mut rekeying, looks).await {
+            tracing::debug!(%error, "replacing old keys failed, and will be tried again");
+        }
+    }
+}
+
+/// Leftover keys, keys of tokens, records of copies, named keys and destructions.
+async fn look_after_keys(server: &MetadataServer, mut rounds: Rounds) {
+    let mut memory = <(DueRemovals, TargetSearch)>::default();
     let mut next_copies = Bytes::new();
-    let mut removals = DueRemovals::default();
     // Whether the removal of a named key is searching for locked objects.
     let mut removes = false;
+    // Whether a destruction is deleting what operators have named.
+    let mut deletes = false;
     loop {
-        tokio::select! {
-            _ = interval.tick() => {}
-            _ = stopped.wait_for(|stop| *stop) => return,
-        }
-        // A proposal may wait for a quorum, and a shutdown must not wait for that.
-        tokio::select! {
-            next = propose_tick(&server, last) => last = next,
-            _ = stopped.wait_for(|stop| *stop) => return,
-        }
-        *lock(&server.clock) = last;
-        if last.is_none() {
-            if !server.log.leads() {
-                // Another leader may destroy keys and delete buckets without telling this server.
-                server.keys.forget_all();
-                server.forget_buckets();
-                rekeying = KeyRotationState::default();
-                removals = DueRemovals::default();
-                search = TargetSearch::default();
+        let looks = rounds.next(&mut memory).await;
+        let (removals, search) = &mut memory;
+        if looks {
+            if let Err(error) = server.destroy_leftover_keys().await {
+                tracing::debug!(%error, "keys that were left are destroyed later");
             }
-            continue;
-        }
-        tokio::select! {
-            round = server.sweep_round() => if let Err(error) = round {
-                tracing::debug!(%error, "sweeping dead data failed, and will be tried again");
-            },
-            _ = stopped.wait_for(|stop| *stop) => return,
-        }
-        intervals = match server.config.pace {
-            Pace::Normal => (intervals + 1) % TICKS_PER_ROUND,
-            Pace::Trial => 1,
-        };
-        tokio::select! {
-            round = server.rekey_round(&mut rekeying, intervals == 1) => if let Err(error) = round {
-                tracing::debug!(%error, "replacing old keys failed, and will be tried again");
-            },
-            _ = stopped.wait_for(|stop| *stop) => return,
-        }
-        if intervals == 1 {
-            tokio::select! {
-                round = server.destroy_leftover_keys() => if let Err(error) = round {
-                    tracing::debug!(%error, "keys that were left are destroyed later");
-                },
-                _ = stopped.wait_for(|stop| *stop) => return,
+            if let Err(error) = server.token_key_round().await {
+                tracing::debug!(%error, "a key for session tokens is made later");
             }
-            tokio::select! {
-                round = server.token_key_round() => if let Err(error) = round {
-                    tracing::debug!(%error, "a key for session tokens is made later");
-                },
-                _ = stopped.wait_for(|stop| *stop) => return,
-            }
-            tokio::select! {
-                round = server.forget_copies_round(&mut next_copies) => if let Err(error) = round {
-                    tracing::debug!(%error, "records of copies that are gone are removed later");
-                },
-                _ = stopped.wait_for(|stop| *stop) => return,
+            if let Err(error) = server.forget_copies_round(&mut next_copies).await {
+                tracing::debug!(%error, "records of copies that are gone are removed later");
             }
         }
-        if intervals == 1 || removes {
-            tokio::select! {
-                round = server.named_key_round(&mut removals) => {
-                    removes = round.unwrap_or_else(|error| {
-                        tracing::debug!(%error, "named keys are looked after later");
-                        false
-                    });
-                }
-                _ = stopped.wait_for(|stop| *stop) => return,
-            }
+        if looks || removes {
+            let round = server.named_key_round(removals).await;
+            removes = round.unwrap_or_else(|error| {
+                tracing::debug!(%error, "named keys are looked after later");
+                false
+            });
         }
-        if intervals == 1 || deletes {
-            tokio::select! {
-                round = server.destruction_round(&mut search) => match round {
-                    Ok(more) => deletes = more,
-                    Err(error) => {
-                        deletes = false;
-                        tracing::warn!(%error, "what was deleted is destroyed later");
-                    }
-                },
-                _ = stopped.wait_for(|stop| *stop) => return,
-            }
+        if looks || deletes {
+            let round = server.destruction_round(search).await;
+            deletes = round.unwrap_or_else(|error| {
+                tracing::warn!(%error, "what was deleted is destroyed later");
+                false
+            });
         }
     }
 }

@@ -3,7 +3,9 @@
 //! A round looks what is due, proposes a command for each item, and looks again, until nothing is due or its time is
 //! over. The rest waits for the next round. If a command fails, the effects of earlier ones stay.
 
+use super::clock::ROUND;
 use crate::server::MetadataServer;
+use futures::future::join_all;
 use metadata_raft::time::millis;
 use metadata_state::apply::{MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};
@@ -16,13 +18,10 @@ use metadata_state::tables::{
     UsageCountRow,
 };
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::Instant;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
 
-/// Longest round, since the next tick waits for it.
-const ROUND_BUDGET: Duration = Duration::from_millis(250);
 /// Most commands before the round looks again.
 const MAX_COMMANDS: usize = 8;
 
@@ -67,11 +66,19 @@ impl MetadataServer {
             if due.is_empty() {
                 return Ok(());
             }
-            for command in due {
-                if began.elapsed() > ROUND_BUDGET {
-                    return Ok(());
-                }
-                self.propose(Command::Namespace(command)).await?;
+            // Most sweeps change a few rows, so they share a sync. A commit would wait too long behind several of the others.
+            let (sweeps, others): (Vec<_>, _) = due
+                .into_iter()
+                .partition(|command| matches!(command, NamespaceCommand::Sweep { .. }));
+            let propose = |command| self.propose(Command::Namespace(command));
+            for command in others {
+                propose(command).await?;
+            }
+            for swept in join_all(sweeps.into_iter().map(propose)).await {
+                swept?;
+            }
+            if began.elapsed() > ROUND {
+                return Ok(());
             }
         }
     }
