@@ -1,5 +1,5 @@
 //! Sealed values in metadata rows: attributes and tags of an object version, data of a multipart upload or one of its
-//! parts, and a bucket's tags and settings.
+//! parts, a bucket's tags and settings, and the position of a walk over its rows.
 //!
 //! ```text
 //! sealed row       suite (1) ‖ KEK version (4) ‖ sealed (`item_key`)
@@ -27,6 +27,8 @@ use zeroize::Zeroizing;
 const BUCKET_TAGS: u8 = 3;
 /// The kind of a bucket's settings; no [`RowKind`] has this id.
 const BUCKET_SETTING: u8 = 6;
+/// The kind of the position of a walk; no [`RowKind`] has this id.
+const WALK_POSITION: u8 = 7;
 
 /// Why a row does not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -141,6 +143,11 @@ fn bucket_setting_data(bucket: BucketId, setting: u32) -> Vec<u8> {
     [&[BUCKET_SETTING][..], &bucket.to_be_bytes(), &setting].concat()
 }
 
+/// The same for the position of a walk over a bucket.
+fn walk_position_data(bucket: BucketId) -> Vec<u8> {
+    [&[WALK_POSITION][..], &bucket.to_be_bytes()].concat()
+}
+
 /// Seals a value for its row.
 pub fn seal_row(
     provider: &dyn Provider,
@@ -168,6 +175,15 @@ pub fn seal_bucket_setting(
     plain: &[u8],
 ) -> Bytes {
     seal(provider, key, &bucket_setting_data(bucket, setting), plain)
+}
+
+pub fn seal_walk_position(
+    provider: &dyn Provider,
+    key: &RowKey,
+    bucket: BucketId,
+    plain: &[u8],
+) -> Bytes {
+    seal(provider, key, &walk_position_data(bucket), plain)
 }
 
 fn seal(provider: &dyn Provider, key: &RowKey, context: &[u8], plain: &[u8]) -> Bytes {
@@ -216,6 +232,19 @@ pub fn open_bucket_setting(
     sealed: &[u8],
 ) -> Result<Vec<u8>, RowError> {
     open(provider, key, &bucket_setting_data(bucket, setting), sealed)
+}
+
+/// Opens the position of a walk over a bucket.
+///
+/// # Errors
+/// When it is damaged or of another bucket, or was sealed under another KEK.
+pub fn open_walk_position(
+    provider: &dyn Provider,
+    key: &RowKey,
+    bucket: BucketId,
+    sealed: &[u8],
+) -> Result<Vec<u8>, RowError> {
+    open(provider, key, &walk_position_data(bucket), sealed)
 }
 
 fn open(

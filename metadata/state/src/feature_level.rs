@@ -47,6 +47,7 @@
 //!         servers may have names; there is a log of events, and the content of each disk is noted
 //!         stored blobs may get another profile
 //!         disks may be spinning; objects may have a storage class; data set versions may be staged on flash
+//!         the rotation of a bucket's key records how far it has come
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -160,6 +161,8 @@ pub const EVENTS: u32 = 8;
 pub const RECODING: u32 = types::wire::recoding::FEATURE_LEVEL;
 /// Disks may be spinning, and objects may have a storage class.
 pub const STORAGE_CLASSES: u32 = 8;
+/// The rotation of a bucket's key records how far it has come.
+pub const RESEAL_WALKS: u32 = 8;
 
 /// The level of the cluster half.
 ///

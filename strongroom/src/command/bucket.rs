@@ -11,8 +11,11 @@ use client::RemoteMetadata;
 use serde_json::{Value, json};
 use types::profile::DiskClass;
 use types::wire::accounts::User;
+use types::wire::healing::Seconds;
 use types::wire::metadata::{Bucket, Dataset};
-use types::wire::usage::{BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder};
+use types::wire::usage::{
+    BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder, ResealProgress,
+};
 use types::wire::{AccountService, AdminService, MetadataService, UsageService};
 use types::{BucketId, BucketName};
 
@@ -260,6 +263,7 @@ fn table(of: &BucketUsage, owner: &str, label: &str) -> String {
         usage,
         quota,
         key,
+        resealing,
         lifecycle,
     } = of;
     let mut rows = vec![
@@ -279,6 +283,9 @@ fn table(of: &BucketUsage, owner: &str, label: &str) -> String {
     rows.extend(quota::usage_rows(usage));
     rows.push(row("quota", &quota::quota_text(quota)));
     rows.push(row("key", &key_versions_text(key)));
+    if let Some(progress) = resealing {
+        rows.push(row("new key", &resealing_text(progress)));
+    }
     if let Some(lifecycle) = lifecycle {
         rows.push(row("lifecycle", &lifecycle_text(lifecycle)));
     }
@@ -293,6 +300,14 @@ fn lifecycle_text(lifecycle: &LifecycleUsage) -> String {
     };
     let (removed, bytes) = (lifecycle.removed, display::size(lifecycle.bytes));
     format!("{finished}, {removed} removed, {bytes} deleted")
+}
+
+/// `pass 1 over its rows: 41 %, 2 h 5 min left`.
+fn resealing_text(progress: &ResealProgress) -> String {
+    let left = progress.seconds_left;
+    let left = left.map_or_else(String::new, |left| format!(", {} left", Seconds(left)));
+    let (pass, percent) = (progress.pass, progress.percent);
+    format!("pass {pass} over its rows: {percent} %{left}")
 }
 
 /// The present version and older ones that are still needed: `2 (1 is still in use)`.

@@ -125,7 +125,13 @@ pub struct MemoryLog(pub Machine, pub Outage);
 
 /// When the log stops answering: after this many more proposals. It does not apply what it does not answer.
 #[derive(Default)]
-pub struct Outage(Mutex<Option<usize>>, AtomicBool, SetClock, AtomicBool);
+pub struct Outage(
+    Mutex<Option<usize>>,
+    AtomicBool,
+    SetClock,
+    AtomicBool,
+    AtomicU64,
+);
 
 /// By how much the wall clock is wrong, and by how much it will be once the other servers' clocks have confirmed it.
 #[derive(Default)]
@@ -141,6 +147,11 @@ impl Outage {
 
     pub fn ends(&self) {
         *self.0.lock().unwrap() = None;
+    }
+
+    /// Lets every proposal take this long.
+    pub fn slow_down(&self, by_ms: u64) {
+        self.4.store(by_ms, Ordering::Relaxed);
     }
 
     /// Whether this server believes that another one leads.
@@ -179,7 +190,10 @@ impl ReplicatedLog for MemoryLog {
         let proposal: Proposal = types::codec::decode(&stored).unwrap();
         Box::pin(async move {
             // Lets simultaneous proposals go first.
-            tokio::task::yield_now().await;
+            match self.1.4.load(Ordering::Relaxed) {
+                0 => tokio::task::yield_now().await,
+                ms => tokio::time::sleep(std::time::Duration::from_millis(ms)).await,
+            }
             if self.1.answers() {
                 Ok(self.0.apply(proposal.command))
             } else {

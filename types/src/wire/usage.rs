@@ -196,6 +196,17 @@ pub struct BucketKeyVersions {
     pub older: Vec<u32>,
 }
 
+/// How far a pass over a bucket's rows has come. Passes follow each other until one finds no row under an old key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResealProgress {
+    /// The first one is 1.
+    pub pass: u32,
+    /// Of the bucket's versions and delete markers.
+    pub percent: u8,
+    /// Of this pass. `None`: it is too early to say.
+    pub seconds_left: Option<u64>,
+}
+
 /// A bucket with its usage and quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketUsage {
@@ -204,6 +215,9 @@ pub struct BucketUsage {
     pub quota: Quota,
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub key: BucketKeyVersions,
+    /// Present while its rows are sealed under a new key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resealing: Option<ResealProgress>,
     /// What its lifecycle rules have done. `None`: it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lifecycle: Option<LifecycleUsage>,

@@ -45,6 +45,7 @@ fn messages_stay_the_same() {
         usage,
         quota,
         key: BucketKeyVersions::default(),
+        resealing: None,
         lifecycle: None,
     });
     golden("bucket-usages", &buckets);

@@ -6,6 +6,7 @@
 use super::KeyError;
 use crate::keyring::sealed_values::{PartFacts, UploadFacts};
 use bytes::Bytes;
+use metadata_state::queries::stale_rows::ResealPosition;
 use metadata_state::tables::{ManifestEntry, ManifestRow};
 use seal::key::random_data_key;
 use seal::manifest::{self, MAX_ROW_PARTS, ManifestKey, ManifestPart};
@@ -252,6 +253,16 @@ impl BucketKey {
         let setting = (self.bucket, kind.number());
         let plain = row::open_bucket_setting(&*self.provider, &self.row, setting, sealed);
         String::from_utf8(plain.map_err(|_| KeyError::Refused)?).map_err(|_| KeyError::Refused)
+    }
+
+    pub(crate) fn seal_position(&self, position: &ResealPosition) -> Bytes {
+        let plain = codec::encode(position);
+        row::seal_walk_position(&*self.provider, &self.row, self.bucket, &plain)
+    }
+
+    pub(crate) fn open_position(&self, sealed: &[u8]) -> Option<ResealPosition> {
+        let plain = row::open_walk_position(&*self.provider, &self.row, self.bucket, sealed);
+        codec::decode(&plain.ok()?).ok()
     }
 
     /// Seals a value for the same place under another version of the key.

@@ -11,32 +11,31 @@
 //! under the bucket's key itself, which is safe 2^32 times. A key that may be close to that is replaced without an
 //! operator.
 //!
-//! Object data does not change. A bucket's key only seals data keys and values in rows. A new leader does not know how
-//! far a walk was, and starts it again. While deletions are held after a restore, no key is destroyed.
+//! Object data does not change. A bucket's key only seals data keys and values in rows. Several buckets are walked at
+//! once (`reseal_walk.rs`). While deletions are held after a restore, no key is destroyed.
 
-use crate::keyring::Resealer;
-use crate::server::{MetadataServer, Pace, lock, report_damaged};
+use super::clock::ROUND;
+use super::reseal_walk::{ResealWalk, now_ms};
+use crate::server::{MetadataServer, Pace, lock};
+use futures::future::join_all;
 use metadata_raft::time::millis;
-use metadata_state::command::{ClusterCommand, Command, NamespaceCommand, ResealRows, ResealedRow};
+use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::stale_rows;
-use metadata_state::queries::stale_rows::ResealPosition;
 use metadata_state::reply::Refusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, BucketRow, CLOCK, DELETION_HOLD, KEKS, NAMESPACE_COUNTERS, NamespaceIdKind,
-    PAST_VERSIONS, REVISION, SWEEPS, SweepKind, TableKey,
+    BUCKETS, BucketRow, DELETION_HOLD, KEKS, NAMESPACE_COUNTERS, NamespaceIdKind, PAST_VERSIONS,
+    RESEAL_WALKS, REVISION, ResealWalkRow, SWEEPS, SweepKind, TableKey,
 };
 use seal::wrap;
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, VecDeque};
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 use types::wire::usage::BucketKeyVersions;
 
-/// Longest round, since the next tick waits for it.
-const ROUND: Duration = Duration::from_millis(250);
+/// Buckets that are walked at once. A commit may wait for one command of each.
+const WALKS_AT_ONCE: usize = 4;
 /// Cluster time after which rows that do not open are tried again.
 const UNREADABLE_FOR_MS: u64 = 3_600_000;
 
@@ -48,35 +47,17 @@ const WORN_AT_ONCE: usize = 16;
 pub(crate) struct KeyRotationState {
     /// Whether no key is worn out, and none can become so.
     none_worn: bool,
-    walk: Option<ResealWalk>,
-    walked: BTreeMap<BucketId, FinishedWalk>,
-}
-
-/// A walk over a bucket's rows.
-struct ResealWalk {
-    bucket: BucketId,
-    present: u32,
-    resealer: Resealer,
-    at: ResealPosition,
-    stale: usize,
-    unreadable: usize,
-}
-
-/// The result of a walk.
-#[derive(Clone, Copy)]
-struct FinishedWalk {
-    present: u32,
-    end_ms: u64,
-    /// It found no row to seal again.
-    clean: bool,
-    /// It found rows that do not open.
-    unreadable: bool,
+    walks: Vec<ResealWalk>,
+    /// Buckets that were due for a walk at the last look.
+    waiting: VecDeque<BucketId>,
+    /// The walks that have ended under this leader. Below feature level 8 the rows do not have them.
+    walked: BTreeMap<BucketId, ResealWalkRow>,
 }
 
 /// The next step for a bucket.
 enum RotationStep {
     Retire { rotated_by_ms: u64 },
-    Walk(Box<BucketRow>),
+    Walk { last: Option<ResealWalkRow> },
     Destroy { before: u32 },
 }
 
@@ -125,24 +106,39 @@ impl MetadataServer {
         rekeying: &mut KeyRotationState,
         look: bool,
     ) -> Result<(), MetadataError> {
-        let began = Instant::now();
         if look && !rekeying.none_worn {
             rekeying.none_worn = self.replace_worn().await?;
         }
-        if look && rekeying.walk.is_none() {
+        if look {
             self.begin_due(rekeying).await?;
         }
-        while began.elapsed() < ROUND
-            && let Some(mut walk) = rekeying.walk.take()
-        {
-            if self.step(&mut walk).await? {
-                rekeying.walk = Some(walk);
-            } else {
-                let walked = self.walked(&walk).await?;
-                rekeying.walked.insert(walk.bucket, walked);
+        let until = Instant::now() + ROUND;
+        loop {
+            while rekeying.walks.len() < WALKS_AT_ONCE
+                && let Some(bucket) = rekeying.waiting.pop_front()
+            {
+                let walked = rekeying.walked.get(&bucket).cloned();
+                rekeying
+                    .walks
+                    .extend(self.begin_walk(bucket, walked).await?);
+            }
+            let mut walks = std::mem::take(&mut rekeying.walks);
+            let gone = join_all(walks.iter_mut().map(|walk| walk.go_on(self, until))).await;
+            for (walk, gone) in walks.into_iter().zip(gone) {
+                match gone {
+                    Ok(()) if walk.has_ended() => {
+                        drop(rekeying.walked.insert(walk.bucket, walk.row))
+                    }
+                    Ok(()) => rekeying.walks.push(walk),
+                    Err(error) => {
+                        tracing::debug!(bucket = %walk.bucket, %error, "a walk for old keys goes on later");
+                    }
+                }
+            }
+            if rekeying.waiting.is_empty() || Instant::now() >= until {
+                return Ok(());
             }
         }
-        Ok(())
     }
 
     /// Replaces some keys that may be worn out. Returns whether none is left, for good.
@@ -161,14 +157,11 @@ impl MetadataServer {
     }
 
     async fn begin_due(&self, rekeying: &mut KeyRotationState) -> Result<(), MetadataError> {
-        let walked = rekeying.walked.clone();
-        let wraps_ms = millis(match self.config.pace {
-            Pace::Normal => self.config.wraps_last,
-            Pace::Trial => Pace::TRIAL_OLD_KEYS_LAST,
-        });
+        let (walked, wraps_ms) = (rekeying.walked.clone(), self.old_keys_last_ms());
         let due = self
             .read(move |store| due_steps(store, &walked, wraps_ms))
             .await?;
+        rekeying.waiting.clear();
         for (bucket, due) in due {
             match due {
                 RotationStep::Retire { rotated_by_ms } => {
@@ -179,10 +172,11 @@ impl MetadataServer {
                     self.propose(Command::Namespace(retire)).await?;
                     lock(&self.buckets).remove(&bucket);
                 }
-                RotationStep::Walk(row) if rekeying.walk.is_none() => {
-                    rekeying.walk = Some(self.begin_walk(*row).await?);
+                RotationStep::Walk { .. } => {
+                    if rekeying.walks.iter().all(|walk| walk.bucket != bucket) {
+                        rekeying.waiting.push_back(bucket);
+                    }
                 }
-                RotationStep::Walk(_) => {}
                 RotationStep::Destroy { before } => {
                     self.destroy_before(bucket, before).await?;
                     rekeying.walked.remove(&bucket);
@@ -192,68 +186,33 @@ impl MetadataServer {
         Ok(())
     }
 
-    async fn begin_walk(&self, row: BucketRow) -> Result<ResealWalk, MetadataError> {
-        let (bucket, present) = (row.bucket.id, row.kek_version);
-        let mut keys = BTreeMap::new();
-        for version in self.read(move |store| versions(store, bucket)).await? {
-            keys.insert(version, self.bucket_key(bucket, version).await?);
-        }
-        Ok(ResealWalk {
-            bucket,
-            present,
-            resealer: Resealer::new(&row, keys).ok_or(MetadataError::RowDamaged)?,
-            at: ResealPosition::Beginning,
-            stale: 0,
-            unreadable: 0,
+    fn old_keys_last_ms(&self) -> u64 {
+        millis(match self.config.pace {
+            Pace::Normal => self.config.wraps_last,
+            Pace::Trial => Pace::TRIAL_OLD_KEYS_LAST,
         })
     }
 
-    /// Seals the next rows again. Returns whether there may be more.
-    async fn step(&self, walk: &mut ResealWalk) -> Result<bool, MetadataError> {
-        let (bucket, present, at) = (walk.bucket, walk.present, walk.at.clone());
-        let page = self
-            .read(move |store| stale_rows::find_stale_rows(store, bucket, present, &at))
-            .await?;
-        let mut rows = Vec::with_capacity(page.stale.len());
-        for row in &page.stale {
-            match walk.resealer.reseal(row) {
-                Ok(now) => rows.push(ResealedRow {
-                    was: row.digest(),
-                    now,
-                }),
-                Err(error) => {
-                    walk.unreadable += 1;
-                    report_damaged("a row that has to be sealed again", bucket, error);
-                }
+    /// `None` if no walk is due any more.
+    async fn begin_walk(
+        &self,
+        bucket: BucketId,
+        walked: Option<ResealWalkRow>,
+    ) -> Result<Option<ResealWalk>, MetadataError> {
+        let wraps_ms = self.old_keys_last_ms();
+        let due = self.read(move |store| {
+            let Some(row) = BUCKETS.get(store, &bucket)? else {
+                return Ok(None);
+            };
+            let step = due_of(store, &row, walked.as_ref(), wraps_ms)?;
+            Ok(step.map(|step| (row, step)))
+        });
+        match due.await? {
+            Some((row, RotationStep::Walk { last })) => {
+                ResealWalk::after(self, &row, last).await.map(Some)
             }
+            _ => Ok(None),
         }
-        walk.stale += page.stale.len();
-        let stuck = rows.is_empty() && !page.stale.is_empty();
-        if !rows.is_empty() {
-            let reseal = NamespaceCommand::Reseal(ResealRows {
-                bucket,
-                kek_version: present,
-                rows,
-            });
-            self.propose(Command::Namespace(reseal)).await?;
-        }
-        match page.next {
-            Some(next) if !(stuck && next == walk.at) => walk.at = next,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    }
-
-    async fn walked(&self, walk: &ResealWalk) -> Result<FinishedWalk, MetadataError> {
-        let (bucket, stale, unreadable) = (walk.bucket, walk.stale, walk.unreadable);
-        tracing::info!(%bucket, stale, unreadable, "the rows of a bucket were looked through for old keys");
-        let clock = self.read(|store| CLOCK.get(store, &())).await?;
-        Ok(FinishedWalk {
-            present: walk.present,
-            end_ms: clock.unwrap_or_default().now_ms,
-            clean: walk.stale == 0,
-            unreadable: walk.unreadable > 0,
-        })
     }
 
     async fn destroy_before(&self, bucket: BucketId, before: u32) -> Result<(), MetadataError> {
@@ -317,10 +276,9 @@ fn worn_keys(store: &Store, after: u64) -> Result<Option<Vec<(BucketId, u32)>>, 
 /// The steps that are due for all buckets with old versions of their key.
 fn due_steps(
     store: &Store,
-    walked: &BTreeMap<BucketId, FinishedWalk>,
+    walked: &BTreeMap<BucketId, ResealWalkRow>,
     wraps_ms: u64,
 ) -> Result<Vec<(BucketId, RotationStep)>, StoreError> {
-    let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
     let mut due = Vec::new();
     let mut last = None;
     for row in KEKS.entries(store, &[]) {
@@ -333,7 +291,7 @@ fn due_steps(
             continue;
         };
         if version < row.kek_version
-            && let Some(what) = due_of(store, row, walked.get(&bucket), (now_ms, wraps_ms))?
+            && let Some(what) = due_of(store, &row, walked.get(&bucket), wraps_ms)?
         {
             due.push((bucket, what));
         }
@@ -343,24 +301,26 @@ fn due_steps(
 
 fn due_of(
     store: &Store,
-    row: BucketRow,
-    walked: Option<&FinishedWalk>,
-    (now_ms, wraps_ms): (u64, u64),
+    row: &BucketRow,
+    walked: Option<&ResealWalkRow>,
+    wraps_ms: u64,
 ) -> Result<Option<RotationStep>, StoreError> {
+    let now_ms = now_ms(store)?;
     if row.live_keks.len() > 1 {
         let rotated_by_ms = now_ms.checked_sub(wraps_ms);
         let rotated_by_ms = rotated_by_ms.filter(|by_ms| row.rotated_ms <= *by_ms);
         return Ok(rotated_by_ms.map(|rotated_by_ms| RotationStep::Retire { rotated_by_ms }));
     }
     let before = row.kek_version;
-    Ok(match walked.filter(|walked| walked.present == before) {
-        Some(walked) if walked.clean => {
-            let may_go =
-                !DELETION_HOLD.contains(store, &())? && nobody_reads(store, walked.end_ms)?;
+    let last = RESEAL_WALKS.get(store, &row.bucket.id)?.or(walked.cloned());
+    let last = last.filter(|last| last.kek_version == before);
+    Ok(match last.as_ref().filter(|last| last.position.is_none()) {
+        Some(ended) if ended.stale == 0 => {
+            let may_go = !DELETION_HOLD.contains(store, &())? && nobody_reads(store, ended.at_ms)?;
             may_go.then_some(RotationStep::Destroy { before })
         }
-        Some(walked) if walked.unreadable && now_ms < walked.end_ms + UNREADABLE_FOR_MS => None,
-        _ => Some(RotationStep::Walk(Box::new(row))),
+        Some(ended) if ended.unreadable > 0 && now_ms < ended.at_ms + UNREADABLE_FOR_MS => None,
+        _ => Some(RotationStep::Walk { last }),
     })
 }
 

@@ -6,4 +6,5 @@ pub(crate) mod destruction_targets;
 pub(crate) mod key_rotation;
 pub(crate) mod lifecycle;
 pub(crate) mod recoding;
+pub(crate) mod reseal_walk;
 mod sweep;

@@ -47,7 +47,7 @@ impl Gateway {
     }
 
     /// The bucket's usage, once it is counted.
-    async fn usage(&self) -> BucketUsage {
+    pub(crate) async fn usage(&self) -> BucketUsage {
         let began = Instant::now();
         loop {
             let name = Some(self.bucket.name.clone());

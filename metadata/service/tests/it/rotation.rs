@@ -7,8 +7,10 @@ use std::time::Duration;
 use strongroom_metadata::ServerConfig;
 use strongroom_metadata::command::{NamespaceCommand, RaiseLevel};
 use strongroom_metadata::feature_level::SEALED_APART;
-use strongroom_metadata::tables::{DELETION_HOLD, DeletionHoldRow, KEKS, SealedRow, TableKey};
-use strongroom_metadata::{Command, Reply, Store, stale_rows};
+use strongroom_metadata::tables::{
+    DELETION_HOLD, DeletionHoldRow, KEKS, RESEAL_WALKS, SealedRow, TableKey,
+};
+use strongroom_metadata::{Command, Refusal, Reply, Store, stale_rows};
 use types::wire::metadata::{
     BucketSetting, DeleteBucket, ListVersions, Lookup, LookupRange, MAX_SETTING_BYTES,
     MetadataError, SetBucketTags, SetTags, Tags, VersionEntry, Versioning, WallTime,
@@ -156,6 +158,81 @@ async fn a_bucket_moves_to_a_new_key() {
         .await
         .unwrap();
     gateway.told(&["under way", "late", "new"]).await;
+    gateway.server.shutdown().await;
+}
+
+/// A walk shows how far it is, without a name in the clear, and a new leader goes on from there.
+/// Method: commands are so slow that a round has time for two pages.
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_goes_on_with_a_walk() {
+    let mut gateway = gateway(SHORT).await;
+    for number in 0..1600 {
+        let (object, _) = gateway.inline(&format!("planted-{number}"), 1).await;
+        gateway.server.commit_object(object).await.unwrap();
+    }
+    let outage = &gateway.server.memory_log().1;
+    let walk = || {
+        RESEAL_WALKS
+            .get(gateway.store(), &gateway.bucket.id)
+            .unwrap()
+    };
+    gateway.rotate(1).await.unwrap();
+    outage.slow_down(400);
+    let tenth = async || tokio::time::sleep(Duration::from_millis(100)).await;
+    while walk().is_none_or(|walk| walk.versions < 600) {
+        tenth().await;
+    }
+    outage.follow(true);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let before = walk().unwrap();
+    let position = before.position.as_ref().unwrap();
+    assert!(!position.windows(7).any(|some| some == b"planted"));
+    let shown = gateway.usage().await.resealing.unwrap();
+    assert_eq!(u64::from(shown.percent), 100 * before.versions / 1600);
+    assert!(
+        shown.seconds_left.is_some_and(|left| left < 10),
+        "{shown:?}"
+    );
+
+    outage.follow(false);
+    while walk().unwrap() == before {
+        tenth().await;
+    }
+    let after = walk().unwrap();
+    assert_eq!((after.pass, after.began_ms), (1, before.began_ms));
+    assert!(after.versions > before.versions);
+    outage.slow_down(0);
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!(gateway.versions(), [2]);
+    assert_eq!(all_stale(gateway.store(), &gateway, 2), []);
+    assert_eq!((walk().unwrap().pass, walk().unwrap().versions), (2, 1600));
+    assert_eq!(gateway.usage().await.resealing, None);
+
+    // What was found under one key says nothing about the next.
+    let (bucket, ended) = (gateway.bucket.id, walk().unwrap());
+    gateway.rotate(2).await.unwrap();
+    assert_eq!(walk(), None);
+    for kek_version in [2, 3] {
+        let mut walk = ended.clone();
+        walk.kek_version = kek_version;
+        let note = NamespaceCommand::NoteResealWalk { bucket, walk };
+        let reply = gateway.server.memory_log().0.namespace(note);
+        assert_eq!(reply, Reply::Refused(Refusal::KekRetired));
+    }
+    gateway.server.shutdown().await;
+}
+
+/// The time that many small buckets take does not grow with their number.
+#[tokio::test(start_paused = true)]
+async fn many_buckets_move_to_new_keys_together() {
+    let mut gateway = gateway(SHORT).await;
+    for number in 0..50 {
+        let create = gateway.create(&format!("bucket-{number}"));
+        let bucket = gateway.server.create_bucket(create).await.unwrap();
+        gateway.server.rotate_key(bucket.id, 1).await.unwrap();
+    }
+    gateway.passes(SHORT.as_secs() + 40).await;
+    assert_eq!(KEKS.scan(gateway.store(), &[]).count(), 51);
     gateway.server.shutdown().await;
 }
 

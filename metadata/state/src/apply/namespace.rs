@@ -47,7 +47,7 @@ use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BUCKET_IDS, BUCKET_NAMES, BUCKET_TAGS, BUCKETS, BucketIdRow, BucketRow, GROUP_EPOCHS,
     GroupEpochRow, HEADS, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NamespaceIdKind, OLD_VERSIONS,
-    REVISION, TableKey,
+    RESEAL_WALKS, REVISION, TableKey,
 };
 use types::id::{BucketId, GroupId};
 use types::placement::{Epoch, Slot};
@@ -94,6 +94,9 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceComman
             rotated_by_ms,
         } => key_rotation::retire(txn, *bucket, *rotated_by_ms),
         NamespaceCommand::Reseal(reseal) => key_rotation::reseal(txn, reseal),
+        NamespaceCommand::NoteResealWalk { bucket, walk } => {
+            key_rotation::note_walk(txn, *bucket, walk)
+        }
         NamespaceCommand::Commit(commit) => {
             let asked = RequestDigest::commit(commit);
             request_deduplication::apply_once(txn, &commit.request, asked, |txn| {
@@ -334,6 +337,7 @@ fn delete_bucket(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
     closings::note_deletion(txn, &row)?;
     BUCKETS.delete(txn, &id);
     BUCKET_TAGS.delete(txn, &id);
+    RESEAL_WALKS.delete(txn, &id);
     settings::clear(txn, &row.bucket);
     BUCKET_IDS.put(txn, &id, &BucketIdRow::Retired);
     BUCKET_NAMES.delete(txn, &(row.bucket.name, row.bucket.label.digest()));

@@ -5,7 +5,7 @@ use super::{
     SetObjectLock,
 };
 use crate::command::arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
-use crate::tables::{LockRow, SealedRow, SealedTags, SweepKind};
+use crate::tables::{LockRow, ResealWalkRow, SealedRow, SealedTags, SweepKind};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use types::StorageClass;
@@ -106,6 +106,11 @@ pub enum NamespaceCommand {
     },
     /// Seals rows again under the bucket's current key.
     Reseal(ResealRows),
+    /// Records how far the search for rows under old keys has come.
+    NoteResealWalk {
+        bucket: BucketId,
+        walk: ResealWalkRow,
+    },
     /// Makes an object version visible.
     Commit(Commit),
     /// Begins a multipart upload.

@@ -18,6 +18,7 @@ use crate::tables::{
     LAST_GUARDS, MANIFESTS, OldVersionRow, PARTS, ReadKey, SealedRow, TAGS, TableKey, UPLOADS,
     UploadRow, decode_upload_key, prefix_end,
 };
+use serde::{Deserialize, Serialize};
 use types::codec;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
@@ -31,7 +32,7 @@ const MAX_STALE_BYTES: usize = 100 << 10;
 const MAX_ROWS_READ: usize = 2000;
 
 /// The position of a walk over a bucket's rows.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResealPosition {
     /// At the bucket's tags and settings, before everything else.
     Beginning,
@@ -49,6 +50,8 @@ pub struct StaleRowPage {
     pub stale: Vec<SealedRow>,
     /// Where to go on once they are sealed again. `None`: this was the last page.
     pub next: Option<ResealPosition>,
+    /// How many versions and delete markers it has passed.
+    pub versions: u64,
 }
 
 /// The next rows of a bucket that are not completely sealed under version `present` of its key.
@@ -66,6 +69,7 @@ pub fn find_stale_rows(
         stale: Vec::new(),
         bytes: 0,
         looked_at: 0,
+        versions: 0,
     };
     let end = prefix_end(&bucket.bytes()).ok_or(StoreError::Damaged)?;
     let next = match from {
@@ -109,8 +113,11 @@ pub fn find_stale_rows(
             stopped.map(ResealPosition::KeptHeads)
         }
     };
-    let stale = walk.stale;
-    Ok(StaleRowPage { stale, next })
+    Ok(StaleRowPage {
+        stale: walk.stale,
+        next,
+        versions: walk.versions,
+    })
 }
 
 struct StaleRowWalk {
@@ -118,6 +125,7 @@ struct StaleRowWalk {
     stale: Vec<SealedRow>,
     bytes: usize,
     looked_at: usize,
+    versions: u64,
 }
 
 impl StaleRowWalk {
@@ -167,6 +175,7 @@ impl StaleRowWalk {
             if self.is_full() {
                 return Ok(Some(VersionCursor::before(&key, born.saturating_add(1))));
             }
+            self.versions += 1;
             if self.looked_at >= MAX_ROWS_READ {
                 return Ok(Some(VersionCursor::before(&key, born)));
             }

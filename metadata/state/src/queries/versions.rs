@@ -15,6 +15,7 @@ use crate::tables::{
     BUCKETS, BucketRow, Descending, HEADS, HeadRow, KeptVersion, NULL_VERSIONS, OLD_VERSIONS,
     OldVersionRow, TableKey, VERSION_IDS, VersionRow, prefix_end,
 };
+use serde::{Deserialize, Serialize};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::wire::metadata::{MetadataError, ObjectVersion, Versioning};
@@ -216,7 +217,7 @@ pub fn resolve(
 }
 
 /// A position in a walk over versions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionCursor {
     /// Where it goes on in table `heads`.
     heads: Vec<u8>,

@@ -16,6 +16,7 @@ mod disk_classes;
 mod disk_content;
 mod healing;
 mod key;
+mod key_rotation;
 mod lifecycle;
 mod namespace;
 mod object_lock;
@@ -67,6 +68,7 @@ pub use key::{
     ClusterIdKind, Descending, KEY_END, NamespaceIdKind, ReadKey, SweepKind, TableKey,
     decode_object_key, escape, prefix_end,
 };
+pub use key_rotation::ResealWalkRow;
 pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk};
 pub use namespace::{
     BlobRow, BlobRowLocation, BucketIdRow, BucketRow, ClockRow, DeadBlobRow, DeletionHoldRow,
@@ -329,6 +331,9 @@ pub const STAGINGS: Table<BucketId, StagingRow> = Table::new(0x80, "stagings");
 pub const STAGED_BLOBS: Table<BlobId, StagedBlobRow> = Table::new(0x81, "staged blobs");
 /// Blobs whose transition waits for other objects that share them.
 pub const SHARED_BLOBS: Table<BlobId, SharedBlobRow> = Table::new(0x82, "shared blobs");
+
+/// Buckets whose rows are, or were, walked for old keys.
+pub const RESEAL_WALKS: Table<BucketId, ResealWalkRow> = Table::new(0x83, "reseal walks");
 
 /// What a restore has to know about a bucket's past.
 pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");

@@ -223,10 +223,7 @@ mod tests {
         throttle.count_foreground_request();
         assert_eq!(throttle.blocks_per_piece(DiskClass::Flash), 1);
         let took = take(&throttle, 20, PIECE, true).await;
-        assert!(
-            took.abs_diff(20 * 2 * PIECE) <= MAX_CATCH_UP,
-            "{took:?}"
-        );
+        assert!(took.abs_diff(20 * 2 * PIECE) <= MAX_CATCH_UP, "{took:?}");
         tokio::time::advance(IDLE_AFTER).await;
         assert_eq!(take(&throttle, 20, PIECE, false).await, PIECE);
         assert_eq!(throttle.blocks_per_piece(DiskClass::Spinning), u32::MAX);

@@ -5,7 +5,7 @@ use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{
     ClusterCommand, Command, NamespaceCommand, ResealRows, ResealedRow,
 };
-use strongroom_metadata::tables::{BUCKETS, BucketRow};
+use strongroom_metadata::tables::{BUCKETS, BucketRow, RESEAL_WALKS, ResealWalkRow};
 use types::id::BucketId;
 
 const BUCKET: BucketId = BucketId::new(41);
@@ -32,7 +32,12 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         kek_version: 2,
         rows,
     });
+    let note = N::NoteResealWalk {
+        bucket: BUCKET,
+        walk: walk(),
+    };
     vec![
+        ("note reseal walk", Command::Namespace(note)),
         ("destroy kek", Command::Cluster(destroy)),
         ("rotate kek", Command::Namespace(rotate)),
         ("retire keks", Command::Namespace(retire)),
@@ -40,11 +45,25 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     ]
 }
 
+fn walk() -> ResealWalkRow {
+    ResealWalkRow {
+        kek_version: 2,
+        pass: 1,
+        position: Some(bytes::Bytes::from_static(b"sealed")),
+        versions: 300,
+        stale: 200,
+        unreadable: 1,
+        began_ms: 2001,
+        at_ms: 3001,
+    }
+}
+
 pub(super) fn refusals() -> Vec<(&'static str, Refusal)> {
     vec![("too many keks", Refusal::TooManyKeks)]
 }
 
 pub(super) fn rows(golden: &mut Samples) {
+    golden.check_row("reseal walk", &RESEAL_WALKS, &BUCKET, &walk());
     let row = BucketRow {
         bucket: bucket(),
         kek_version: 2,

@@ -11,9 +11,10 @@ use super::sessions::cluster_time_ms;
 use crate::apply::ApplyResult;
 use crate::apply::namespace::next_revision;
 use crate::command::ResealRows;
+use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
-use crate::tables::{BUCKETS, SealedRow};
+use crate::tables::{BUCKETS, RESEAL_WALKS, ResealWalkRow, SealedRow};
 use types::id::BucketId;
 
 /// Most versions of one bucket's key that are accepted at once.
@@ -40,6 +41,7 @@ pub(in crate::apply) fn rotate(
     row.live_keks.push(to);
     row.rotated_ms = cluster_time_ms(txn)?;
     BUCKETS.put(txn, &bucket, &row);
+    RESEAL_WALKS.delete(txn, &bucket);
     next_revision(txn)?;
     Ok(Reply::Done)
 }
@@ -74,5 +76,22 @@ pub(in crate::apply) fn reseal(txn: &mut Txn<'_>, reseal: &ResealRows) -> ApplyR
             resealed.now.put(txn, bucket);
         }
     }
+    Ok(Reply::Done)
+}
+
+/// A walk counts only while no other key is accepted.
+pub(in crate::apply) fn note_walk(
+    txn: &mut Txn<'_>,
+    bucket: BucketId,
+    walk: &ResealWalkRow,
+) -> ApplyResult {
+    if feature_level::of_namespace(txn)? < feature_level::RESEAL_WALKS {
+        return Err(Refusal::LevelTooLow.into());
+    }
+    let row = BUCKETS.get(txn, &bucket)?.ok_or(Refusal::NoSuchBucket)?;
+    if row.live_keks != [walk.kek_version] {
+        return Err(Refusal::KekRetired.into());
+    }
+    RESEAL_WALKS.put(txn, &bucket, walk);
     Ok(Reply::Done)
 }
