@@ -9,8 +9,8 @@ use crate::checksum::{CHECKSUM, checksum};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    DISKS, DRAINS, DrainRow, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS, GroupEpochRow, NODES,
-    NodeRow, REPLACEMENTS,
+    DISKS, DRAINS, DrainRow, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS, GroupEpochRow, LAYOUTS,
+    LayoutRow, NODES, NodeRow, REPLACEMENTS,
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -92,7 +92,7 @@ pub(crate) fn apply_later_tables(
     for noted in &later {
         admit(txn, wall, noted)?;
         for group in &noted.table.groups {
-            apply_later_group(txn, group)?;
+            apply_later_group(txn, wall, group)?;
         }
     }
     for disk in known {
@@ -132,8 +132,8 @@ fn admit(txn: &mut Txn<'_>, wall: WallTime, noted: &ArchivedGroupTable) -> Resul
 }
 
 /// Applies a later group. One that the backup lacks holds no data that the backup knows. It is added all the same, since
-/// disks look for orphans only in the groups of the table.
-fn apply_later_group(txn: &mut Txn<'_>, later: &Group) -> Result<(), StoreError> {
+/// disks look for orphans only in the groups of the table. Its profile then counts as laid out, as it did.
+fn apply_later_group(txn: &mut Txn<'_>, wall: WallTime, later: &Group) -> Result<(), StoreError> {
     let Some(mut group) = GROUPS.get(txn, &later.id)? else {
         let seen = GroupEpochRow {
             epoch: later.epoch,
@@ -142,6 +142,9 @@ fn apply_later_group(txn: &mut Txn<'_>, later: &Group) -> Result<(), StoreError>
         };
         GROUP_EPOCHS.put(txn, &later.id, &seen);
         GROUPS.put(txn, &later.id, later);
+        if !LAYOUTS.contains(txn, &later.profile)? {
+            LAYOUTS.put(txn, &later.profile, &LayoutRow { completed: wall });
+        }
         return Ok(());
     };
     for (member, later) in group.members.iter_mut().zip(&later.members) {
@@ -167,7 +170,7 @@ mod tests {
     use types::placement::{Disk, Epoch, GroupMember};
     use types::profile::DiskClass;
 
-    /// A group that was added after the backup is there after a restore, and commits know it.
+    /// A group that was added after the backup is there after a restore, commits know it, and its profile is in use.
     #[test]
     fn a_later_group_is_kept() {
         let folder = tempfile::tempdir().unwrap();
@@ -179,7 +182,8 @@ mod tests {
         let (id, profile) = (GroupId::new(2), "1+1".parse().unwrap());
         let group = crate::placement::group_planner::group(id, profile, vec![member(7), member(8)]);
         let mut txn = store.begin();
-        apply_later_group(&mut txn, &group).unwrap();
+        apply_later_group(&mut txn, WallTime(1), &group).unwrap();
+        assert!(LAYOUTS.contains(&txn, &profile).unwrap());
         assert_eq!(GROUPS.get(&txn, &id).unwrap(), Some(group));
         let seen = GROUP_EPOCHS.get(&txn, &id).unwrap().unwrap();
         assert_eq!((seen.profile, seen.changed), (profile, vec![Epoch(1); 2]));
