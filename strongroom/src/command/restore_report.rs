@@ -58,8 +58,9 @@ fn access_line(source: AccessSource) -> String {
                 .to_owned()
         }
         AccessSource::Nowhere => format!(
-            "{NOBODY}: the storage servers have no record of it that these keys open. Once this server runs, admit servers and \
-             keys: strongroom server ls, server admit SERVER …; key ls, key enable KEY. Named keys are disabled, too, and other \
+            "{NOBODY}: the storage servers have no record of it that these keys open. If a destruction began or a metadata \
+             server was removed after this backup, restore it again with the newest backup beside it. Otherwise, once this \
+             server runs, admit servers and keys: strongroom server ls, server admit SERVER …; key ls, key enable KEY. Named keys are disabled, too, and other \
              operators need new certificates"
         ),
     }
