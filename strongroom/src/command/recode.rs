@@ -82,7 +82,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
         } => start(servers, cluster.json, &buckets, goal.parsed()?, wait).await,
         Action::Status => write_status(cluster.json, &status(servers).await?),
         Action::Stop { buckets } => {
-            let stopped = servers.stop_recoding(buckets.one(servers).await?).await;
+            let stopped = servers.stop_recoding(buckets.under_way(servers).await?).await;
             match (stopped.context("stopping to recode")?, cluster.json) {
                 (stopped, true) => write_json(&json!({ "stopped": stopped })),
                 (0, _) => write_line("nothing was changed: no such recoding is under way"),
@@ -198,6 +198,18 @@ impl Buckets {
             Some(name) => Some(find_bucket(servers, name, self.id).await?.bucket.id),
             None => None,
         })
+    }
+
+    /// The same, or a data set version as the status names it.
+    async fn under_way(&self, servers: &RemoteMetadata) -> Result<Option<BucketId>> {
+        let is_named = |it: &&Recoding| {
+            self.name.as_ref() == Some(&it.name) && self.id.is_none_or(|id| id == it.bucket)
+        };
+        let recodings = status(servers).await?.recodings;
+        match Vec::from_iter(recodings.iter().filter(is_named))[..] {
+            [only] => Ok(Some(only.bucket)),
+            _ => self.one(servers).await,
+        }
     }
 }
 

@@ -179,6 +179,8 @@ async fn data_moves_between_flash_and_spinning_disks() {
     );
     read_without(&cluster, "slow", "corpus--v1").await;
     block_in_place(|| {
+        let stopped = json(&cluster, &["recode", "stop", "corpus--v1"]);
+        assert_eq!(stopped["stopped"], 0, "the version is known, and has moved");
         dataset(&cluster, &["unstage", "s3://corpus", "v1"]);
         wait_until("it is back", SOON, || {
             json(&cluster, &["recode", "status"])["summary"]["progress"]["left"] == 0

@@ -249,6 +249,11 @@ impl RecodeGoal {
         self.class
     }
 
+    /// The class, if the goal says nothing about the coding.
+    pub fn class_alone(self) -> Option<DiskClass> {
+        self.class.filter(|class| self == Self::class(*class))
+    }
+
     /// The same goal for blobs that have to keep their class.
     #[must_use]
     pub fn without_class(self) -> Self {
@@ -339,7 +344,7 @@ impl fmt::Display for RecodeFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unreadable => "too few of its shards can be read",
-            Self::NoGroups => "the wanted coding does not fit the disks of its class",
+            Self::NoGroups => "the wanted coding does not fit the disks that its storage class or its bucket chooses; add such disks, or stop the recoding",
             Self::Unwritten => "the disks did not store all of its new shards",
         })
     }

@@ -18,7 +18,8 @@ use types::wire::metadata::MetadataError;
 use types::wire::recoding::RecodeGoal;
 
 impl MetadataServer {
-    /// Begins to recode a bucket or a data set version. Makes the groups that the goal needs first.
+    /// Begins to recode a bucket or a data set version. Makes the groups that the goal needs first. A class without a
+    /// coding means the profile that is in use there.
     ///
     /// # Errors
     /// When there is no such bucket, the goal does not fit the disks, the feature level is too low, or the service does
@@ -31,6 +32,13 @@ impl MetadataServer {
         self.require_level(feature_level::RECODING).await?;
         let bucket = self.read(move |store| shown_bucket(store, id)).await?;
         let profile = bucket.ok_or(MetadataError::NoSuchBucket)?.profile;
+        let goal = match goal.class_alone() {
+            Some(class) => self
+                .profile_in(id, class)
+                .await?
+                .map_or(goal, RecodeGoal::move_to),
+            None => goal,
+        };
         self.start_recodings(vec![(id, profile)], goal).await
     }
 
@@ -47,6 +55,13 @@ impl MetadataServer {
         };
         let buckets: Vec<_> = self.read(read).await?;
         let count = buckets.len() as u64;
+        let goal = match goal.class_alone() {
+            Some(class) => self
+                .profile_of_class(class)
+                .await?
+                .map_or(goal, RecodeGoal::move_to),
+            None => goal,
+        };
         self.start_recodings(buckets, goal).await?;
         Ok(count)
     }

@@ -99,7 +99,7 @@ impl MetadataServer {
             Ok(backups) => self.release_unnamed(revision, &backups).await,
             Err(why) => {
                 lock(&self.recoding.retention).unknown = Some(why);
-                Ok(true)
+                Ok(false)
             }
         }
     }
