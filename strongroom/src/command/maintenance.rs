@@ -87,7 +87,13 @@ pub(crate) fn run(options: Options) -> Result<()> {
     if status.maintenance.is_empty() {
         return write_line("nothing is in maintenance");
     }
-    let row = |it: &Maintenance| vec![it.scope.to_string(), Seconds(it.seconds_left).to_string()];
+    let names = cluster.server_names()?;
+    let row = |it: &Maintenance| {
+        vec![
+            names.in_text(&it.scope.to_string()),
+            Seconds(it.seconds_left).to_string(),
+        ]
+    };
     let mut rows = vec![vec!["IN MAINTENANCE".to_owned(), "ENDS IN".to_owned()]];
     rows.extend(status.maintenance.iter().map(row));
     write_line(&display::table(&rows))

@@ -10,6 +10,7 @@ use client::RemoteMetadata;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use types::profile::DiskClass;
+use types::server_names::ServerNames;
 use types::wire::Recodings;
 use types::wire::recoding::{RecodeGoal, Recoding, RecodingStatus};
 use types::{BucketId, BucketName, Profile};
@@ -74,13 +75,18 @@ struct Goal {
 
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
+    // JSON has ids.
+    let names = (!cluster.json)
+        .then(|| cluster.server_names())
+        .transpose()?;
+    let names = names.as_ref();
     cluster.ask(async |servers: &RemoteMetadata| match action {
         Action::Start {
             buckets,
             goal,
             wait,
-        } => start(servers, cluster.json, &buckets, goal.parsed()?, wait).await,
-        Action::Status => write_status(cluster.json, &status(servers).await?),
+        } => start(servers, names, &buckets, goal.parsed()?, wait).await,
+        Action::Status => write_status(names, &status(servers).await?),
         Action::Stop { buckets } => {
             let stopped = servers.stop_recoding(buckets.under_way(servers).await?).await;
             match (stopped.context("stopping to recode")?, cluster.json) {
@@ -96,7 +102,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
 
 async fn start(
     servers: &RemoteMetadata,
-    json: bool,
+    names: Option<&ServerNames>,
     buckets: &Buckets,
     goal: RecodeGoal,
     wait: bool,
@@ -107,7 +113,7 @@ async fn start(
         None => servers.recode_all(goal).await,
     };
     let count = begun.context("starting to recode")?;
-    if !json {
+    if names.is_some() {
         write_line(&match &buckets.name {
             Some(name) => format!("bucket {name} is being recoded to {goal}"),
             None => format!(
@@ -121,7 +127,7 @@ async fn start(
         let status = status(servers).await?;
         let meant = || status.recodings.iter().filter(is_meant);
         if !wait || meant().all(|it| it.has_ended) {
-            write_status(json, &status)?;
+            write_status(names, &status)?;
             let failed: u64 = meant().map(|it| it.failed.blobs).sum();
             ensure!(
                 !wait || failed == 0,
@@ -133,9 +139,14 @@ async fn start(
             );
             return Ok(());
         }
-        if !json && shown.is_none_or(|at: Instant| at.elapsed() >= PROGRESS_INTERVAL) {
+        if let Some(names) = names
+            && shown.is_none_or(|at: Instant| at.elapsed() >= PROGRESS_INTERVAL)
+        {
             shown = Some(Instant::now());
-            eprintln!("{}", recoding::lines(&status.summary).join("\n"));
+            eprintln!(
+                "{}",
+                names.in_text(&recoding::lines(&status.summary).join("\n"))
+            );
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -146,10 +157,11 @@ async fn status(servers: &RemoteMetadata) -> Result<RecodingStatus> {
     status.context("asking for the progress of recoding")
 }
 
-fn write_status(json: bool, status: &RecodingStatus) -> Result<()> {
-    if json {
+/// As JSON if there are no names.
+fn write_status(names: Option<&ServerNames>, status: &RecodingStatus) -> Result<()> {
+    let Some(names) = names else {
         return write_json(status);
-    }
+    };
     let mut lines = Vec::new();
     if !status.recodings.is_empty() {
         let heading = [
@@ -159,7 +171,8 @@ fn write_status(json: bool, status: &RecodingStatus) -> Result<()> {
         rows.extend(status.recodings.iter().map(row));
         lines.push(table(&rows));
     }
-    lines.extend(recoding::lines(&status.summary));
+    let summary = recoding::lines(&status.summary);
+    lines.extend(summary.iter().map(|line| names.in_text(line)));
     lines.extend(status.failures.iter().map(|it| {
         let (blob, bucket) = (it.blob, it.bucket.number());
         format!(

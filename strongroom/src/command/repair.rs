@@ -53,6 +53,6 @@ pub(crate) fn run(options: Options) -> Result<()> {
     }
     match healing::lines(&status).join("\n") {
         text if text.is_empty() => write_line("no disk is away, and nothing is moved or repaired"),
-        text => write_line(&text),
+        text => write_line(&options.cluster.server_names()?.in_text(&text)),
     }
 }
