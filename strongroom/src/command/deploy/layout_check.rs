@@ -10,7 +10,7 @@ use metadata::move_planner::{MoveRules, SlotLayout, find_stuck_group};
 use metadata::racks::Racks;
 use metadata::{fallback_profile, feature_level, group_planner};
 use std::collections::{BTreeMap, BTreeSet};
-use types::cluster_settings::Setting;
+use types::cluster_settings::{Setting, SettingValue};
 use types::placement::Disk;
 use types::profile::DiskClass;
 use types::wire::admin::ServerRole;
@@ -174,6 +174,27 @@ impl<'a> FutureDisks<'a> {
             groups: &groups.collect(),
         };
         find_stuck_group(&layout, rules).is_some()
+    }
+
+    /// A note if the cluster's `spinning_profile` does not fit its spinning disks. The file warns of one that it names itself.
+    pub(super) fn spinning_note(&self) -> Option<String> {
+        let setting = Setting::SPINNING_PROFILE;
+        let present = self.state.settings.as_ref()?.present(setting);
+        let (None, Some(SettingValue::Profile(wanted))) =
+            (self.wanted.settings.get(setting), present)
+        else {
+            return None;
+        };
+        let wanted = wanted.on(DiskClass::Spinning);
+        let staying = self.disks.iter().filter(|it| self.takers.contains(&it.id));
+        let staying: Vec<Disk> = staying.cloned().collect();
+        let fitting = fallback_profile::closest_profile(&staying, wanted)?;
+        let (shards, parity) = (wanted.total_shards(), wanted.parity_shards());
+        (fitting != wanted && !self.state.profiles.contains(&wanted)).then(|| {
+            format!(
+                "spinning disks get a narrower coding than spinning_profile: {wanted} takes {shards} of them, with at most {parity} on a server"
+            )
+        })
     }
 
     /// What the file's profile needs beside its setting: a step that lays out its groups, and notes.

@@ -162,6 +162,7 @@ fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan:
         let (step, notes) = disks.plan_profile()?;
         plan.steps.extend(step);
         plan.notes.extend(notes);
+        plan.notes.extend(disks.spinning_note());
     }
     let known = state.as_ref().map(|_| target.server_names()).transpose()?;
     names::add_steps(

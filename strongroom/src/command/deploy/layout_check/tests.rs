@@ -2,7 +2,6 @@ use super::*;
 use crate::command::deploy::settings::empty_report;
 use crate::command::deploy::state::{KnownDisk, KnownServer};
 use std::path::Path;
-use types::cluster_settings::SettingValue;
 
 const NEW: &str = "[servers.new]\nroles = ['storage']\ndisks = ['/a', '/b']\n";
 
@@ -130,4 +129,16 @@ fn only_disks_of_its_class_take_the_data_of_a_disk() {
     assert!(refusal.to_string().contains("have room for"), "{refusal}");
     state.spinning.clear();
     FutureDisks::new(&wanted, &state).check_drains().unwrap();
+}
+
+#[test]
+fn a_spinning_profile_that_does_not_fit_is_noted() {
+    let slow = |n| format!("[servers.h{n}]\nroles = ['storage']\nspinning_disks = ['/a']\n");
+    for (servers, is_noted) in [(0, false), (7, true), (11, false)] {
+        let (wanted, mut state) = cluster(6, 0, "", &String::from_iter((0..servers).map(slow)));
+        let wide = SettingValue::Profile("8+3".parse().unwrap());
+        (state.settings.as_mut().unwrap().cluster).set(Setting::SPINNING_PROFILE, wide);
+        let note = FutureDisks::new(&wanted, &state).spinning_note();
+        assert_eq!(note.is_some(), is_noted, "{servers}: {note:?}");
+    }
 }
