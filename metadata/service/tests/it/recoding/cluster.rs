@@ -335,3 +335,23 @@ async fn a_coding_that_does_not_fit_is_refused() {
     );
     assert_eq!(server.recoding_of(gateway.bucket.id).await, Ok(None));
 }
+
+/// A class alone means the profile of its disks, which need not be the bucket's.
+#[tokio::test(start_paused = true)]
+async fn a_bucket_moves_to_fewer_disks_of_another_class() {
+    let gateway = Gateway::new().await;
+    let (server, class) = (&gateway.server, DiskClass::Spinning);
+    server.raise_level().await.unwrap();
+    for _ in 0..3 {
+        let node = server.admit_node().await.unwrap();
+        let id = server.reserve_disk_id().await.unwrap();
+        server.admit_disk(Disk { id, node, class }).await.unwrap();
+    }
+    let narrow = types::Profile::new(2, 1, class).unwrap();
+    server.create_groups(narrow).await.unwrap();
+    let bucket = gateway.bucket.id;
+    let begun = server.start_recoding(bucket, RecodeGoal::class(class));
+    begun.await.unwrap();
+    let goal = server.recoding_of(bucket).await.unwrap().unwrap().goal;
+    assert_eq!(goal.applied_to(gateway.bucket.profile), narrow);
+}
