@@ -11,7 +11,7 @@ use crate::redb::Redb;
 use crate::world::{cache, clean, filled, random, rows_of, size, whole};
 use crate::{FEW, Options, child};
 use anyhow::{Context, Result, bail, ensure};
-use metadata::store::{ReplacementPart, SledConfig, StartEngine};
+use metadata::store::{ReplacementPart, RowCacheConfig, StartEngine};
 use metadata::{OpenOutcome, Store, StoreError, object_list, object_lookup};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -31,7 +31,7 @@ const ENGINES: [&str; 2] = ["sled", "redb"];
 
 fn engine(name: &str) -> Result<Box<dyn StartEngine>> {
     match name {
-        "sled" => Ok(Box::new(SledConfig::default())),
+        "sled" => Ok(Box::new(RowCacheConfig::default())),
         "redb" => Ok(Box::new(Redb)),
         other => bail!("{other:?} is no engine"),
     }

@@ -16,7 +16,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use metadata::raft::NodeConfig;
 use metadata::request_router::ADMITTED_ROLES;
-use metadata::store::SledConfig;
+use metadata::store::RowCacheConfig;
 use metadata::{Replica, ReplicaConfig, ServerConfig, object_lookup};
 use rpc::{AddressBook, AddressResolver, CallResponse, Channel, Listener, Request, StatusCode};
 use std::fs;
@@ -299,7 +299,7 @@ async fn replica(folder: &Path, authority: &Authority, book: &AddressBook) -> Re
         book: book.clone(),
         listen: local(),
         store: rows_of(folder),
-        cache: SledConfig::default(),
+        cache: RowCacheConfig::default(),
         secrets: secrets(),
         provider: seal::provider::default(),
         registrar_config: None,

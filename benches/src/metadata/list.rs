@@ -8,7 +8,7 @@ use crate::fixed::{name, prefix_of};
 use crate::world::{CACHES, Running, cache, filled, log_of, random, rows_of};
 use crate::{FEW, Options};
 use anyhow::{Result, ensure};
-use metadata::store::SledConfig;
+use metadata::store::RowCacheConfig;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use strongroom_benches::report::{Report, percentile};
@@ -42,7 +42,7 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
 async fn measure_with(
     options: &Options,
     report: &mut Report,
-    sled: SledConfig,
+    sled: RowCacheConfig,
     (few, many): (&Path, &Path),
 ) -> Result<()> {
     let few_running = Running::start_with(few, log_of(few)?, sled).await?;

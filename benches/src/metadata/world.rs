@@ -5,7 +5,7 @@ use crate::fixed::{GATEWAY, name, scatter, secrets};
 use anyhow::{Context, Result, ensure};
 use disk::{DiskIo, EngineChoice};
 use metadata::raft::{Network, NodeConfig, RaftNode};
-use metadata::store::SledConfig;
+use metadata::store::RowCacheConfig;
 use metadata::{Keyring, MetadataServer, OpenOutcome, ServerConfig, Store};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -27,11 +27,11 @@ pub(crate) const CLUSTER: ClusterId = ClusterId::new([0x5e; 16]);
 pub(crate) const SERVER: NodeId = NodeId::new(1);
 const BUCKET: &str = "training";
 /// The default size of sled's cache, and a larger one.
-pub(crate) const CACHES: [SledConfig; 2] = [
-    SledConfig {
+pub(crate) const CACHES: [RowCacheConfig; 2] = [
+    RowCacheConfig {
         cache: ByteCount::new(1024 * MIB),
     },
-    SledConfig {
+    RowCacheConfig {
         cache: ByteCount::new(8192 * MIB),
     },
 ];
@@ -79,7 +79,7 @@ impl Running {
     pub(crate) async fn start_with(
         folder: &Path,
         log: Arc<dyn DiskIo>,
-        sled: SledConfig,
+        sled: RowCacheConfig,
     ) -> Result<Self> {
         let began = Instant::now();
         let (store, found) = Store::open_with(&sled, &rows_of(folder))?;
@@ -208,7 +208,7 @@ fn fill(folder: &Path, names: u64) -> Result<(u64, Duration)> {
         fs::write(begun, "")?;
     }
     // Version ids are random. With a small cache, nearly each one would need a page from disk.
-    let sled = SledConfig {
+    let sled = RowCacheConfig {
         cache: ByteCount::new(FILLS_WITH),
     };
     let (store, found) = Store::open_with(&sled, &rows_of(folder))?;

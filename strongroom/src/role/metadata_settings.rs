@@ -11,7 +11,7 @@ use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result, bail, ensure};
 use metadata::ServerConfig;
 use metadata::raft::NodeConfig;
-use metadata::store::SledConfig;
+use metadata::store::RowCacheConfig;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::cluster_settings::MIN_AUDIT_DAYS;
@@ -128,7 +128,7 @@ pub(crate) struct LogSizes {
     file: ByteCount,
     snapshot_after: ByteCount,
     keep_entries: u64,
-    cache: SledConfig,
+    cache: RowCacheConfig,
 }
 
 impl Default for LogSizes {
@@ -138,7 +138,7 @@ impl Default for LogSizes {
             file: default.log_file,
             snapshot_after: default.snapshot_after,
             keep_entries: default.keep_entries,
-            cache: SledConfig {
+            cache: RowCacheConfig {
                 cache: ByteCount::new(ROW_CACHE_MIB * MIB),
             },
         }
@@ -176,7 +176,7 @@ impl LogSizes {
         })
     }
 
-    pub(super) fn cache(self) -> SledConfig {
+    pub(super) fn cache(self) -> RowCacheConfig {
         self.cache
     }
 
@@ -190,13 +190,13 @@ impl LogSizes {
     }
 }
 
-fn row_cache(mib: u64) -> Result<SledConfig> {
+fn row_cache(mib: u64) -> Result<RowCacheConfig> {
     ensure!(
         (16..=1 << 20).contains(&mib),
         "row_cache_mib is {mib}; it must be 16 to 1048576"
     );
     let cache = ByteCount::new(mib * MIB);
-    Ok(SledConfig { cache })
+    Ok(RowCacheConfig { cache })
 }
 
 #[cfg(test)]

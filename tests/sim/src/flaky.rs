@@ -4,7 +4,7 @@
 use crate::bay::lock;
 use crate::plant::Plant;
 use metadata::StoreError;
-use metadata::store::{Engine, SledConfig, StartEngine, WriteBatch};
+use metadata::store::{Engine, RowCacheConfig, StartEngine, WriteBatch};
 use metadata::txn::RowIter;
 use std::ops::Bound;
 use std::path::Path;
@@ -34,7 +34,7 @@ impl Flaky {
 
 impl StartEngine for Flaky {
     fn start(&self, rows: &Path, let_go: Duration) -> Result<Box<dyn Engine>, StoreError> {
-        let sled = SledConfig::default().start(rows, let_go)?;
+        let sled = RowCacheConfig::default().start(rows, let_go)?;
         Ok(match self {
             Self::Never => sled,
             flaky => Box::new(Losing {

@@ -9,7 +9,7 @@ use ca::{Credentials, PeerCertificate};
 use disk::DiskIo;
 use metadata_raft::trail::AuditTrail;
 use metadata_raft::{InitializeError, Network, NodeConfig, RaftNode, StartError};
-use metadata_state::store::{OpenOutcome, SledConfig, Store, StoreError};
+use metadata_state::store::{OpenOutcome, RowCacheConfig, Store, StoreError};
 use metadata_state::tables::RING_KEY;
 use rpc::{AddressBook, AddressResolver, CallResponse, Listener};
 use seal::Provider;
@@ -38,7 +38,7 @@ pub struct ReplicaConfig {
     /// The folder for its cached rows.
     pub store: PathBuf,
     /// Settings of the row cache.
-    pub cache: SledConfig,
+    pub cache: RowCacheConfig,
     /// Its keys.
     pub secrets: ServerSecrets,
     /// Provides the cryptography.

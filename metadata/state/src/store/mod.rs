@@ -24,11 +24,11 @@ mod digest;
 mod engine;
 mod error;
 mod full_digest;
+mod generation_folder;
 mod memory_engine;
 mod row_format;
 mod shutdown_state;
 mod sled_engine;
-mod sled_folder;
 pub mod txn;
 mod verification;
 mod write_buffer;
@@ -67,7 +67,7 @@ pub use change_journal::JournalPosition;
 pub use engine::{Engine, StartEngine, WriteBatch};
 pub use error::{StoreError, describe};
 pub use memory_engine::InMemory;
-pub use sled_engine::SledConfig;
+pub use sled_engine::RowCacheConfig;
 pub use verification::VerificationStep;
 
 /// What `open` found.
@@ -113,7 +113,7 @@ impl Store {
     /// # Errors
     /// When the folder cannot be read or written, is still in use, or sled cannot start in an empty one.
     pub fn open(folder: &Path) -> Result<(Self, OpenOutcome), StoreError> {
-        Self::open_with(&SledConfig::default(), folder)
+        Self::open_with(&RowCacheConfig::default(), folder)
     }
 
     /// As [`Store::open`], with other settings for sled, or with another engine.

@@ -6,7 +6,7 @@
 use super::SLICE_BYTES;
 use super::engine::{Engine, StartEngine, WriteBatch};
 use super::error::StoreError;
-use super::sled_folder::SledFolder;
+use super::generation_folder::GenerationFolder;
 use super::write_buffer::{MAX_DELAY, WriteBuffer};
 use crate::store::txn::RowIter;
 use std::ops::Bound;
@@ -21,12 +21,12 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Settings for sled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SledConfig {
+pub struct RowCacheConfig {
     /// Size of its page cache. Its table of all pages comes on top.
     pub cache: ByteCount,
 }
 
-impl Default for SledConfig {
+impl Default for RowCacheConfig {
     fn default() -> Self {
         Self {
             cache: ByteCount::new(128 * MIB),
@@ -36,8 +36,8 @@ impl Default for SledConfig {
 
 /// A running sled.
 struct SledEngine {
-    config: SledConfig,
-    folder: SledFolder,
+    config: RowCacheConfig,
+    folder: GenerationFolder,
     current: RwLock<Arc<Generation>>,
     /// Held by whoever writes.
     rewrite: Mutex<Option<Rewrite>>,
@@ -62,10 +62,10 @@ enum Rewrite {
     Removing(Arc<Generation>),
 }
 
-impl StartEngine for SledConfig {
+impl StartEngine for RowCacheConfig {
     /// sled's threads hold its lock a little longer than their owner. So a locked folder is no sign of damage.
     fn start(&self, rows: &Path, let_go: Duration) -> Result<Box<dyn Engine>, StoreError> {
-        let folder = SledFolder(rows.to_owned());
+        let folder = GenerationFolder(rows.to_owned());
         let since = Instant::now();
         let current = loop {
             match self.open(&folder, folder.current()) {
@@ -91,8 +91,8 @@ impl StartEngine for SledConfig {
     }
 }
 
-impl SledConfig {
-    fn open(self, folder: &SledFolder, number: u64) -> Result<Generation, StoreError> {
+impl RowCacheConfig {
+    fn open(self, folder: &GenerationFolder, number: u64) -> Result<Generation, StoreError> {
         guarded(|| {
             let db = sled::Config::new()
                 .path(folder.path_of(number))

@@ -13,7 +13,7 @@ fn a_store_in_use_is_waited_for() {
     let changes = txn.into_changes();
     store.commit(changes, b"mark").unwrap();
     let again = Store::open_within(
-        &SledConfig::default(),
+        &RowCacheConfig::default(),
         folder.path(),
         Duration::from_millis(50),
     );

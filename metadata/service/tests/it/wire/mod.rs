@@ -139,7 +139,7 @@ impl World {
                 book: book.clone(),
                 listen: local(),
                 store: own.join("sled"),
-                cache: strongroom_metadata::store::SledConfig::default(),
+                cache: strongroom_metadata::store::RowCacheConfig::default(),
                 secrets: ServerSecrets {
                     authority: None,
                     storage: StorageKey::random(),

@@ -18,9 +18,9 @@ const CURRENT: &str = "current";
 const PREFIX: &str = "generation-";
 
 /// The folder of all generations.
-pub(super) struct SledFolder(pub(super) PathBuf);
+pub(super) struct GenerationFolder(pub(super) PathBuf);
 
-impl SledFolder {
+impl GenerationFolder {
     /// The generation that has the rows. If its number is lost, the store finds no rows and rebuilds them.
     pub(super) fn current(&self) -> u64 {
         let text = fs::read_to_string(self.0.join(CURRENT)).unwrap_or_default();
