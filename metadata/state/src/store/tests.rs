@@ -1,6 +1,9 @@
 //! Stores that are in use, and rows that change while they are verified.
 
 use super::*;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::time::Duration;
 
 /// A store in use is neither wiped nor opened twice. Once it is released, its rows are there.
 /// Method: open it again while it stays open, and while it is released a little later.
