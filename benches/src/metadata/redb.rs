@@ -1,17 +1,18 @@
-//! redb as the engine of the row store, for comparison with sled.
+//! redb as the engine of the row store, for comparison with the engines of a server.
 //!
 //! Like sled, it may lose the last changes. A commit is durable only if the last durable one is half a second old.
 //! Without durable commits the file would grow for ever, because redb reuses pages only after them.
 
 use ::redb::{Database, Durability, ReadOnlyTable, ReadableDatabase, TableDefinition};
 use metadata::StoreError;
-use metadata::store::{Engine, StartEngine, WriteBatch};
+use metadata::store::{Engine, RowCacheConfig, StartEngine, WriteBatch};
 use metadata::txn::RowIter;
 use std::fs;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use types::wire::row_cache::RowEngine;
 
 const ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("rows");
 /// The same as sled's default.
@@ -55,6 +56,10 @@ impl StartEngine for Redb {
             database,
             state: Mutex::new(state),
         }))
+    }
+
+    fn wanted(&self) -> Option<RowEngine> {
+        None
     }
 }
 
@@ -139,6 +144,10 @@ impl Engine for Running {
 
     fn size_on_disk(&self) -> Result<u64, StoreError> {
         Ok(fs::metadata(&self.path).map_err(failed)?.len())
+    }
+
+    fn config(&self) -> Option<RowCacheConfig> {
+        None
     }
 }
 

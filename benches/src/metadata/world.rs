@@ -29,9 +29,11 @@ const BUCKET: &str = "training";
 /// The default size of sled's cache, and a larger one.
 pub(crate) const CACHES: [RowCacheConfig; 2] = [
     RowCacheConfig {
+        engine: types::wire::row_cache::RowEngine::Sled,
         cache: ByteCount::new(1024 * MIB),
     },
     RowCacheConfig {
+        engine: types::wire::row_cache::RowEngine::Sled,
         cache: ByteCount::new(8192 * MIB),
     },
 ];
@@ -209,6 +211,7 @@ fn fill(folder: &Path, names: u64) -> Result<(u64, Duration)> {
     }
     // Version ids are random. With a small cache, nearly each one would need a page from disk.
     let sled = RowCacheConfig {
+        engine: types::wire::row_cache::RowEngine::Sled,
         cache: ByteCount::new(FILLS_WITH),
     };
     let (store, found) = Store::open_with(&sled, &rows_of(folder))?;

@@ -10,6 +10,7 @@
 //! An error from here stops Raft on this server for good, because the store is broken. The next start rebuilds the
 //! store. A snapshot that finds no room is no such error.
 
+mod persisting_builder;
 mod snapshot_builder;
 pub(crate) mod snapshot_loader;
 pub(crate) mod snapshot_schedule;
@@ -35,6 +36,7 @@ use metadata_state::store::txn::Txn;
 use metadata_state::store::{Store, StoreError};
 use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
+use persisting_builder::PersistingBuilder;
 use snapshot_builder::OnFull;
 use std::io;
 use std::sync::Arc;
@@ -264,7 +266,7 @@ fn apply_entry(
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = Arc<SnapshotFile>;
-    type SnapshotBuilder = RowSnapshotBuilder;
+    type SnapshotBuilder = PersistingBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.mark.applied_id(), self.mark.membership()))
@@ -286,22 +288,22 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.apply_batch(batch).await
     }
 
-    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<RowSnapshotBuilder> {
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<PersistingBuilder> {
         let likely = self.snapshots.size().await;
         // A disk that does not report its free space fails elsewhere if it is full.
         let room = self.room.fits_snapshot(likely).await.unwrap_or(true);
         if force {
-            Some(self.builder(OnFull::Fail))
+            Some(PersistingBuilder(self.builder(OnFull::Fail)))
         } else if room {
-            Some(self.builder(OnFull::TryAgain))
+            Some(PersistingBuilder(self.builder(OnFull::TryAgain)))
         } else {
             tracing::warn!("a snapshot is put off: the metadata disk has no room for it");
             None
         }
     }
 
-    async fn get_snapshot_builder(&mut self) -> RowSnapshotBuilder {
-        self.builder(OnFull::Fail)
+    async fn get_snapshot_builder(&mut self) -> PersistingBuilder {
+        PersistingBuilder(self.builder(OnFull::Fail))
     }
 
     async fn install_snapshot(

@@ -1,7 +1,7 @@
 //! The metadata's replicated state machine: rows, commands, and what a command does to rows.
 //!
 //! ```text
-//! Proposal -> apply -> Txn -> Store (sled, a cache)
+//! Proposal -> apply -> Txn -> Store (a cache)
 //!              |                 |
 //!              v                 v
 //!            Reply            queries

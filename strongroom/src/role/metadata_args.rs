@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::wire::admin::ServerSettings;
+use types::wire::row_cache::RowEngine;
 use types::{HostAddress, Profile};
 
 /// The keys of a metadata server, from its configuration file, the command line or the environment.
@@ -62,6 +63,9 @@ pub(crate) struct MetadataArgs {
     /// Where they are copied to, such as s3://backups/site-1, at the endpoint in AWS_ENDPOINT_URL [default: nowhere]
     #[arg(long, value_name = "URL", env = "STRONGROOM_BACKUP_S3")]
     pub(crate) backup_s3: Option<String>,
+    /// What stores the rows: sled, or lsm for millions of objects; a start moves them to it [default: sled]
+    #[arg(long, value_name = "ENGINE", env = "STRONGROOM_ROW_ENGINE")]
+    pub(crate) row_engine: Option<RowEngine>,
     /// Memory for rows; other rows are read from disk [default: 1024]
     #[arg(long, value_name = "MIB", env = "STRONGROOM_ROW_CACHE_MIB")]
     pub(crate) row_cache_mib: Option<u64>,
@@ -152,6 +156,7 @@ impl MetadataArgs {
             backup_hours,
             backup_keep,
             backup_s3,
+            row_engine,
             row_cache_mib,
             log_file_mib,
             snapshot_after_mib,

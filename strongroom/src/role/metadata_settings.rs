@@ -17,6 +17,7 @@ use std::time::Duration;
 use types::cluster_settings::MIN_AUDIT_DAYS;
 use types::size::MIB;
 use types::wire::admin::ServerSettings;
+use types::wire::row_cache::RowEngine;
 use types::{ByteCount, HostAddress, NodeId};
 
 /// The checked configuration.
@@ -93,7 +94,8 @@ impl MetadataSettings {
                 keys.snapshot_after_mib,
                 keys.keep_entries,
                 keys.row_cache_mib,
-            )?,
+            )?
+            .with_engine(keys.row_engine.unwrap_or_default()),
             renew_before_days: keys
                 .renew_before_days
                 .unwrap_or(renewal::DEFAULT_RENEW_BEFORE_DAYS),
@@ -139,6 +141,7 @@ impl Default for LogSizes {
             snapshot_after: default.snapshot_after,
             keep_entries: default.keep_entries,
             cache: RowCacheConfig {
+                engine: RowEngine::default(),
                 cache: ByteCount::new(ROW_CACHE_MIB * MIB),
             },
         }
@@ -176,6 +179,11 @@ impl LogSizes {
         })
     }
 
+    fn with_engine(mut self, engine: RowEngine) -> Self {
+        self.cache.engine = engine;
+        self
+    }
+
     pub(super) fn cache(self) -> RowCacheConfig {
         self.cache
     }
@@ -196,7 +204,8 @@ fn row_cache(mib: u64) -> Result<RowCacheConfig> {
         "row_cache_mib is {mib}; it must be 16 to 1048576"
     );
     let cache = ByteCount::new(mib * MIB);
-    Ok(RowCacheConfig { cache })
+    let engine = RowEngine::default();
+    Ok(RowCacheConfig { engine, cache })
 }
 
 #[cfg(test)]

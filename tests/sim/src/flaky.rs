@@ -10,6 +10,7 @@ use std::ops::Bound;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
+use types::wire::row_cache::RowEngine;
 
 /// The way in which rows are lost.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,6 +44,10 @@ impl StartEngine for Flaky {
                 due: Mutex::default(),
             }),
         })
+    }
+
+    fn wanted(&self) -> Option<RowEngine> {
+        None
     }
 }
 
@@ -95,5 +100,9 @@ impl Engine for Losing {
 
     fn size_on_disk(&self) -> Result<u64, StoreError> {
         self.sled.size_on_disk()
+    }
+
+    fn config(&self) -> Option<RowCacheConfig> {
+        self.sled.config()
     }
 }

@@ -23,6 +23,7 @@ pub mod recoding;
 pub mod recovery;
 pub mod redundancy;
 pub mod roles;
+pub mod row_cache;
 pub mod scrub;
 pub mod service;
 pub mod shard_http;

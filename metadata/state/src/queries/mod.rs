@@ -18,6 +18,7 @@ pub mod object_lookup;
 pub mod policies;
 pub mod recoding;
 pub mod recoding_walk;
+pub mod removals;
 pub mod ring_seals;
 pub mod sharing_rules;
 pub mod stale_rows;

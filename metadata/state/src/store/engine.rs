@@ -1,14 +1,15 @@
 //! The interface to the engine that stores the rows: an ordered map that applies a batch as a whole or not at all.
 //!
-//! Every server uses sled (`sled_engine.rs`). Another engine only needs a file like that one. `cargo xtask bench
-//! metadata engines` compares engines under the same frames, checksums and digest. An engine never has to be durable,
-//! since the rows are a cache.
+//! A server uses sled or an LSM tree (`row_cache.rs`). Tests and benchmarks bring other engines, which run under the
+//! same frames, checksums and digest. An engine never has to be durable, since the rows are a cache.
 
 use super::error::StoreError;
+use super::row_cache::RowCacheConfig;
 use crate::store::txn::RowIter;
 use std::ops::Bound;
 use std::path::Path;
 use std::time::Duration;
+use types::wire::row_cache::RowEngine;
 
 /// The running engine of a store.
 pub trait Engine: Send + Sync {
@@ -33,7 +34,7 @@ pub trait Engine: Send + Sync {
     /// When the engine fails.
     fn clear(&self) -> Result<(), StoreError>;
 
-    /// Hands everything to the file system. The store syncs the files afterwards.
+    /// Hands everything to the file system. The LSM tree also syncs it.
     ///
     /// # Errors
     /// When the engine fails.
@@ -51,6 +52,10 @@ pub trait Engine: Send + Sync {
     /// # Errors
     /// When the engine fails.
     fn size_on_disk(&self) -> Result<u64, StoreError>;
+
+    /// Which of a server's engines has the rows now, and with how much memory. `None` for any other engine, which the
+    /// store never trusts after a crash.
+    fn config(&self) -> Option<RowCacheConfig>;
 }
 
 pub trait StartEngine {
@@ -59,10 +64,13 @@ pub trait StartEngine {
     /// # Errors
     /// When the existing files cannot be used, or are still in use.
     fn start(&self, rows: &Path, let_go: Duration) -> Result<Box<dyn Engine>, StoreError>;
+
+    /// The engine that the rows are moved to, if they are found in another one. `None`: they stay where they are.
+    fn wanted(&self) -> Option<RowEngine>;
 }
 
 /// Changes that are applied in one step.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct WriteBatch(Vec<(Vec<u8>, Option<Vec<u8>>)>);
 
 impl WriteBatch {
@@ -72,6 +80,12 @@ impl WriteBatch {
 
     pub(super) fn remove(&mut self, key: Vec<u8>) {
         self.0.push((key, None));
+    }
+
+    /// The keys that get a value.
+    pub(super) fn inserted_keys(&self) -> impl Iterator<Item = &[u8]> {
+        let inserted = self.0.iter().filter(|(_, value)| value.is_some());
+        inserted.map(|(key, _)| key.as_slice())
     }
 
     /// The length of all keys and values.

@@ -1,17 +1,19 @@
 //! Why a server cannot use its copy of the rows.
 
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use types::wire::row_cache::RowEngine;
 
 /// Why a row cannot be read or written. Every variant means that this copy is broken: the server stops, and rebuilds
 /// the copy at its next start.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// sled failed.
+    /// The engine failed.
     #[error("the store failed")]
     Engine(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// sled panicked.
+    /// The engine panicked.
     #[error("the store panicked")]
     Panicked,
     /// A stored row fails its checksum, or one of its pieces is missing.
@@ -39,6 +41,16 @@ pub enum StoreError {
         /// What went wrong.
         #[source]
         source: io::Error,
+    },
+    /// The rows could not be copied into the configured engine. They are still in the other one.
+    #[error(
+        "moving the rows from {from} to {to} failed: it needs room for both copies; make room, or set row_engine back to {from}"
+    )]
+    EngineChange {
+        from: RowEngine,
+        to: RowEngine,
+        #[source]
+        source: Box<StoreError>,
     },
     /// Another process has it open.
     #[error("{path} is in use")]
@@ -70,6 +82,20 @@ pub enum StoreError {
     /// The store was closed, or failed before.
     #[error("the store is closed")]
     Closed,
+}
+
+impl StoreError {
+    /// Whether the engine's files are at fault, and not their surroundings.
+    pub(super) fn is_damage(&self) -> bool {
+        matches!(self, Self::Damaged | Self::DigestMismatch | Self::Panicked)
+    }
+}
+
+/// Turns a panic of an engine into an error. Engines panic on some kinds of damage.
+pub(super) fn without_panic<T>(
+    use_engine: impl FnOnce() -> Result<T, StoreError>,
+) -> Result<T, StoreError> {
+    catch_unwind(AssertUnwindSafe(use_engine)).unwrap_or(Err(StoreError::Panicked))
 }
 
 pub(super) fn at(path: &Path, source: io::Error) -> StoreError {

@@ -1,8 +1,17 @@
 //! Opening and closing a store: whether its rows can be trusted, and what the next start is told.
+//!
+//! ```text
+//! last use       few rows          many rows in sled   many rows in the LSM tree
+//! clean stop     verified first    trusted             trusted
+//! crash          verified first    verified first      served at once, verified in the background
+//! ```
+//!
+//! A mismatch, an error or a panic of the engine wipes the rows.
 
 use super::digest::RowsDigest;
 use super::engine::{Engine, StartEngine};
 use super::error::{StoreError, at, describe};
+use super::generation_folder::sync_all;
 use super::row_format::{MARK, strip_frame};
 use super::shutdown_state::ShutdownState;
 use super::{RowCacheConfig, Store, StoreHead};
@@ -12,9 +21,13 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use types::ByteCount;
+use types::wire::row_cache::{RowCacheState, RowEngine};
 
-/// Up to this size every start recomputes the digest. Above it, only a start after an unclean stop does.
+/// Up to this size on disk every start recomputes the digest, which takes a few seconds at most.
 const ALWAYS_VERIFIED_BYTES: u64 = 1 << 30;
+/// The same for the LSM tree, whose files hold several times as many rows.
+const ALWAYS_VERIFIED_LSM_BYTES: u64 = 128 << 20;
 /// How long a previous user of a store may take to release it.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -37,15 +50,16 @@ impl Store {
     /// previous user still holds the folder, this waits for a while.
     ///
     /// # Errors
-    /// When the folder cannot be read or written, is still in use, or sled cannot start in an empty one.
+    /// When the folder cannot be read or written, is still in use, or the engine cannot start in an empty one.
     pub fn open(folder: &Path) -> Result<(Self, OpenOutcome), StoreError> {
         Self::open_with(&RowCacheConfig::default(), folder)
     }
 
-    /// As [`Store::open`], with other settings for sled, or with another engine.
+    /// As [`Store::open`], with other settings, or with another engine. Rows that are in another engine than the
+    /// configured one are copied into it first.
     ///
     /// # Errors
-    /// As [`Store::open`].
+    /// As [`Store::open`], and when that copy cannot be written.
     pub fn open_with(
         start: &dyn StartEngine,
         folder: &Path,
@@ -75,6 +89,7 @@ impl Store {
                     .map_err(|source| at(&noted, source))?;
                 Err("its rows were wrong".to_owned())
             }
+            (_, true) if damage_marker(folder).exists() => Err("its files were damaged".to_owned()),
             (_, true) => {
                 ShutdownState::WhileOpening.write(folder)?;
                 match Self::open_existing(start, folder, &last, let_go) {
@@ -85,6 +100,10 @@ impl Store {
                     found => found.map(Some).map_err(|error| describe(&error)),
                 }
             }
+        };
+        let found = match (found, start.wanted()) {
+            (Ok(Some(store)), Some(wanted)) => store.moved_to(wanted)?.map(Some),
+            (found, _) => found,
         };
         let (store, opened) = match found {
             Ok(Some(store)) => (store, OpenOutcome::Intact),
@@ -104,6 +123,12 @@ impl Store {
             fs::remove_dir_all(&rows).map_err(|source| at(&rows, source))?;
         }
         let engine = start.start(&rows, Duration::ZERO)?;
+        let noted = damage_marker(folder);
+        if noted.exists() {
+            // Else a power cut could bring back the damaged files without their marker.
+            sync_all(folder)?;
+            fs::remove_file(&noted).map_err(|source| at(&noted, source))?;
+        }
         Ok(Self::new(folder, engine, StoreHead::default()))
     }
 
@@ -123,11 +148,101 @@ impl Store {
             _ if !as_it_was_left && head.mark.is_none() => return Err(StoreError::Empty),
             _ => {}
         }
-        let believed = as_it_was_left && size > ALWAYS_VERIFIED_BYTES;
-        if !believed && store.digest()? != head.digest.to_bytes() {
-            return Err(StoreError::DigestMismatch);
+        let has_many_rows = size > store.always_verified_bytes();
+        if has_many_rows && *last == ShutdownState::WhileRunning && store.survives_power_cuts() {
+            store.verified.store(false, Ordering::SeqCst);
+        } else if !(has_many_rows && as_it_was_left) {
+            store.verify_at_once()?;
         }
         Ok(store)
+    }
+
+    fn always_verified_bytes(&self) -> u64 {
+        match self.engine.config() {
+            // Rows that do not fit the cache are not few.
+            Some(config) if config.engine == RowEngine::Lsm => {
+                ALWAYS_VERIFIED_LSM_BYTES.min(config.cache.get())
+            }
+            _ => ALWAYS_VERIFIED_BYTES,
+        }
+    }
+
+    fn survives_power_cuts(&self) -> bool {
+        let config = self.engine.config();
+        config.is_some_and(|config| config.engine == RowEngine::Lsm)
+    }
+
+    fn verify_at_once(&self) -> Result<(), StoreError> {
+        if self.digest()? != self.running_digest() {
+            return Err(StoreError::DigestMismatch);
+        }
+        self.verified.store(true, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Copies the rows into the engine `to`, unless they are in it. The inner error says why they have to be rebuilt.
+    ///
+    /// They are copied and not rebuilt, because a server whose snapshot is damaged has nothing but its rows.
+    fn moved_to(self, to: RowEngine) -> Result<Result<Self, String>, StoreError> {
+        let found = self.engine.config().map(|config| config.engine);
+        let Some(from) = found.filter(|from| *from != to) else {
+            return Ok(Ok(self));
+        };
+        ShutdownState::WhileRunning.write(&self.folder)?;
+        tracing::info!(%from, %to, "the rows are moved to another engine; this server serves afterwards");
+        let copy = || {
+            while !self.engine.rewrite_next_slice()? {}
+            self.verify_at_once()
+        };
+        match copy() {
+            Ok(()) => Ok(Ok(self)),
+            Err(error) if error.is_damage() => {
+                self.note_damage();
+                Ok(Err(describe(&error)))
+            }
+            Err(error) => {
+                let source = Box::new(error);
+                Err(StoreError::EngineChange { from, to, source })
+            }
+        }
+    }
+
+    /// Whether the rows are known to match their digest. After a crash they may be served before that. Then the server
+    /// must not remove anything because of what they say (`queries::removals`).
+    pub fn is_verified(&self) -> bool {
+        self.verified.load(Ordering::SeqCst)
+    }
+
+    /// What operators are shown. `None` if the engine is none of a server's.
+    pub fn cache_state(&self) -> Option<RowCacheState> {
+        Some(RowCacheState {
+            engine: self.engine.config()?.engine,
+            bytes: ByteCount::new(self.engine.size_on_disk().ok()?),
+            verified: self.is_verified(),
+        })
+    }
+
+    /// Makes sure that a start after a power cut finds at least the present rows, if the engine can promise that. Rows
+    /// that are behind the snapshot would be rebuilt, so this comes before a snapshot is published. It may take seconds.
+    ///
+    /// # Errors
+    /// When the store is broken.
+    pub fn persist(&self) -> Result<(), StoreError> {
+        match self.survives_power_cuts() {
+            true => self.record_failure(self.engine.flush()),
+            false => Ok(()),
+        }
+    }
+
+    /// Has the next start wipe the rows. It might serve them without reading the damaged part first, and fail again.
+    pub(super) fn note_damage(&self) {
+        let noted = damage_marker(&self.folder);
+        if self.survives_power_cuts()
+            && !noted.exists()
+            && let Err(error) = File::create(&noted)
+        {
+            tracing::error!(%error, "that the rows are damaged could not be noted");
+        }
     }
 
     /// Marks the rows as wrong. Every read and write fails from now on, and the next start rebuilds the rows. That
@@ -158,8 +273,8 @@ impl Store {
         }
     }
 
-    /// Closes the store and records that it was closed cleanly, so that the next start may trust it. After a failure
-    /// the next start verifies it. No commit succeeds afterwards.
+    /// Closes the store and records that it was closed cleanly, so that the next start may trust it. After a failure,
+    /// or before a verification has ended, the next start treats it as after a crash. No commit succeeds afterwards.
     ///
     /// # Errors
     /// When its files cannot be made durable.
@@ -169,7 +284,12 @@ impl Store {
             return Ok(());
         }
         self.engine.flush()?;
-        sync_all(&rows_folder(&self.folder))?;
+        if !self.survives_power_cuts() {
+            sync_all(&rows_folder(&self.folder))?;
+        }
+        if !self.is_verified() {
+            return Ok(());
+        }
         ShutdownState::Clean(head.digest).write(&self.folder)
     }
 }
@@ -177,6 +297,11 @@ impl Store {
 /// A file that exists while rebuilt rows have not been verified.
 fn condemnation_marker(folder: &Path) -> PathBuf {
     folder.join("condemned")
+}
+
+/// A file that exists from when damage was found until the rows are wiped.
+fn damage_marker(folder: &Path) -> PathBuf {
+    folder.join("damaged")
 }
 
 /// Creates a folder that only its owner may enter, since a row's key contains an object's name. An existing folder,
@@ -214,22 +339,4 @@ fn read_head(engine: &dyn Engine) -> Result<StoreHead, StoreError> {
     let body = strip_frame(MARK, &stored)?;
     let (digest, mark) = body.split_first_chunk().ok_or(StoreError::Damaged)?;
     Ok(StoreHead::new(mark, RowsDigest::from_bytes(*digest), None))
-}
-
-/// Makes every file under `folder` and its name durable, which sled's flush does not.
-fn sync_all(folder: &Path) -> Result<(), StoreError> {
-    let entries = fs::read_dir(folder).map_err(|source| at(folder, source))?;
-    for entry in entries {
-        let path = entry.map_err(|source| at(folder, source))?.path();
-        if path.is_dir() {
-            sync_all(&path)?;
-        } else {
-            File::open(&path)
-                .and_then(|file| file.sync_all())
-                .map_err(|source| at(&path, source))?;
-        }
-    }
-    File::open(folder)
-        .and_then(|file| file.sync_all())
-        .map_err(|source| at(folder, source))
 }

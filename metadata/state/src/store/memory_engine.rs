@@ -2,12 +2,14 @@
 
 use super::engine::{Engine, StartEngine, WriteBatch};
 use super::error::StoreError;
+use super::row_cache::RowCacheConfig;
 use crate::store::txn::RowIter;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use types::wire::row_cache::RowEngine;
 
 /// Starts the engine. The folder stays empty.
 #[derive(Clone, Copy, Debug, Default)]
@@ -16,6 +18,10 @@ pub struct InMemory;
 impl StartEngine for InMemory {
     fn start(&self, _rows: &Path, _let_go: Duration) -> Result<Box<dyn Engine>, StoreError> {
         Ok(Box::new(Map::default()))
+    }
+
+    fn wanted(&self) -> Option<RowEngine> {
+        None
     }
 }
 
@@ -72,5 +78,9 @@ impl Engine for Map {
 
     fn size_on_disk(&self) -> Result<u64, StoreError> {
         Ok(0)
+    }
+
+    fn config(&self) -> Option<RowCacheConfig> {
+        None
     }
 }

@@ -1,4 +1,4 @@
-//! The state machine's rows, stored in sled. They are a cache that can be thrown away at any time.
+//! The state machine's rows, stored in sled or in an LSM tree. They are a cache that can be thrown away at any time.
 //!
 //! The truth is the snapshot file and the log. sled does not fsync what it reports as flushed, and abrupt stops have
 //! corrupted it. So nothing that it returns is trusted without a check:
@@ -16,8 +16,7 @@
 //! rows. Two servers with the same applied index have the same digest.
 //!
 //! Invariant: rows, digest and mark change together, in one atomic batch. After an unclean stop the digest is computed
-//! again from the rows before any of them is served; while the rows are few, every start does so. A mismatch, an error
-//! or a panic of sled wipes the folder. This module never interprets a row, and nothing outside it sees sled.
+//! again from the rows (`lifetime.rs`). This module never interprets a row, and nothing outside it sees an engine.
 
 mod change_journal;
 mod digest;
@@ -25,8 +24,11 @@ mod engine;
 mod error;
 mod full_digest;
 mod generation_folder;
+mod generations;
 mod lifetime;
+mod lsm;
 mod memory_engine;
+mod row_cache;
 mod row_format;
 mod shutdown_state;
 mod sled_engine;
@@ -58,7 +60,7 @@ pub use engine::{Engine, StartEngine, WriteBatch};
 pub use error::{StoreError, describe};
 pub use lifetime::OpenOutcome;
 pub use memory_engine::InMemory;
-pub use sled_engine::RowCacheConfig;
+pub use row_cache::RowCacheConfig;
 pub use verification::VerificationStep;
 
 /// The rows.
@@ -67,6 +69,7 @@ pub struct Store {
     engine: Box<dyn Engine>,
     head: Mutex<StoreHead>,
     broken: AtomicBool,
+    verified: AtomicBool,
     /// Why the rows are no longer trusted.
     condemned: OnceLock<String>,
     journal: Mutex<ChangeJournal>,
@@ -90,6 +93,7 @@ impl Store {
             engine,
             head: Mutex::new(head),
             broken: AtomicBool::new(false),
+            verified: AtomicBool::new(true),
             condemned: OnceLock::new(),
             journal: Mutex::default(),
             rows_read: AtomicU64::new(0),
@@ -265,7 +269,9 @@ impl Store {
         let mut marked = WriteBatch::default();
         marked.insert(MARK.to_vec(), add_frame(MARK, &[&digest.to_bytes(), mark]));
         self.engine.apply(marked)?;
+        self.persist()?;
         *head = StoreHead::new(mark, digest, None);
+        self.verified.store(true, Ordering::SeqCst);
         Ok(())
     }
 
@@ -332,8 +338,11 @@ impl Store {
 
     /// Remembers a failure, so that this run does not count as closed cleanly.
     fn record_failure<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
-        if result.is_err() {
+        if let Err(error) = &result {
             self.broken.store(true, Ordering::SeqCst);
+            if error.is_damage() {
+                self.note_damage();
+            }
         }
         result
     }
@@ -404,5 +413,7 @@ fn last(to: Bound<Vec<u8>>) -> Bound<Vec<u8>> {
     }
 }
 
+#[cfg(test)]
+mod power_cuts;
 #[cfg(test)]
 mod tests;

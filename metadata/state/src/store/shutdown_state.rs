@@ -11,7 +11,7 @@ use std::path::Path;
 pub(super) enum ShutdownState {
     /// There is no such file, or it is unreadable.
     Unknown,
-    /// While it was being opened. sled's recovery ended the process, and would do so again.
+    /// While it was being opened. The engine's recovery ended the process, and would do so again.
     WhileOpening,
     /// Abruptly, while it was in use.
     WhileRunning,

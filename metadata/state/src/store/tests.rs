@@ -4,28 +4,63 @@ use super::*;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
+use types::ByteCount;
+use types::wire::row_cache::RowEngine;
+
+/// Seeded numbers (SplitMix64).
+pub(super) struct Dice(pub(super) u64);
+
+impl Dice {
+    pub(super) fn below(&mut self, limit: u64) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (mixed ^ (mixed >> 31)) % limit
+    }
+
+    /// Bytes that do not compress.
+    pub(super) fn bytes(&mut self, length: usize) -> Vec<u8> {
+        let words = (0..length.div_ceil(8)).map(|_| self.below(u64::MAX).to_be_bytes());
+        Vec::from_iter(words).as_flattened()[..length].to_vec()
+    }
+}
+
+/// A folder in which syncs cost nothing, if there is one.
+pub(super) fn scratch() -> tempfile::TempDir {
+    let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    folder.unwrap()
+}
+
+/// In the LSM tree, more than 64 KiB of rows then count as many.
+fn small(engine: RowEngine) -> RowCacheConfig {
+    let cache = ByteCount::new(64 << 10);
+    RowCacheConfig { engine, cache }
+}
 
 /// A store in use is neither wiped nor opened twice. Once it is released, its rows are there.
 /// Method: open it again while it stays open, and while it is released a little later.
 #[test]
 fn a_store_in_use_is_waited_for() {
-    let folder = tempfile::tempdir().unwrap();
-    let (store, _) = Store::open(folder.path()).unwrap();
+    RowEngine::ALL
+        .map(small)
+        .iter()
+        .for_each(wait_for_a_store_in_use);
+}
+
+fn wait_for_a_store_in_use(config: &RowCacheConfig) {
+    let folder = scratch();
+    let (store, _) = Store::open_with(config, folder.path()).unwrap();
     let mut txn = store.begin();
     txn.put(b"row".to_vec(), b"value".to_vec());
     let changes = txn.into_changes();
     store.commit(changes, b"mark").unwrap();
-    let again = Store::open_within(
-        &RowCacheConfig::default(),
-        folder.path(),
-        Duration::from_millis(50),
-    );
+    let again = Store::open_within(config, folder.path(), Duration::from_millis(50));
     assert!(matches!(again, Err(StoreError::InUse { .. })));
     let held = std::thread::spawn(move || {
         std::thread::sleep(Duration::from_millis(200));
         store.close_clean().unwrap();
     });
-    let (store, opened) = Store::open(folder.path()).unwrap();
+    let (store, opened) = Store::open_with(config, folder.path()).unwrap();
     assert!(held.is_finished() || held.join().is_ok());
     assert_eq!(opened, OpenOutcome::Intact);
     assert_eq!(store.mark().as_deref(), Some(&b"mark"[..]));
@@ -191,17 +226,25 @@ fn parts_add_up_to_their_rows() {
     assert!(found == stored(vec![ReplacementPart::Rows(added_up)]));
 }
 
-fn is_in_files(folder: &Path, text: &[u8]) -> bool {
-    fs::read_dir(folder).unwrap().any(|entry| {
-        let path = entry.unwrap().path();
-        match path.is_dir() {
-            true => is_in_files(&path, text),
-            false => fs::read(&path)
-                .unwrap()
-                .windows(text.len())
-                .any(|bytes| bytes == text),
+fn files(folder: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let below = |path: PathBuf| {
+        if path.is_dir() {
+            files(&path)
+        } else {
+            vec![path]
         }
-    })
+    };
+    paths.flat_map(below).collect()
+}
+
+/// A merge may remove a file meanwhile.
+pub(super) fn is_in_files(folder: &Path, text: &[u8]) -> bool {
+    let has_text = |content: Vec<u8>| memchr::memmem::find(&content, text).is_some();
+    let files = files(folder);
+    files.iter().any(|path| fs::read(path).is_ok_and(has_text))
 }
 
 /// After the rows are written again, no file has a deleted key. No row is lost, whatever is written meanwhile and
@@ -209,13 +252,22 @@ fn is_in_files(folder: &Path, text: &[u8]) -> bool {
 /// Method: rows for several slices, with a change before and behind each slice; a stop after each number of steps.
 #[test]
 fn rewritten_files_have_no_deleted_row() {
+    for engine in RowEngine::ALL {
+        rewrite_and_stop(&RowCacheConfig {
+            engine,
+            ..RowCacheConfig::default()
+        });
+    }
+}
+
+fn rewrite_and_stop(config: &RowCacheConfig) {
     const NAME: &[u8] = b"a name that must go";
     let change = |store: &Store, key: &[u8], value: Option<Vec<u8>>| {
         let changes = ChangeSet([(key.to_vec(), value)].into());
         store.commit(changes, b"mark").unwrap();
     };
-    let folder = tempfile::tempdir().unwrap();
-    let (mut store, _) = Store::open(folder.path()).unwrap();
+    let folder = scratch();
+    let (mut store, _) = Store::open_with(config, folder.path()).unwrap();
     for number in 0..40_u8 {
         change(&store, &[1, number], Some(vec![number; 4000]));
     }
@@ -241,7 +293,7 @@ fn rewritten_files_have_no_deleted_row() {
         assert_eq!(store.digest().unwrap(), digest);
         store.close_clean().unwrap();
         drop(store);
-        let (reopened, outcome) = Store::open(folder.path()).unwrap();
+        let (reopened, outcome) = Store::open_with(config, folder.path()).unwrap();
         assert_eq!(
             (outcome, reopened.digest().unwrap()),
             (OpenOutcome::Intact, digest)
@@ -249,4 +301,121 @@ fn rewritten_files_have_no_deleted_row() {
         store = reopened;
     }
     assert!(finished >= 2, "a later generation is written again, too");
+}
+
+/// A store with 300 KB of rows, of one piece and of two, which is not closed.
+fn crashed(engine: RowEngine) -> (tempfile::TempDir, [u8; 32]) {
+    let (folder, mut dice) = (scratch(), Dice(3));
+    let (store, _) = Store::open_with(&small(engine), folder.path()).unwrap();
+    let rows = (0..60_u8).map(|key| (vec![1, key], dice.bytes(usize::from(key) * 170)));
+    let all = ReplacementPart::Rows(rows.collect());
+    store.replace::<StoreError>([Ok(all)], b"mark").unwrap();
+    let digest = store.running_digest();
+    (folder, digest)
+}
+
+/// After a crash, only the LSM tree serves rows that are not verified. Removals are held until they are, also across a
+/// clean stop.
+#[test]
+fn removals_wait_for_the_verification_after_a_crash() {
+    use crate::queries::removals::removals_are_held;
+    for (engine, is_held) in [(RowEngine::Sled, false), (RowEngine::Lsm, true)] {
+        let (folder, _) = crashed(engine);
+        let open = || Store::open_with(&small(engine), folder.path()).unwrap().0;
+        open().close_clean().unwrap();
+        let store = open();
+        assert_eq!(store.rows_read() == 0, is_held, "{engine}");
+        assert_eq!(removals_are_held(&store).unwrap(), is_held, "{engine}");
+        assert_eq!(store.cache_state().unwrap().is_notable(), is_held);
+        let meanwhile = |_| assert_eq!(store.is_verified(), !is_held);
+        assert_eq!(examined(&store, meanwhile).0, VerificationStep::Equal);
+        assert!(!removals_are_held(&store).unwrap());
+        store.close_clean().unwrap();
+        drop(store);
+        assert!(open().is_verified());
+    }
+}
+
+/// The LSM tree never returns a wrong row from damaged files, nor leaves one out, though it has not verified them. Once
+/// a read has failed, the next start rebuilds the rows.
+/// Method: after a crash, flip bits all over each file.
+#[test]
+fn damage_in_unverified_rows_is_noticed_and_mended() {
+    let config = small(RowEngine::Lsm);
+    let (origin, _) = crashed(RowEngine::Lsm);
+    let open = |folder: &Path| Store::open_with(&config, folder).unwrap();
+    let rows: Vec<Row> = open(origin.path()).0.rows().map(Result::unwrap).collect();
+    let (all, mut dice, mut failed) = (files(origin.path()), Dice(5), 0);
+    for harmed in all.iter().cycle().take(30 * all.len()) {
+        let folder = scratch();
+        for file in &all {
+            let mut content = fs::read(file).unwrap();
+            if file == harmed {
+                // Index, filter and trailer are at the end.
+                let reach = (content.len() as u64).min(2000 << dice.below(8));
+                let at = content.len() - 1 - usize::try_from(dice.below(reach)).unwrap();
+                content[at] ^= 1 << dice.below(8);
+            }
+            let copy = folder.path().join(file.strip_prefix(&origin).unwrap());
+            fs::create_dir_all(copy.parent().unwrap()).unwrap();
+            fs::write(copy, content).unwrap();
+        }
+        let (store, opened) = open(folder.path());
+        if opened != OpenOutcome::Intact {
+            continue;
+        }
+        let get = |(key, _): &Row| Ok((key.clone(), store.get(key)?.expect("it is there")));
+        let read: [Result<Vec<Row>, StoreError>; 2] =
+            [rows.iter().map(get).collect(), store.rows().collect()];
+        assert!(
+            read.iter().flatten().all(|found| *found == rows),
+            "{harmed:?}"
+        );
+        if read.iter().any(Result::is_err) {
+            failed += 1;
+            drop(store);
+            let (store, opened) = open(folder.path());
+            assert!(matches!(opened, OpenOutcome::Rebuilt { .. }), "{opened:?}");
+            commit(&store, b"row", Some(b"value"));
+            drop(store);
+            assert_eq!(open(folder.path()).1, OpenOutcome::Intact);
+        }
+    }
+    assert!(failed >= 5, "only {failed} reads have failed");
+}
+
+/// A start with another engine keeps rows, digest and mark, and no file of the old engine.
+#[test]
+fn rows_move_to_the_configured_engine() {
+    let (folder, digest) = crashed(RowEngine::Sled);
+    for engine in [RowEngine::Lsm, RowEngine::Sled, RowEngine::Lsm] {
+        let before = files(&folder.path().join("rows"));
+        let (store, opened) = Store::open_with(&small(engine), folder.path()).unwrap();
+        assert_eq!(
+            (opened, store.digest().unwrap()),
+            (OpenOutcome::Intact, digest)
+        );
+        assert_eq!(store.mark().as_deref(), Some(&b"mark"[..]));
+        let state = store.cache_state().unwrap();
+        assert_eq!((state.engine, state.verified), (engine, true));
+        let is_left = |file: &&PathBuf| file.exists() && !file.ends_with("current");
+        assert_eq!(before.iter().find(is_left), None);
+    }
+}
+
+/// If the copy cannot be made, the start fails and says what to do. The rows stay in the old engine.
+/// Method: a folder is in the way of the file that would name the new generation.
+#[test]
+fn a_failed_change_of_engine_loses_nothing() {
+    let (folder, digest) = crashed(RowEngine::Sled);
+    fs::create_dir(folder.path().join("rows/current.new")).unwrap();
+    let refused = Store::open_with(&small(RowEngine::Lsm), folder.path());
+    let refused = refused.err().unwrap().to_string();
+    assert!(refused.contains("set row_engine back to sled"), "{refused}");
+    assert!(!folder.path().join("rows/generation-1").exists());
+    let (store, opened) = Store::open(folder.path()).unwrap();
+    assert_eq!(
+        (opened, store.digest().unwrap()),
+        (OpenOutcome::Intact, digest)
+    );
 }

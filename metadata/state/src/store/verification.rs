@@ -12,6 +12,7 @@ use super::digest::RowsDigest;
 use super::{SLICE_BYTES, Store, StoreError, StoreHead};
 use crate::store::txn::Rows;
 use std::ops::Bound;
+use std::sync::atomic::Ordering;
 
 /// The progress of a verification.
 #[derive(Clone, Debug, Default)]
@@ -92,10 +93,11 @@ impl Store {
                 return Ok(VerificationStep::Slice);
             }
         }
-        match self.head().digest == examination.sum {
-            true => Ok(VerificationStep::Equal),
-            false => Ok(VerificationStep::Differs),
+        if self.head().digest != examination.sum {
+            return Ok(VerificationStep::Differs);
         }
+        self.verified.store(true, Ordering::SeqCst);
+        Ok(VerificationStep::Equal)
     }
 }
 

@@ -1,13 +1,15 @@
 //! Gathers batches in memory, and gives them to an engine as one.
 //!
 //! For each batch, however small, sled starts a write to its file on another thread, and waits for the disk there. With
-//! uploads of 4 KiB that takes a third of a server's processor time. Most batches also change the same few rows.
+//! uploads of 4 KiB that takes a third of a server's processor time. Most batches also change the same few rows, of which
+//! an LSM tree would keep every version until its next flush.
 //!
 //! Readers see gathered changes at once. A crash loses them, together with their mark, so the log is applied again from
 //! an earlier entry. A batch that comes after a pause is passed on at once: a quiet server gathers nothing.
 
 use super::engine::{Engine, WriteBatch};
 use super::error::StoreError;
+use super::row_cache::RowCacheConfig;
 use super::txn::{RowIter, is_empty_range, with_changes};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -49,12 +51,13 @@ impl<E: Engine> WriteBuffer<E> {
         }
     }
 
-    /// Gives the engine all gathered changes and `last`, as one batch.
-    fn pass_on(&self, backlog: &mut Backlog, last: WriteBatch) -> Result<(), StoreError> {
-        let mut all = self.read_changes(|changes| Changes::clone(changes));
-        all.extend(last);
+    /// Gives the engine all gathered changes as one batch. Readers find them here until the engine has all of them, so
+    /// no lookup sees a part of a batch.
+    fn pass_on(&self, backlog: &mut Backlog) -> Result<(), StoreError> {
+        let all = self.read_changes(Arc::clone);
         if !all.is_empty() {
-            self.engine.apply(all.into_iter().collect())?;
+            let all = all.iter().map(|(key, value)| (key.clone(), value.clone()));
+            self.engine.apply(all.collect())?;
         }
         *self.changes.write().unwrap_or_else(PoisonError::into_inner) = Arc::default();
         backlog.bytes = 0;
@@ -102,42 +105,47 @@ impl<E: Engine> Engine for WriteBuffer<E> {
     fn apply(&self, batch: WriteBatch) -> Result<(), StoreError> {
         let mut backlog = self.backlog();
         backlog.bytes += batch.bytes();
-        let is_recent = |at: Instant| at.elapsed() < self.delay;
-        if backlog.bytes >= MAX_BYTES || !backlog.passed_on.is_some_and(is_recent) {
-            return self.pass_on(&mut backlog, batch);
-        }
         let mut changes = self.changes.write().unwrap_or_else(PoisonError::into_inner);
         Arc::make_mut(&mut changes).extend(batch);
+        drop(changes);
+        let is_recent = |at: Instant| at.elapsed() < self.delay;
+        if backlog.bytes >= MAX_BYTES || !backlog.passed_on.is_some_and(is_recent) {
+            return self.pass_on(&mut backlog);
+        }
         Ok(())
     }
 
     fn clear(&self) -> Result<(), StoreError> {
         // Earlier batches come first: one of them removes the mark, so that a crash from here on is noticed.
         let mut backlog = self.backlog();
-        self.pass_on(&mut backlog, WriteBatch::default())?;
+        self.pass_on(&mut backlog)?;
         self.engine.clear()
     }
 
     fn flush(&self) -> Result<(), StoreError> {
-        self.pass_on(&mut self.backlog(), WriteBatch::default())?;
+        self.pass_on(&mut self.backlog())?;
         self.engine.flush()
     }
 
     fn rewrite_next_slice(&self) -> Result<bool, StoreError> {
         // A gathered deletion would carry its key into the new files.
-        self.pass_on(&mut self.backlog(), WriteBatch::default())?;
+        self.pass_on(&mut self.backlog())?;
         self.engine.rewrite_next_slice()
     }
 
     fn size_on_disk(&self) -> Result<u64, StoreError> {
         self.engine.size_on_disk()
     }
+
+    fn config(&self) -> Option<RowCacheConfig> {
+        self.engine.config()
+    }
 }
 
 impl<E: Engine> Drop for WriteBuffer<E> {
     fn drop(&mut self) {
         // If this fails, the next start applies the entries again.
-        drop(self.pass_on(&mut self.backlog(), WriteBatch::default()));
+        drop(self.pass_on(&mut self.backlog()));
     }
 }
 

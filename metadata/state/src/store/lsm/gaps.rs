@@ -1,0 +1,134 @@
+//! Remembers ranges of keys in which scans have found only deleted rows, so that later scans jump over them.
+//!
+//! Several tables are queues: dead blobs, shards to delete, repairs. Each command scans one from its beginning and
+//! deletes what it finds. The tree keeps deleted rows until they reach its last level. Without gaps, working off a queue
+//! would take time in the square of its length.
+//!
+//! Invariant: no gap contains a row. A batch splits gaps before it writes, and a scan adds a gap only if no batch was
+//! written while it read that range. Forgetting a gap only costs time.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Fewer deleted rows are passed faster than a scan seeks.
+pub(super) const MIN_DELETED: u64 = 64;
+/// When there are more, the half with fewer deleted rows is forgotten.
+const MAX_GAPS: usize = 1 << 14;
+
+#[derive(Default)]
+pub(super) struct Gaps(Mutex<KnownGaps>);
+
+#[derive(Default)]
+struct KnownGaps {
+    /// By their first key. They neither overlap nor touch.
+    gaps: BTreeMap<Vec<u8>, Gap>,
+    /// Rises before and after each batch, so it is odd while a batch is written.
+    writes: u64,
+}
+
+struct Gap {
+    /// The first key after it.
+    end: Vec<u8>,
+    /// An estimate.
+    deleted: u64,
+}
+
+/// A range of keys that a scan has to read from the tree.
+pub(super) struct Stretch {
+    pub(super) from: Vec<u8>,
+    /// The first key after it.
+    pub(super) to: Vec<u8>,
+    writes: u64,
+}
+
+/// Exists while a batch is written.
+pub(super) struct Writing<'g>(&'g Gaps);
+
+impl Gaps {
+    /// The first stretch from `from` on, which ends at the next gap or at `to`. `None` if no row can be before `to`.
+    pub(super) fn next_stretch(&self, from: &[u8], to: &[u8]) -> Option<Stretch> {
+        let known = self.known();
+        let from = known.containing(from).map_or(from, |(_, gap)| &gap.end);
+        let later = (Bound::Excluded(from), Bound::Unbounded);
+        let next_gap = known.gaps.range::<[u8], _>(later).next();
+        let to = next_gap.map_or(to, |(start, _)| to.min(start));
+        (from < to).then(|| Stretch {
+            from: from.to_vec(),
+            to: to.to_vec(),
+            writes: known.writes,
+        })
+    }
+
+    /// Notes that a scan of `stretch` has passed so many deleted rows between two keys, and no other row.
+    pub(super) fn note(&self, stretch: &Stretch, mut start: Vec<u8>, end: Vec<u8>, deleted: u64) {
+        let mut known = self.known();
+        if known.writes != stretch.writes || known.writes % 2 == 1 {
+            return;
+        }
+        let mut gap = Gap { end, deleted };
+        while let Some((first, _)) = known.last_up_to(&gap.end).filter(|(_, it)| it.end >= start) {
+            let first = first.clone();
+            let joined = known.gaps.remove(&first).expect("it was just found");
+            (start, gap.end) = (start.min(first), gap.end.max(joined.end));
+            gap.deleted += joined.deleted;
+        }
+        known.insert(start, gap);
+    }
+
+    /// Splits the gaps in which a batch is about to write rows.
+    pub(super) fn begin_batch<'k>(&self, inserted: impl Iterator<Item = &'k [u8]>) -> Writing<'_> {
+        let mut known = self.known();
+        known.writes += 1;
+        for key in inserted {
+            let Some(start) = known.containing(key).map(|(start, _)| start.clone()) else {
+                continue;
+            };
+            let Gap { end, deleted } = known.gaps.remove(&start).expect("it was just found");
+            // Halving makes sure that a gap that is filled with rows again does not fall into a piece for each.
+            let deleted = deleted / 2;
+            known.insert(successor(key), Gap { end, deleted });
+            let end = key.to_vec();
+            known.insert(start, Gap { end, deleted });
+        }
+        Writing(self)
+    }
+
+    fn known(&self) -> MutexGuard<'_, KnownGaps> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Writing<'_> {
+    fn drop(&mut self) {
+        self.0.known().writes += 1;
+    }
+}
+
+impl KnownGaps {
+    fn containing(&self, key: &[u8]) -> Option<(&Vec<u8>, &Gap)> {
+        self.last_up_to(key).filter(|(_, gap)| key < &gap.end[..])
+    }
+
+    /// The last gap that begins at or before `key`.
+    fn last_up_to(&self, key: &[u8]) -> Option<(&Vec<u8>, &Gap)> {
+        let up_to = (Bound::Unbounded, Bound::Included(key));
+        self.gaps.range::<[u8], _>(up_to).next_back()
+    }
+
+    fn insert(&mut self, start: Vec<u8>, gap: Gap) {
+        if start < gap.end && gap.deleted >= MIN_DELETED {
+            self.gaps.insert(start, gap);
+        }
+        if self.gaps.len() > MAX_GAPS {
+            let mut all = Vec::from_iter(std::mem::take(&mut self.gaps));
+            all.sort_by_key(|(_, gap)| gap.deleted);
+            self.gaps.extend(all.drain(MAX_GAPS / 2..));
+        }
+    }
+}
+
+/// The least key after `key`.
+pub(super) fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}

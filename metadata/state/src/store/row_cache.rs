@@ -1,0 +1,53 @@
+//! The engines of a server: which one it uses, and how it is started.
+//!
+//! ```text
+//! Store -> WriteBuffer -> Generations -> SledTree or LsmTree
+//! ```
+
+use super::engine::{Engine, StartEngine};
+use super::error::StoreError;
+use super::generations::Generations;
+use super::write_buffer::{MAX_DELAY, WriteBuffer};
+use std::path::Path;
+use std::time::{Duration, Instant};
+use types::ByteCount;
+use types::size::MIB;
+use types::wire::row_cache::RowEngine;
+
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Settings of the row cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RowCacheConfig {
+    pub engine: RowEngine,
+    /// Memory for rows. sled's table of all pages comes on top.
+    pub cache: ByteCount,
+}
+
+impl Default for RowCacheConfig {
+    fn default() -> Self {
+        Self {
+            engine: RowEngine::default(),
+            cache: ByteCount::new(128 * MIB),
+        }
+    }
+}
+
+impl StartEngine for RowCacheConfig {
+    /// sled's threads hold its lock a little longer than their owner. So a locked folder is no sign of damage.
+    fn start(&self, rows: &Path, let_go: Duration) -> Result<Box<dyn Engine>, StoreError> {
+        let since = Instant::now();
+        loop {
+            match Generations::open(*self, rows) {
+                Err(StoreError::InUse { .. }) if since.elapsed() < let_go => {
+                    std::thread::sleep(LOCK_RETRY_INTERVAL);
+                }
+                opened => return Ok(Box::new(WriteBuffer::new(opened?, MAX_DELAY))),
+            }
+        }
+    }
+
+    fn wanted(&self) -> Option<RowEngine> {
+        Some(self.engine)
+    }
+}
