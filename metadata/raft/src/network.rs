@@ -90,6 +90,7 @@ impl LocalRaft {
             wall: self.wall_clock.now(),
             needs: None,
             anew: None,
+            row_cache: self.audits.store.cache_state(),
         }
     }
 

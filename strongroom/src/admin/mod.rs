@@ -12,6 +12,7 @@ pub(crate) mod name_cache;
 pub(crate) mod recoding;
 pub(crate) mod recovery;
 pub(crate) mod report;
+mod row_caches;
 pub(crate) mod status;
 mod status_text;
 pub(crate) mod verdict;

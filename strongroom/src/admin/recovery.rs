@@ -9,7 +9,7 @@ use types::wire::recovery::{KeyFilesState, RecoveryStatus};
 pub(crate) const OUTDATED_KEY_FILES: &str =
     "the key files that are kept for a restore were out of date";
 
-/// Something that would make a restore fail, or lose more than it has to.
+/// Something that needs an operator, such as what would make a restore fail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct RecoveryWarning {
     /// What is wrong.

@@ -225,7 +225,9 @@ impl ClusterStatus {
         }
         value["whole"] = self.is_whole().into();
         value["verdict"] = json!(Verdict::of(self));
-        value["warnings"] = json!(self.recovery().map(recovery::warnings).unwrap_or_default());
+        let mut warnings = self.recovery().map(recovery::warnings).unwrap_or_default();
+        warnings.extend(self.row_cache_warnings());
+        value["warnings"] = json!(warnings);
         value
     }
 

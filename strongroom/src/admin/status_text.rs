@@ -136,6 +136,9 @@ impl fmt::Display for ClusterStatus {
         for line in self.recovery().map(recovery::lines).unwrap_or_default() {
             writeln!(f, "{}", names.in_text(&line))?;
         }
+        for warning in self.row_cache_warnings() {
+            writeln!(f, "rows     {warning}")?;
+        }
         self.write_servers(f, &verdict.servers_away)
     }
 }

@@ -126,6 +126,7 @@ mod tests {
             silent_ms: Some(20),
             full: false,
             clock_ahead_ms: 0,
+            row_cache: None,
         };
         assert_eq!(doubt_of_members(&[well(1), well(2)]), None);
         assert!(doubt_of_members(&[well(2)]).unwrap().contains("no leader"));

@@ -395,6 +395,7 @@ mod tests {
             silent_ms: Some(20),
             full: false,
             clock_ahead_ms: -900,
+            row_cache: None,
         };
         assert_eq!(trouble_text(&well), "");
         let unwell = MetadataMember {

@@ -58,6 +58,9 @@ pub struct MetadataMember {
     /// How many milliseconds its wall clock is ahead of the leader's, as far as is known.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub clock_ahead_ms: i64,
+    /// `None` while it does not answer the leader, and from earlier builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub row_cache: Option<super::row_cache::RowCacheState>,
 }
 
 #[expect(

@@ -173,6 +173,9 @@ pub struct ClusterHealth {
     /// Voting metadata servers that do not answer the leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent_members: Vec<NodeId>,
+    /// Metadata servers whose rows have outgrown their engine, or are not verified yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub row_caches: Vec<(NodeId, super::row_cache::RowCacheState)>,
 }
 
 /// The remaining repairs of one disk.

@@ -18,6 +18,7 @@ use types::wire::downtime::{ClusterTime, Downtime};
 use types::wire::labels::{GuardedChange, LabelLoad, Relabelled};
 use types::wire::metadata::{MetadataError, WallTime};
 use types::wire::policies::PolicyRefusal;
+use types::wire::row_cache::{RowCacheState, RowEngine};
 use types::{BucketId, ByteCount, DiskId, Label, NodeId};
 
 const NODE: NodeId = NodeId::new(2);
@@ -56,8 +57,18 @@ fn messages_stay_the_same() {
         silent_ms: Some(80),
         full: false,
         clock_ahead_ms: 0,
+        row_cache: None,
     };
     golden("members", &vec![member.clone()]);
+    let with_cache = |engine| MetadataMember {
+        row_cache: Some(RowCacheState {
+            engine,
+            bytes: types::ByteCount::new(9 << 30),
+            verified: true,
+        }),
+        ..member.clone()
+    };
+    golden("members-with-row-caches", &RowEngine::ALL.map(with_cache));
     let unwell = MetadataMember {
         full: true,
         clock_ahead_ms: -14_000,

@@ -283,6 +283,8 @@ pub(crate) struct ServerCondition {
     /// Present if it has lost its log as well: a number that identifies this wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) anew: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) row_cache: Option<types::wire::row_cache::RowCacheState>,
 }
 
 impl ServerCondition {
@@ -462,6 +464,7 @@ mod tests {
             wall: WallTime(1_700_000_000_000),
             needs: None,
             anew: None,
+            row_cache: None,
         };
         golden("condition", &well);
         let lost = ServerCondition {

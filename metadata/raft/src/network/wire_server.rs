@@ -275,6 +275,7 @@ impl PendingRestore {
                     wall: wall_now(),
                     needs,
                     anew,
+                    row_cache: None,
                 })
             }
             RECEIVED_PATH => received(&self.snapshots, body).await,

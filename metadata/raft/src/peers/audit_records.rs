@@ -24,7 +24,7 @@ pub(super) type RowDigest = [u8; 32];
 
 /// A server's digests at audits, and when it last verified its rows.
 pub(crate) struct AuditRecords {
-    pub(super) store: Arc<Store>,
+    pub(crate) store: Arc<Store>,
     noted: watch::Sender<VecDeque<(u64, RowDigest)>>,
     examined: Mutex<Option<Instant>>,
 }

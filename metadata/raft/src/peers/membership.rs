@@ -71,6 +71,10 @@ impl RaftNode {
                 },
                 full: known.is_some_and(|known| !known.room),
                 clock_ahead_ms: known.map_or(0, |known| known.wall_ms),
+                row_cache: match own {
+                    true => self.applied_rows().cache_state(),
+                    false => known.and_then(|known| known.row_cache),
+                },
             }
         };
         addresses(membership).into_iter().map(member).collect()

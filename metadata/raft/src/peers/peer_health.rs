@@ -53,12 +53,14 @@ pub(crate) struct PeerHealth {
     pub(crate) room: bool,
     /// How many milliseconds its wall clock is ahead of the asking server's.
     pub(crate) wall_ms: i64,
+    pub(crate) row_cache: Option<types::wire::row_cache::RowCacheState>,
 }
 
 impl PeerHealth {
     const WELL: Self = Self {
         room: true,
         wall_ms: 0,
+        row_cache: None,
     };
 }
 
@@ -211,13 +213,26 @@ impl PeerMonitor {
         let mut lost = None;
         let mut known = BTreeMap::new();
         let room = self.room.fits_proposals().await;
-        known.insert(self.id, PeerHealth { room, wall_ms: 0 });
+        known.insert(
+            self.id,
+            PeerHealth {
+                room,
+                ..PeerHealth::WELL
+            },
+        );
         for (id, asked) in self.ask(members.clone()).await {
             let Ok((condition, wall_ms)) = asked else {
                 continue;
             };
-            let room = condition.room;
-            known.insert(id, PeerHealth { room, wall_ms });
+            let (room, row_cache) = (condition.room, condition.row_cache);
+            known.insert(
+                id,
+                PeerHealth {
+                    room,
+                    wall_ms,
+                    row_cache,
+                },
+            );
             if let Some(what) = condition.lost() {
                 let address = members.get(&id).cloned();
                 lost = Some((id, address.unwrap_or_default(), what));
@@ -398,7 +413,16 @@ mod tests {
     const YEARS: i64 = 14 * 365 * 24 * 3_600_000;
 
     fn known(all: &[(u64, bool, i64)]) -> BTreeMap<u64, PeerHealth> {
-        let one = |&(id, room, wall_ms): &(u64, bool, i64)| (id, PeerHealth { room, wall_ms });
+        let one = |&(id, room, wall_ms): &(u64, bool, i64)| {
+            (
+                id,
+                PeerHealth {
+                    room,
+                    wall_ms,
+                    row_cache: None,
+                },
+            )
+        };
         all.iter().map(one).collect()
     }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use types::wire::metadata::MetadataError;
 use types::wire::redundancy::{DiskContent, DiskLoss};
+use types::wire::row_cache::RowCacheState;
 use types::wire::upkeep::{ClusterHealth, DiskCapacityReport};
 use types::{ByteCount, DiskId, NodeId};
 
@@ -17,6 +18,8 @@ use types::{ByteCount, DiskId, NodeId};
 pub(crate) struct Sightings {
     pub(super) disks: BTreeMap<DiskId, Sighting>,
     pub(super) silent_members: Vec<NodeId>,
+    /// Those that operators should know about.
+    pub(super) row_caches: Vec<(NodeId, RowCacheState)>,
 }
 
 /// The last report of a disk.
@@ -54,6 +57,7 @@ impl MetadataServer {
         away: BTreeSet<DiskId>,
     ) -> Result<ClusterHealth, MetadataError> {
         health.silent_members = lock(&self.sightings).silent_members.clone();
+        health.row_caches = lock(&self.sightings).row_caches.clone();
         if away.is_empty() {
             return Ok(health);
         }

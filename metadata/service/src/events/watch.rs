@@ -232,6 +232,10 @@ impl Watch {
         self.known_members
             .retain(|node, _| members.iter().any(|member| member.node == *node));
         sightings.silent_members.clear();
+        let caches = members
+            .iter()
+            .filter_map(|it| Some((it.node, it.row_cache?)));
+        sightings.row_caches = caches.filter(|(_, cache)| cache.is_notable()).collect();
         for member in members {
             let known_since = *self.known_members.entry(member.node).or_insert(now);
             let presence = match member.silent_ms.map(Duration::from_millis) {
