@@ -13,11 +13,11 @@ use crate::server::{MetadataServer, report_damaged};
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, Command, NamedKeyCommand};
 use metadata_state::queries::datasets::{KeptObject, kept_objects, storing_bucket};
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, BucketRow, CLOCK, DATASETS, DELETION_HOLD, KeptVersion, LockRow, NAMED_KEYS,
-    NamedKeyRow, TableKey,
+    BUCKETS, BucketRow, CLOCK, DATASETS, KeptVersion, LockRow, NAMED_KEYS, NamedKeyRow, TableKey,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -271,11 +271,7 @@ impl MetadataServer {
         let (held, now_ms, is_held) = self
             .read(|store| {
                 let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
-                Ok((
-                    held_keys(store)?,
-                    now_ms,
-                    DELETION_HOLD.contains(store, &())?,
-                ))
+                Ok((held_keys(store)?, now_ms, removals_are_held(store)?))
             })
             .await?;
         let mut due = Vec::new();

@@ -26,10 +26,9 @@ use crate::server::MetadataServer;
 use listed_groups::ListedGroups;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::queries::recoding::is_kept_whole;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{
-    BLOBS, DELETION_HOLD, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey,
-};
+use metadata_state::tables::{BLOBS, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey};
 use repair_tally::END;
 use std::collections::BTreeSet;
 use types::id::{ChunkId, DiskId, GroupId};
@@ -52,7 +51,7 @@ impl MetadataServer {
     ) -> Result<Vec<DeleteTask>, MetadataError> {
         self.read_placed(move |store, placement| {
             let mut tasks = Vec::new();
-            if DELETION_HOLD.contains(store, &())? {
+            if removals_are_held(store)? {
                 return Ok(tasks);
             }
             let mut listed = ListedGroups::new(|from: GroupId| {

@@ -70,6 +70,10 @@ impl Auditor {
     /// Repeats audits: of its own stored rows, and of all servers while it leads.
     pub(crate) async fn run(self: Arc<Self>, every: Duration) {
         let mut last = LastExamination::default();
+        // After a crash, removals wait for this.
+        if !self.audits.store.is_verified() {
+            last.slices = self.examine().await;
+        }
         loop {
             tokio::time::sleep(every).await;
             let written = self.audits.store.bytes_written();

@@ -18,14 +18,13 @@ use super::destruction_targets::{TargetSearch, UnsealedTarget, unsealed_targets}
 use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command, DeleteTarget, DestructionCommand};
 use metadata_state::queries::datasets::find_dataset;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::ring_seals::{
     OldAccount, old_accounts, old_keys_in_use, open_destruction,
 };
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{
-    CLOCK, DELETED_BUCKETS, DELETION_HOLD, DROPPED_DATASETS, DestructionRow, RING_KEY,
-};
+use metadata_state::tables::{CLOCK, DELETED_BUCKETS, DROPPED_DATASETS, DestructionRow, RING_KEY};
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
@@ -120,7 +119,7 @@ fn due_step(store: &Store) -> Result<Option<DestructionStep>, StoreError> {
         None => {
             let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
             // By the rows of a backup, data may be deleted that is still needed.
-            let is_due = row.begins_ms <= now_ms && !DELETION_HOLD.contains(store, &())?;
+            let is_due = row.begins_ms <= now_ms && !removals_are_held(store)?;
             let step = is_due.then(|| step_before_beginning(store, number, &row));
             step.transpose()?
         }

@@ -21,10 +21,11 @@ use futures::future::join_all;
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::reply::Refusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, BucketRow, DELETION_HOLD, KEKS, NAMESPACE_COUNTERS, NamespaceIdKind, PAST_VERSIONS,
+    BUCKETS, BucketRow, KEKS, NAMESPACE_COUNTERS, NamespaceIdKind, PAST_VERSIONS,
     RESEAL_WALKS, REVISION, ResealWalkRow, SWEEPS, SweepKind, TableKey,
 };
 use seal::wrap;
@@ -316,7 +317,7 @@ fn due_of(
     let last = last.filter(|last| last.kek_version == before);
     Ok(match last.as_ref().filter(|last| last.position.is_none()) {
         Some(ended) if ended.stale == 0 => {
-            let may_go = !DELETION_HOLD.contains(store, &())? && nobody_reads(store, ended.at_ms)?;
+            let may_go = !removals_are_held(store)? && nobody_reads(store, ended.at_ms)?;
             may_go.then_some(RotationStep::Destroy { before })
         }
         Some(ended) if ended.unreadable > 0 && now_ms < ended.at_ms + UNREADABLE_FOR_MS => None,

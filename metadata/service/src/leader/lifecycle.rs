@@ -22,10 +22,10 @@ use due::{BucketWalk, due_walk};
 use metadata_state::command::{Command, Expire, ExpiredVersion, NamespaceCommand};
 use metadata_state::queries::expiry::ExpiryRules;
 use metadata_state::queries::recoding::has_room;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKET_SETTINGS, BUCKETS, DELETION_HOLD, LIFECYCLES, LifecyclePosition, LifecycleRow,
-    LifecycleWalk,
+    BUCKET_SETTINGS, BUCKETS, LIFECYCLES, LifecyclePosition, LifecycleRow, LifecycleWalk,
 };
 use seal::row;
 use std::collections::BTreeMap;
@@ -176,7 +176,7 @@ impl MetadataServer {
             let Some(revision) = revision else {
                 return Ok(None);
             };
-            if DELETION_HOLD.contains(store, &())? {
+            if removals_are_held(store)? {
                 return Ok(None);
             }
             let sealed = BUCKET_SETTINGS.get(store, &(bucket, kind.number()))?;

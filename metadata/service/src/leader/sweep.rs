@@ -11,11 +11,11 @@ use metadata_state::apply::{MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_dataset;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    CLOCK, CONDEMNED_BLOBS, DEAD_BLOBS, DELETED_BUCKETS, DELETION_HOLD, DROPPED_DATASETS,
-    FENCED_UPLOADS, KEPT_BY, PAST_VERSIONS, SWEEPS, SweepKind, TableKey, UPLOAD_AGES, USAGE_COUNT,
-    UsageCountRow,
+    CLOCK, CONDEMNED_BLOBS, DEAD_BLOBS, DELETED_BUCKETS, DROPPED_DATASETS, FENCED_UPLOADS, KEPT_BY,
+    PAST_VERSIONS, SWEEPS, SweepKind, TableKey, UPLOAD_AGES, USAGE_COUNT, UsageCountRow,
 };
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -96,7 +96,7 @@ fn due_commands(
     let died_by_ms = now_ms.checked_sub(delays.reclaim_ms);
     let died_by_ms = died_by_ms.filter(|died_by_ms| *died_by_ms >= clock.added_at_ms);
     let mut due = Vec::from_iter(usage_command(store)?);
-    if !DELETION_HOLD.contains(store, &())? {
+    if !removals_are_held(store)? {
         let wraps_by_ms = now_ms.saturating_sub(delays.wraps_ms);
         push_reclaim_commands(store, wraps_by_ms, died_by_ms, &mut due)?;
     }

@@ -9,8 +9,9 @@
 
 use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKET_IDS, BucketIdRow, CLOCK, DELETION_HOLD};
+use metadata_state::tables::{BUCKET_IDS, BucketIdRow, CLOCK};
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
@@ -40,11 +41,8 @@ impl MetadataServer {
     }
 
     async fn try_to_destroy_keys(&self, bucket: BucketId) -> Result<(), MetadataError> {
-        if self
-            .read(|store| DELETION_HOLD.contains(store, &()))
-            .await?
-        {
-            let text = "deletions are held since a restore".to_owned();
+        if self.read(removals_are_held).await? {
+            let text = "deletions are held since a restore or a crash".to_owned();
             return Err(MetadataError::Unavailable(text));
         }
         let destroy = Command::Cluster(ClusterCommand::DestroyKeks { bucket });

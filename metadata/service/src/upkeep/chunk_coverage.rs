@@ -6,9 +6,10 @@
 
 use crate::server::MetadataServer;
 use metadata_state::apply::first_unissued_id;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BLOBS, BlobRow, BlobRowLocation, DELETION_HOLD, GROUP_RUNS, GROUPS, LEASES, NAMESPACE_COUNTERS,
+    BLOBS, BlobRow, BlobRowLocation, GROUP_RUNS, GROUPS, LEASES, NAMESPACE_COUNTERS,
     NAMESPACE_INCARNATION, NamespaceIdKind, REPAIRS, TableKey,
 };
 use std::collections::BTreeMap;
@@ -46,7 +47,7 @@ fn read_covered(
         runs: Vec::new(),
         up_to: None,
         // While deletions are held nothing is an orphan: chunks without a run may be needed.
-        leased: match DELETION_HOLD.contains(store, &())? {
+        leased: match removals_are_held(store)? {
             true => vec![ChunkRange {
                 first: from,
                 last: ChunkId::new(u64::MAX),

@@ -2,8 +2,9 @@
 
 use crate::server::MetadataServer;
 use crate::upkeep::placement_index::PlacementIndex;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::Store;
-use metadata_state::tables::{DELETION_HOLD, REPAIRS, SHARD_DELETIONS};
+use metadata_state::tables::{REPAIRS, SHARD_DELETIONS};
 use types::placement::{GroupTable, TableUpdate};
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep_news::{UpkeepNews, WaitingTasks};
@@ -29,7 +30,7 @@ impl MetadataServer {
         let waiting = |store: &Store, _: &PlacementIndex| {
             let delete = SHARD_DELETIONS.scan(store, &[]).next().transpose()?;
             Ok(WaitingTasks {
-                deletes: delete.is_some() && !DELETION_HOLD.contains(store, &())?,
+                deletes: delete.is_some() && !removals_are_held(store)?,
                 repairs: REPAIRS.scan(store, &[]).next().transpose()?.is_some(),
             })
         };

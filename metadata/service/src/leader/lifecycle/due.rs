@@ -2,8 +2,9 @@
 
 use metadata_state::queries::expiry::ExpiryPosition;
 use metadata_state::queries::recoding::has_room;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{CLOCK, DELETION_HOLD, LIFECYCLES, LifecyclePosition, LifecycleRow};
+use metadata_state::tables::{CLOCK, LIFECYCLES, LifecyclePosition, LifecycleRow};
 use types::id::BucketId;
 use types::lifecycle::DAY_MS;
 use types::wire::metadata::WallTime;
@@ -35,7 +36,7 @@ pub(super) fn due_walk(
     wall: WallTime,
     last: Option<BucketId>,
 ) -> Result<Option<BucketWalk>, StoreError> {
-    if DELETION_HOLD.contains(store, &())? {
+    if removals_are_held(store)? {
         return Ok(None);
     }
     let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;

@@ -10,8 +10,9 @@ use futures::future::BoxFuture;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::queries::recoding::totals;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::Store;
-use metadata_state::tables::{DELETION_HOLD, RETIRED_BLOBS, REVISION, RetiredBlobRow};
+use metadata_state::tables::{RETIRED_BLOBS, REVISION, RetiredBlobRow};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -80,7 +81,7 @@ impl MetadataServer {
     async fn retention_round(&self) -> Result<bool, MetadataError> {
         let read = |store: &Store| {
             let revision = REVISION.get(store, &())?.unwrap_or(0);
-            let is_held = DELETION_HOLD.contains(store, &())?;
+            let is_held = removals_are_held(store)?;
             Ok((totals(store)?.retired, revision, is_held))
         };
         let (retired, revision, is_held) = self.read(read).await?;
