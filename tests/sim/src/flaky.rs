@@ -1,5 +1,5 @@
-//! The row store of a metadata server: sled, or sled with a planted bug that sometimes loses a row. The rows are a
-//! cache that is rebuilt from the log, but a running server relies on them.
+//! The row store of a metadata server: either engine, or sled with a planted bug that sometimes loses a row. The rows are
+//! a cache that is rebuilt from the log, but a running server relies on them.
 
 use crate::bay::lock;
 use crate::plant::Plant;
@@ -10,6 +10,7 @@ use std::ops::Bound;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
+use types::ByteCount;
 use types::wire::row_cache::RowEngine;
 
 /// The way in which rows are lost.
@@ -31,19 +32,30 @@ impl Flaky {
             _ => Self::Never,
         }
     }
+
+    /// The engines take turns: servers of one cluster differ, and each changes its engine at every second start. So
+    /// the invariants compare the digests of both with those of rows in memory.
+    pub(crate) fn engine(self, server: u64, starts: u64) -> Box<dyn StartEngine> {
+        match self {
+            Self::Never if (server + starts / 2) % 2 == 1 => Box::new(RowCacheConfig {
+                engine: RowEngine::Lsm,
+                // Small enough for flushes and merges.
+                cache: ByteCount::new(1 << 20),
+            }),
+            Self::Never => Box::new(RowCacheConfig::default()),
+            flaky => Box::new(flaky),
+        }
+    }
 }
 
 impl StartEngine for Flaky {
     fn start(&self, rows: &Path, let_go: Duration) -> Result<Box<dyn Engine>, StoreError> {
         let sled = RowCacheConfig::default().start(rows, let_go)?;
-        Ok(match self {
-            Self::Never => sled,
-            flaky => Box::new(Losing {
-                sled,
-                flaky: *flaky,
-                due: Mutex::default(),
-            }),
-        })
+        Ok(Box::new(Losing {
+            sled,
+            flaky: *self,
+            due: Mutex::default(),
+        }))
     }
 
     fn wanted(&self) -> Option<RowEngine> {

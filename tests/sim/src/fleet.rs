@@ -94,6 +94,7 @@ pub(crate) struct Member {
     earlier: Mutex<Option<SimDisk>>,
     /// The folder of the row store.
     cache: TempDir,
+    starts: Mutex<u64>,
     open: Mutex<Weak<Store>>,
     running: Mutex<Option<Running>>,
 }
@@ -106,6 +107,7 @@ impl Member {
             unread: Mutex::default(),
             earlier: Mutex::default(),
             cache,
+            starts: Mutex::default(),
             open: Mutex::default(),
             running: Mutex::default(),
         }
@@ -258,8 +260,12 @@ impl Fleet {
     }
 
     async fn start_node(&self, member: &Member, network: &Network) -> Result<RaftNode, StartError> {
-        let engine = Flaky::of(self.plant);
-        let opened = Store::open_with(&engine, member.cache.path());
+        let opened = {
+            let mut starts = lock(&member.starts);
+            *starts += 1;
+            let engine = Flaky::of(self.plant).engine(member.id.get(), *starts);
+            Store::open_with(&*engine, member.cache.path())
+        };
         let (store, _) = opened.expect("the cache opens");
         let store = Arc::new(store);
         *lock(&member.open) = Arc::downgrade(&store);
