@@ -28,7 +28,7 @@ use crate::type_config::{
     TypeConfig,
 };
 use futures::{Stream, StreamExt};
-use metadata_state::apply::apply;
+use metadata_state::apply::{apply, fetch_ahead};
 use metadata_state::command::{Command, Proposal};
 use metadata_state::feature_level;
 use metadata_state::store;
@@ -156,8 +156,16 @@ impl DecodedEntry {
         })
     }
 
+    fn proposal(&self) -> Option<&Proposal> {
+        match &self.what {
+            EntryContent::Proposal(proposal) => Some(proposal),
+            EntryContent::Nothing | EntryContent::Servers(_) => None,
+        }
+    }
+
     fn is_audit(&self) -> bool {
-        matches!(&self.what, EntryContent::Proposal(proposal) if proposal.command == Command::Audit)
+        self.proposal()
+            .is_some_and(|it| it.command == Command::Audit)
     }
 }
 
@@ -219,6 +227,7 @@ impl StateMachine {
         let mut mark = self.mark.clone();
         let changes = {
             let mut txn = self.store.begin();
+            fetch_ahead(&mut txn, batch.iter().filter_map(DecodedEntry::proposal));
             for entry in batch {
                 let answer = apply_entry(&mut txn, &mut mark, entry.at, entry.what)?;
                 waiting.push((entry.responder, answer));

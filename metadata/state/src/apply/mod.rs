@@ -16,6 +16,7 @@ mod downtime;
 mod level_checks;
 mod namespace;
 mod relabel;
+mod rows_ahead;
 
 use crate::command::{Command, Proposal};
 use crate::reply::{Refusal, Reply};
@@ -61,6 +62,7 @@ pub use cluster::MAX_GROUPS;
 pub(crate) use cluster::policy_rows::forget_policies;
 pub use downtime::DOWNTIME_PROPOSAL_TTL_MS;
 pub(crate) use namespace::locking::restore_lock;
+pub use rows_ahead::fetch_ahead;
 
 /// There is one namespace shard.
 const NAMESPACE_SHARD: u8 = 0;

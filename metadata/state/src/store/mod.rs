@@ -28,6 +28,7 @@ mod generations;
 mod lifetime;
 mod lsm;
 mod memory_engine;
+mod read_rows;
 mod row_cache;
 mod row_format;
 mod shutdown_state;
@@ -39,6 +40,7 @@ mod write_buffer;
 use crate::store::txn::{Row, RowIter, Rows, Txn};
 use change_journal::ChangeJournal;
 use digest::RowsDigest;
+use read_rows::ReadRows;
 use row_format::{
     FRAME_BYTES, MARK, ROW, add_frame, continuation_key, count_continuations, insert_row, row_key,
     strip_frame,
@@ -70,6 +72,9 @@ pub struct Store {
     head: Mutex<StoreHead>,
     broken: AtomicBool,
     verified: AtomicBool,
+    /// Rises after each change of the rows.
+    changes: AtomicU64,
+    last_read: Mutex<ReadRows>,
     /// Why the rows are no longer trusted.
     condemned: OnceLock<String>,
     journal: Mutex<ChangeJournal>,
@@ -94,6 +99,8 @@ impl Store {
             head: Mutex::new(head),
             broken: AtomicBool::new(false),
             verified: AtomicBool::new(true),
+            changes: AtomicU64::new(0),
+            last_read: Mutex::default(),
             condemned: OnceLock::new(),
             journal: Mutex::default(),
             rows_read: AtomicU64::new(0),
@@ -156,11 +163,13 @@ impl Store {
         let mut journal = self.journal();
         changes.0.keys().for_each(|key| journal.note(key));
         drop(journal);
-        let mut batch = self.batch_of(changes, &mut digest, examination.as_mut())?;
+        let read = ReadRows::left_for_commit(self);
+        let mut batch = self.batch_of(changes, read, &mut digest, examination.as_mut())?;
         self.bytes_written
             .fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         batch.insert(MARK.to_vec(), add_frame(MARK, &[&digest.to_bytes(), mark]));
         self.engine.apply(batch)?;
+        self.changes.fetch_add(1, Ordering::SeqCst);
         *head = StoreHead::new(mark, digest, examination);
         Ok(())
     }
@@ -169,12 +178,13 @@ impl Store {
     fn batch_of(
         &self,
         changes: ChangeSet,
+        mut read: ReadRows,
         digest: &mut RowsDigest,
         mut examination: Option<&mut VerificationScan>,
     ) -> Result<WriteBatch, StoreError> {
         let mut batch = WriteBatch::default();
         for (key, value) in changes.0 {
-            let old = self.read_row(&key)?;
+            let old = read.take(self, &key)?;
             let old_pieces = old.as_deref().map_or(0, count_continuations);
             if let Some(examination) = &mut examination {
                 examination.change(&key, old.as_deref(), value.as_deref());
@@ -258,7 +268,9 @@ impl Store {
                     }
                     batch
                 }
-                ReplacementPart::Changes(changes) => self.batch_of(changes, &mut digest, None)?,
+                ReplacementPart::Changes(changes) => {
+                    self.batch_of(changes, ReadRows::default(), &mut digest, None)?
+                }
             };
             let mut changes = batch.into_iter();
             while changes.len() > 0 {
@@ -269,6 +281,7 @@ impl Store {
         let mut marked = WriteBatch::default();
         marked.insert(MARK.to_vec(), add_frame(MARK, &[&digest.to_bytes(), mark]));
         self.engine.apply(marked)?;
+        self.changes.fetch_add(1, Ordering::SeqCst);
         self.persist()?;
         *head = StoreHead::new(mark, digest, None);
         self.verified.store(true, Ordering::SeqCst);

@@ -419,3 +419,25 @@ fn a_failed_change_of_engine_loses_nothing() {
         (OpenOutcome::Intact, digest)
     );
 }
+
+/// A transaction reads each row once, whether it was fetched ahead or not. What it has read is not used for a commit that
+/// follows another one.
+#[test]
+fn rows_are_read_once_and_never_stale() {
+    let folder = scratch();
+    let (store, _) = Store::open_with(&InMemory, folder.path()).unwrap();
+    let key = |number: u32| number.to_be_bytes().to_vec();
+    commit(&store, &key(7), Some(b"first"));
+    let mut txn = store.begin();
+    txn.fetch_ahead((0..200).map(key).collect());
+    assert_eq!(store.rows_read(), 200);
+    for number in (0..300).chain(0..300) {
+        let expected = (number == 7).then(|| b"first".to_vec());
+        assert_eq!(txn.get(&key(number)).unwrap(), expected);
+    }
+    assert_eq!(store.rows_read(), 300);
+    commit(&store, &key(7), Some(b"between"));
+    txn.put(key(7), b"last".to_vec());
+    store.commit(txn.into_changes(), b"mark").unwrap();
+    assert_eq!(store.digest().unwrap(), store.running_digest());
+}

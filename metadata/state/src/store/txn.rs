@@ -2,8 +2,13 @@
 //!
 //! A batch of log entries is applied in one transaction, so that a compare-and-set sees what earlier entries of the
 //! batch have changed. The transaction is dropped or committed as a whole.
+//!
+//! It reads each stored row once. The store needs the old value of every changed row for its digest, and gets those that
+//! the transaction has read.
 
+use crate::store::read_rows::ReadRows;
 use crate::store::{ChangeSet, Store, StoreError};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -28,6 +33,7 @@ pub trait Rows {
 pub struct Txn<'s> {
     store: &'s Store,
     changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    read: RefCell<ReadRows>,
 }
 
 impl<'s> Txn<'s> {
@@ -35,7 +41,13 @@ impl<'s> Txn<'s> {
         Self {
             store,
             changes: BTreeMap::new(),
+            read: RefCell::new(ReadRows::of(store)),
         }
+    }
+
+    /// Reads rows that will probably be needed, side by side if they are many. It changes no result.
+    pub fn fetch_ahead(&mut self, keys: Vec<Vec<u8>>) {
+        self.read.get_mut().fetch(self.store, keys);
     }
 
     /// Sets a row.
@@ -50,6 +62,7 @@ impl<'s> Txn<'s> {
 
     /// Ends the transaction. Its changes go to [`Store::commit`].
     pub fn into_changes(self) -> ChangeSet {
+        self.read.into_inner().leave_for_commit(self.store);
         ChangeSet(self.changes)
     }
 }
@@ -58,7 +71,7 @@ impl Rows for Txn<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         match self.changes.get(key) {
             Some(changed) => Ok(changed.clone()),
-            None => self.store.get(key),
+            None => self.read.borrow_mut().get(self.store, key),
         }
     }
 

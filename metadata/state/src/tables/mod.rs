@@ -476,7 +476,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         self.range(rows, from, to).map(with_key)
     }
 
-    fn key(&self, key: &K) -> Vec<u8> {
+    pub(crate) fn key(&self, key: &K) -> Vec<u8> {
         let mut bytes = vec![self.prefix];
         key.write(&mut bytes);
         bytes

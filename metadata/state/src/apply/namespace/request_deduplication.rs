@@ -20,6 +20,8 @@ pub const MAX_UNANSWERED: u64 = 4096;
 
 /// Most stored answers that one request forgets. It is more than one request adds, so answers do not pile up.
 const FORGOTTEN_PER_REQUEST: usize = 64;
+/// Fewer than [`FORGOTTEN_PER_REQUEST`], so that looking them up gives the same rows as a scan.
+const FEW_ANSWERS: u64 = 32;
 
 /// What a numbered request gets without being applied: its stored answer, or a refusal because of its session or its
 /// number. `None` when it has to be applied.
@@ -125,6 +127,16 @@ fn forget_answers(
     session: SessionId,
     row: &SessionRow,
 ) -> Result<u64, StoreError> {
+    let numbers = row.forgotten_below..row.answered_below;
+    // The usual case. Looking up a few rows is much cheaper than a scan, which has to seek in every level of a tree.
+    if numbers.end.saturating_sub(numbers.start) <= FEW_ANSWERS {
+        for number in numbers {
+            if REPLIES.contains(txn, &(session, number))? {
+                REPLIES.delete(txn, &(session, number));
+            }
+        }
+        return Ok(row.answered_below);
+    }
     let from = (session, row.forgotten_below).bytes();
     let to = (session, row.answered_below).bytes();
     let forgotten: Vec<_> = REPLIES
