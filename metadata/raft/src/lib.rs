@@ -27,6 +27,7 @@ mod node;
 #[cfg(test)]
 mod openraft_suite;
 mod peers;
+mod proposer;
 mod rebuild;
 pub mod replicated_log;
 mod start_error;

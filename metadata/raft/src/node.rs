@@ -6,6 +6,7 @@ use crate::peers::audit::Auditor;
 use crate::peers::audit_records::AuditRecords;
 use crate::peers::peer_health::PeerMonitor;
 use crate::peers::read_rounds::{ReadIndexSource, ReadRounds};
+use crate::proposer::{Proposer, no_quorum};
 use crate::rebuild;
 use crate::replicated_log::{LogError, ReplicatedLog, RowRead};
 use crate::start_error::{RebuildError, StartError};
@@ -29,7 +30,6 @@ use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::Store;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use openraft::{BasicNode, RaftMetrics};
 use seal::{Provider, StorageKey};
 use std::collections::BTreeMap;
@@ -43,8 +43,6 @@ use types::wire::metadata::WallTime;
 
 /// A log that cannot be read is tried once more after this long, because a cable may have failed for a moment.
 const READ_AGAIN: Duration = Duration::from_secs(1);
-/// Between two attempts to propose while a quorum has yet to confirm this leader. One round trip confirms it.
-const LEASE_POLL: Duration = Duration::from_millis(10);
 
 /// Why a new cluster was not initialized.
 #[derive(Debug, thiserror::Error)]
@@ -82,6 +80,7 @@ pub struct RaftNode {
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) room: Arc<DiskSpace>,
     rounds: ReadRounds,
+    proposer: Arc<Proposer>,
     #[cfg(debug_assertions)]
     log: LogView,
     pub(crate) patience: Duration,
@@ -220,6 +219,7 @@ impl RaftNode {
         });
         let node = Self {
             id,
+            proposer: Proposer::new(raft.clone(), &store, config.patience),
             raft,
             auditor: Arc::clone(&auditor),
             election: config.election,
@@ -298,14 +298,13 @@ impl RaftNode {
             }
             // The log keeps the bytes for a while and counts their length, so unused capacity is dropped first.
             let exact = encoded.into_boxed_slice();
-            let written = self.write(EncodedProposal(exact.into()));
+            let written = self.write(proposal, EncodedProposal(exact.into()));
             let written = tokio::time::timeout(self.patience, written).await;
-            written
-                .unwrap_or_else(|_| Err(LogError::Unavailable("no quorum answered in time".into())))
+            written.unwrap_or_else(|_| Err(no_quorum()))
         })
     }
 
-    async fn write(&self, proposal: EncodedProposal) -> Result<Reply, LogError> {
+    async fn write(&self, proposal: Proposal, encoded: EncodedProposal) -> Result<Reply, LogError> {
         if !self.room.fits_proposals().await {
             let full = "the metadata disk is almost full";
             return Err(LogError::Unavailable(full.into()));
@@ -314,16 +313,7 @@ impl RaftNode {
             let full = "most metadata disks are almost full";
             return Err(LogError::Unavailable(full.into()));
         }
-        loop {
-            match self.raft.client_write(proposal.clone()).await {
-                Ok(response) => return response.data.0.ok_or(LogError::Stopped),
-                Err(RaftError::Fatal(_)) => return Err(LogError::Stopped),
-                Err(RaftError::APIError(error)) if !awaits_lease(&error) => {
-                    return Err(write_error(&error));
-                }
-                Err(_) => tokio::time::sleep(LEASE_POLL).await,
-            }
-        }
+        self.proposer.propose(proposal, encoded).await
     }
 
     /// Runs `read` on rows that contain everything that was acknowledged before the call, while no batch is applied.
@@ -540,16 +530,6 @@ fn leadership(metrics: &RaftMetrics<TypeConfig>) -> Leadership {
             .filter(|_| metrics.running_state.is_ok())
             .map(NodeId::new),
     }
-}
-
-/// Whether this server leads, but a quorum has not confirmed it lately. A new leader is in this state until the first
-/// answers arrive. Openraft then refuses a proposal before it appends it, so it is safe to propose it again.
-fn awaits_lease(error: &ClientWriteError<TypeConfig>) -> bool {
-    matches!(error, ClientWriteError::ForwardToLeader(refused) if refused.reason == ForwardReason::LeaseExpired)
-}
-
-fn write_error(error: &ClientWriteError<TypeConfig>) -> LogError {
-    LogError::Unavailable(error.to_string())
 }
 
 impl ReplicatedLog for RaftNode {

@@ -42,7 +42,7 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::{Mutex, OwnedRwLockWriteGuard, RwLock, RwLockReadGuard, mpsc, watch};
 
-/// Most entries in one transaction.
+/// A transaction ends once it has so many commands.
 const BATCH: usize = 256;
 
 pub(crate) type OpenraftSnapshot =
@@ -160,6 +160,13 @@ impl DecodedEntry {
         match &self.what {
             EntryContent::Proposal(proposal) => Some(proposal),
             EntryContent::Nothing | EntryContent::Servers(_) => None,
+        }
+    }
+
+    fn commands(&self) -> usize {
+        match self.proposal().map(|it| &it.command) {
+            Some(Command::Batch(commands)) => commands.len(),
+            _ => 1,
         }
     }
 
@@ -285,12 +292,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut batch = Vec::new();
+        let (mut batch, mut commands) = (Vec::new(), 0);
         while let Some(entry) = entries.next().await {
             let entry = DecodedEntry::new(entry?)?;
             let ends = entry.is_audit();
+            commands += entry.commands();
             batch.push(entry);
-            if ends || batch.len() == BATCH {
+            if ends || commands >= BATCH {
+                commands = 0;
                 self.apply_batch(std::mem::take(&mut batch)).await?;
             }
         }

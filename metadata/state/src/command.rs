@@ -77,6 +77,15 @@ pub enum Command {
     Relabel(RelabelBucket),
     /// Deletes what operators have named for a destruction. Needs level 7.
     DeleteTarget(DeleteTarget),
+    /// Commands that share an entry. Each is applied and answered as if it had its own. Needs level 8.
+    Batch(Vec<BatchedCommand>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BatchedCommand {
+    /// As [`Proposal::wall`].
+    pub wall: WallTime,
+    pub command: NamespaceCommand,
 }
 
 /// Raises the feature level (`feature_level.rs`).

@@ -42,6 +42,7 @@
 //!         certificates of auditors are registered
 //!         a commit may name the state that its bucket must have
 //!         the cluster may have settings (`types::cluster_settings` has the level of each)
+//!         commands may share an entry of the log
 //!         tenants, users and roles may have weights and ceilings
 //!         disks that stay away are healed; there may be maintenance; moves and repairs may be paused and limited
 //!         servers may have names; there is a log of events, and the content of each disk is noted
@@ -145,6 +146,8 @@ pub const TOKEN_KEYS: u32 = 8;
 pub const BUCKET_FENCES: u32 = types::wire::metadata::BucketFence::FEATURE_LEVEL;
 /// The layout follows the cluster by itself, and drains have a last resort.
 pub const AUTOMATIC_LAYOUT: u32 = 8;
+/// Commands may share an entry of the log.
+pub const BATCHES: u32 = 8;
 /// Copies are recorded.
 pub const COPY_RECORDS: u32 = 8;
 /// What a destruction has deleted is named only in sealed rows.

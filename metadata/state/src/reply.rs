@@ -85,6 +85,8 @@ pub enum Reply {
     Dataset(Dataset),
     /// Nothing was done.
     Refused(Refusal),
+    /// A reply for each command of a batch.
+    Batch(Vec<Reply>),
 }
 
 impl Reply {

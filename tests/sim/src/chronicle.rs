@@ -2,7 +2,7 @@
 //! in memory. Invariants get each entry with the rows before it and with its changes.
 
 use crate::invariant::{Digest, Rows};
-use metadata::command::NamespaceCommand;
+use metadata::command::{BatchedCommand, NamespaceCommand};
 use metadata::raft::{LogPosition, LoggedEntry, LoggedPayload};
 use metadata::store::{InMemory, ReplacementPart};
 use metadata::tables::{Table, TableKey};
@@ -104,21 +104,35 @@ impl Chronicle {
         assert_eq!(entry.at.index, self.next(), "entries come in order");
         if let LoggedPayload::Proposal(bytes) = &entry.carries {
             let proposal: Proposal = codec::decode(bytes).expect("a proposal of ours");
-            let mut txn = self.rows.begin();
-            let reply = metadata::apply(&mut txn, &proposal);
-            let reply = reply.expect("rows in memory do not break");
-            let changes = txn.into_changes();
-            observe(&Entry {
-                at: entry.at,
-                proposal: &proposal,
-                reply: Some(&reply),
-                before: &self.rows,
-                changes: &changes,
-            });
-            self.rows.commit(changes, &[]).expect("likewise");
+            for proposal in one_by_one(proposal) {
+                let mut txn = self.rows.begin();
+                let reply = metadata::apply(&mut txn, &proposal);
+                let reply = reply.expect("rows in memory do not break");
+                let changes = txn.into_changes();
+                observe(&Entry {
+                    at: entry.at,
+                    proposal: &proposal,
+                    reply: Some(&reply),
+                    before: &self.rows,
+                    changes: &changes,
+                });
+                self.rows.commit(changes, &[]).expect("likewise");
+            }
         }
         self.entries.push((entry, self.rows.running_digest()));
     }
+}
+
+/// Invariants see the commands of a batch as if each had its own entry.
+fn one_by_one(proposal: Proposal) -> Vec<Proposal> {
+    let Command::Batch(commands) = proposal.command else {
+        return vec![proposal];
+    };
+    let alone = |one: BatchedCommand| Proposal {
+        wall: one.wall,
+        command: Command::Namespace(one.command),
+    };
+    commands.into_iter().map(alone).collect()
 }
 
 /// The request number, if a gateway sent the proposal.

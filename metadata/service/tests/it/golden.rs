@@ -518,6 +518,11 @@ fn commands_are_readable_for_ever() {
     );
     check("raise", Command::Raise(RaiseLevel { level: 2 }));
     check("audit", Command::Audit);
+    let batched = strongroom_metadata::command::BatchedCommand {
+        wall: WallTime(1_700_000_000_001),
+        command: NamespaceCommand::ReleaseDeletions,
+    };
+    check("batch", Command::Batch(vec![batched]));
     check(
         "release deletions",
         Command::Namespace(NamespaceCommand::ReleaseDeletions),
@@ -578,6 +583,7 @@ fn replies() -> Vec<(&'static str, Reply)> {
     };
     vec![
         ("done", Reply::Done),
+        ("batch", Reply::Batch(vec![Reply::Done])),
         ("time", Reply::Time { now_ms: 2001 }),
         ("node", Reply::Node(NodeId::new(1))),
         ("disk", Reply::Disk(DiskId::new(4))),

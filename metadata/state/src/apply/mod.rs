@@ -18,7 +18,8 @@ mod namespace;
 mod relabel;
 mod rows_ahead;
 
-use crate::command::{Command, Proposal};
+use crate::command::{BatchedCommand, Command, Proposal};
+use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
@@ -81,8 +82,16 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
         Command::Downtime(command) => downtime::apply(txn, command),
         Command::Relabel(command) => relabel::apply(txn, command),
         Command::DeleteTarget(command) => destruction_targets::apply(txn, *command),
+        Command::Batch(commands) => apply_batch(txn, commands),
     };
     into_reply(result)
+}
+
+fn apply_batch(txn: &mut Txn<'_>, commands: &[BatchedCommand]) -> ApplyResult {
+    level_checks::require_namespace_level(txn, feature_level::BATCHES)?;
+    let apply = |one: &BatchedCommand| into_reply(namespace::apply(txn, one.wall, &one.command));
+    let replies = commands.iter().map(apply).collect::<Result<_, _>>()?;
+    Ok(Reply::Batch(replies))
 }
 
 /// Why a command was not carried out.

@@ -11,8 +11,12 @@ use types::id::RequestId;
 pub fn fetch_ahead<'p>(txn: &mut Txn<'_>, proposals: impl IntoIterator<Item = &'p Proposal>) {
     let mut keys = Vec::new();
     for proposal in proposals {
-        if let Command::Namespace(command) = &proposal.command {
-            push_keys(command, &mut keys);
+        match &proposal.command {
+            Command::Namespace(command) => push_keys(command, &mut keys),
+            Command::Batch(all) => all
+                .iter()
+                .for_each(|one| push_keys(&one.command, &mut keys)),
+            _ => {}
         }
     }
     txn.fetch_ahead(keys);
