@@ -12,7 +12,7 @@ use strongroom_benches::report::print;
 
 /// A child stores for this long before it is killed.
 const STORES: Duration = Duration::from_secs(3);
-const STORING: &str = "storing";
+pub(crate) const STORING: &str = "storing";
 
 /// This program, to be started as a child.
 pub(crate) fn command() -> Result<Command> {
@@ -27,7 +27,7 @@ pub(crate) fn answer<T: DeserializeOwned>(command: &mut Command) -> Result<T> {
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-/// Kills a child while it [`store`]s.
+/// Kills a child some time after it has printed [`STORING`].
 pub(crate) fn kill(command: &mut Command) -> Result<()> {
     let mut child = command.stdout(Stdio::piped()).spawn()?;
     let mut line = String::new();

@@ -37,8 +37,8 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
     clean(&folder)?;
     runtime()?.block_on(async {
         let disk = Slow::new(SYNC);
-        let running = Running::start(&folder, disk.clone()).await?;
-        running.begin().await?;
+        let running = Running::start(&folder, disk.clone(), options.rows).await?;
+        running.begin(options.level).await?;
         let commits = Commits::new(&running, "new").await?;
         for writers in WRITERS {
             let (mut shared, mut rates, mut p50, mut cpu) = (vec![], vec![], vec![], vec![]);

@@ -6,7 +6,7 @@
 use crate::Options;
 use crate::fixed::GATEWAY;
 use crate::list::{Kind, pages, read_all};
-use crate::world::{CACHES, Running, cache, filled, log_of, rows_of};
+use crate::world::{Running, cache, filled, log_of, rows_of};
 use anyhow::{Result, bail};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -24,8 +24,8 @@ const MADE: u32 = 20;
 const COUNTED_WITHIN: Duration = Duration::from_secs(600);
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let few = filled(&options.folder, FEW)?;
-    let many = filled(&options.folder, options.names)?;
+    let few = filled(options, FEW)?;
+    let many = filled(options, options.names)?;
     cache(&rows_of(&few))?;
     cache(&rows_of(&many))?;
     runtime()?.block_on(compare(options, report, (&few, &many)))
@@ -36,9 +36,9 @@ async fn compare(
     report: &mut Report,
     (few, many): (&Path, &Path),
 ) -> Result<()> {
-    let [_, large] = CACHES;
-    let mut few = Versions::start(Running::start_with(few, log_of(few)?, large).await?).await?;
-    let mut many = Versions::start(Running::start_with(many, log_of(many)?, large).await?).await?;
+    let large = options.larger_cache();
+    let mut few = Versions::start(Running::start(few, log_of(few)?, large).await?).await?;
+    let mut many = Versions::start(Running::start(many, log_of(many)?, large).await?).await?;
     let mut pairs = Vec::new();
     for _ in 0..options.rounds {
         pairs.push((many.make_some().await?, few.make_some().await?));

@@ -1,15 +1,15 @@
-//! Compares sled with redb as the engine of the row store: the same names, the same `apply`, frames, checksums and
-//! digest.
+//! Compares sled, the LSM tree and redb as the engine of the row store: the same names, the same `apply`, frames,
+//! checksums and digest. There is no log.
 //!
 //! Estimate: a B-tree that is updated in place needs less space than sled's log of pages, which takes 2.5 times the
-//! size of the rows. It opens at once, but each batch has to write the pages above its rows. Both may lose the last
-//! half second, which is sufficient for a cache. Each has 128 MiB of memory, and each step has its own process.
+//! size of the rows. But each batch has to write the pages above its rows. The LSM tree writes only in sequence, and
+//! compresses. Each has 128 MiB of memory, and each step has its own process.
 
 use crate::fill::Filler;
 use crate::fixed::prefix_of;
 use crate::redb::Redb;
 use crate::world::{cache, clean, filled, random, rows_of, size, whole};
-use crate::{FEW, Options, child};
+use crate::{FEW, Options, child, file_reads};
 use anyhow::{Context, Result, bail, ensure};
 use metadata::store::{ReplacementPart, RowCacheConfig, StartEngine};
 use metadata::{OpenOutcome, Store, StoreError, object_list, object_lookup};
@@ -17,23 +17,23 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
-use strongroom_benches::process::resident;
+use strongroom_benches::process::{cpu_of, resident};
 use strongroom_benches::report::{Report, percentile, print};
 use types::wire::metadata::ListObjects;
 
 /// The argument that starts this program as a child.
 pub(crate) const CHILD: &str = "engines-child";
-/// As in the state machine.
-const BATCH: usize = 256;
 const LOOKUPS: u64 = 50_000;
 const PAGES: u64 = 50;
-const ENGINES: [&str; 2] = ["sled", "redb"];
+const ENGINES: [&str; 3] = ["sled", "lsm", "redb"];
 
 fn engine(name: &str) -> Result<Box<dyn StartEngine>> {
     match name {
-        "sled" => Ok(Box::new(RowCacheConfig::default())),
         "redb" => Ok(Box::new(Redb)),
-        other => bail!("{other:?} is no engine"),
+        name => Ok(Box::new(RowCacheConfig {
+            engine: name.parse()?,
+            ..RowCacheConfig::default()
+        })),
     }
 }
 
@@ -51,6 +51,8 @@ enum Step {
 struct Filled {
     /// Names per second.
     rate: f64,
+    /// Microseconds of processor time for a name.
+    cpu: f64,
     resident: f64,
 }
 
@@ -63,6 +65,8 @@ struct Seen {
     read: f64,
     /// Microseconds for a lookup.
     lookup: f64,
+    /// Reads from files for a lookup.
+    reads: f64,
     /// Milliseconds for a page of a listing.
     page: f64,
     resident: f64,
@@ -79,21 +83,22 @@ struct Round {
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let names = (options.names / 10).max(FEW);
-    filled(&options.folder, 0)?;
-    let mut rounds = Vec::new();
+    filled(options, 0)?;
+    let mut rounds = ENGINES.map(|_| Vec::new());
     for _ in 0..options.rounds.min(3) {
-        let [sled, redb] = ENGINES.map(|name| round(options, name, names));
-        rounds.push((sled?, redb?));
+        for (engine, rounds) in ENGINES.iter().zip(&mut rounds) {
+            rounds.push(round(options, engine, names)?);
+        }
     }
     let mut tell = |what: &str, unit: &str, of: &dyn Fn(&Round) -> f64| {
-        let pairs: Vec<_> = rounds
-            .iter()
-            .map(|(sled, redb)| (of(sled), of(redb)))
-            .collect();
-        let case = format!("{names} names, sled beside redb: {what}");
-        report.beside(&case, unit, &pairs, None);
+        for (engine, rounds) in ENGINES.iter().zip(&rounds) {
+            let case = format!("{names} names in {engine}, no log: {what}");
+            report.figure(&case, unit, rounds.iter().map(of).collect(), None);
+        }
     };
     tell("applied", "names/s", &|round| round.filled.rate);
+    tell("processor time of a name", "µs", &|round| round.filled.cpu);
+    tell("reads of a lookup", "", &|round| round.clean.reads);
     tell("on disk", "bytes a name", &|round| round.bytes);
     tell("resident when filled", "MB", &|round| round.filled.resident);
     tell("resident when read", "MB", &|round| round.clean.resident);
@@ -157,7 +162,7 @@ pub(crate) fn child(arguments: &[String]) -> Result<()> {
     let start = engine(name)?;
     let own = folder.join(name);
     match serde_json::from_str(step)? {
-        Step::Fill => fill(&*start, &own, &rows_of(&filled(folder, 0)?), names),
+        Step::Fill => fill(&*start, &own, &rows_of(&folder.join("names-0")), names),
         Step::Open => open(&*start, &own, names),
         Step::Store => child::store(&*start, &own),
     }
@@ -173,11 +178,12 @@ fn fill(start: &dyn StartEngine, own: &Path, begun: &Path, names: u64) -> Result
         store.replace([all.map(ReplacementPart::Rows)], &mark)?;
         begun.close_clean()?;
     }
-    let mut filler = Filler::new(store)?;
-    let began = Instant::now();
-    filler.fill(0..names, BATCH)?;
+    let mut filler = Filler::of_store(store)?;
+    let (began, cpu) = (Instant::now(), cpu_of("self"));
+    filler.fill(0..names)?;
     let filled = Filled {
         rate: names as f64 / began.elapsed().as_secs_f64(),
+        cpu: (cpu_of("self") - cpu).as_secs_f64() * 1e6 / names as f64,
         resident: megabytes(before)?,
     };
     filler.close()?;
@@ -197,12 +203,13 @@ fn open(start: &dyn StartEngine, own: &Path, names: u64) -> Result<()> {
         opened,
         read: 0.0,
         lookup: 0.0,
+        reads: 0.0,
         page: 0.0,
         resident: 0.0,
         rebuilt,
     };
     if seen.rebuilt.is_none() {
-        let filler = Filler::new(store)?;
+        let filler = Filler::of_store(store)?;
         read(&filler, names, &mut seen)?;
         seen.resident = megabytes(before)?;
         filler.close()?;
@@ -222,6 +229,7 @@ fn read(filler: &Filler, names: u64, seen: &mut Seen) -> Result<()> {
         );
         lookups.push(began.elapsed());
     }
+    seen.reads = file_reads::of_lookups(store, bucket, names, LOOKUPS / 10)?;
     let mut pages = Vec::new();
     for _ in 0..PAGES {
         let list = ListObjects {

@@ -1,21 +1,21 @@
 //! Creates millions of names. Each is a commit of one chunk with encrypted attributes and a wrapped key, like a
-//! gateway's. They are applied to the store in batches, as the state machine does.
-//!
-//! Only the log is missing. The store keeps the number of its last applied entry. So a server that starts on it later
-//! does not notice that there are more rows.
+//! gateway's. They go through a server's log, or straight into a store to measure `apply` alone.
 
 use crate::fixed::{GATEWAY, name, scatter, secrets};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use metadata::apply::{self, LEASE_CHUNKS};
+use futures::{StreamExt, TryStreamExt, stream};
+use metadata::apply;
 use metadata::command::{Commit, CommittedLocation, NamespaceCommand};
 use metadata::keyring::BucketKey;
-use metadata::tables::{BUCKET_NAMES, BUCKETS, BucketRow, GROUPS, HEADS, KEKS};
+use metadata::raft::RaftNode;
+use metadata::tables::{BUCKET_NAMES, BUCKETS, BucketRow, GROUPS, KEKS};
 use metadata::{Command, Keyring, Proposal, Reply, Store, StoreError};
 use seal::wrap::ReferenceContext;
 use std::ops::Range;
 use std::sync::{Arc, mpsc};
 use std::thread;
+use tokio::runtime::Handle;
 use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, ContentHeaders};
 use types::placement::Epoch;
 use types::wire::metadata::{WallTime, WriteLease, WrittenRun};
@@ -23,13 +23,28 @@ use types::{BlobId, ByteCount, GroupId, RequestId, SessionId, VersionId};
 
 /// Length of each object: one chunk with the profile 4+2.
 const LENGTH: ByteCount = ByteCount::new(1 << 20);
+/// Commits in one transaction, as in the state machine.
+const BATCH: usize = 256;
 /// Number of batches that are prepared in advance.
 const AHEAD: usize = 4;
+/// Commits that are under way in the log.
+const UNDER_WAY: usize = 1024;
+/// The service keeps the answers of so many requests.
+const UNANSWERED: u64 = 2000;
+/// Names in one lease. The session is renewed after each.
+const NAMES_PER_LEASE: u64 = 50_000;
 
-/// Fills a bucket.
+/// Where commands go.
+enum Target {
+    Log(Arc<RaftNode>, Handle),
+    /// Straight into the store, with this mark.
+    Store(Vec<u8>),
+}
+
+/// Fills a bucket that `Running::begin` has prepared.
 pub(crate) struct Filler {
-    store: Store,
-    mark: Vec<u8>,
+    store: Arc<Store>,
+    target: Target,
     session: SessionId,
     sequence: u64,
     bucket: BucketRow,
@@ -40,23 +55,33 @@ pub(crate) struct Filler {
 }
 
 impl Filler {
-    /// Uses a store that `Running::begin` has prepared.
-    pub(crate) fn new(store: Store) -> Result<Self> {
+    /// Proposes to a running server. It must not be used on the runtime's threads.
+    pub(crate) fn through_log(node: &Arc<RaftNode>, runtime: &Handle) -> Result<Self> {
+        // A server that has just started may still be applying its log.
+        runtime.block_on(node.linearizable(|_| ()))?;
+        let target = Target::Log(Arc::clone(node), runtime.clone());
+        Self::new(node.applied_rows(), target)
+    }
+
+    pub(crate) fn of_store(store: Store) -> Result<Self> {
         let mark = store.mark().context("the store has a mark")?;
-        let (_, id) = BUCKET_NAMES
-            .scan(&store, &[])
-            .next()
-            .context("a bucket")??;
-        let bucket = BUCKETS.get(&store, &id)?.context("its row")?;
-        let kek = KEKS.get(&store, &(id, 1))?.context("its key")?;
+        Self::new(Arc::new(store), Target::Store(mark))
+    }
+
+    fn new(store: Arc<Store>, target: Target) -> Result<Self> {
+        let rows = &*store;
+        let (_, id) = BUCKET_NAMES.scan(rows, &[]).next().context("a bucket")??;
+        let bucket = BUCKETS.get(rows, &id)?.context("its row")?;
+        let kek = KEKS.get(rows, &(id, 1))?.context("its key")?;
         let keys = Keyring::new(seal::provider::default(), secrets().rings);
+        keys.note_level(metadata::feature_level::of_namespace(rows)?);
         let key = keys.unseal(id, 1, &kek.wrapped)?;
-        let groups = GROUPS.scan(&store, &[]);
+        let groups = GROUPS.scan(rows, &[]);
         let groups = groups.map(|row| row.map(|(_, group)| group.id));
         let groups = groups.collect::<Result<Vec<_>, StoreError>>()?;
         let mut filler = Self {
             store,
-            mark,
+            target,
             session: SessionId::new(0),
             sequence: 1,
             bucket,
@@ -77,34 +102,20 @@ impl Filler {
         Self { names, ..self }
     }
 
-    /// The first number below `below` without an existing name. Names are created in order.
-    pub(crate) fn next(&self, below: u64) -> Result<u64> {
-        let (mut there, mut end) = (0, below);
-        while there < end {
-            let middle = u64::midpoint(there, end);
-            if HEADS.contains(&self.store, &(self.bucket.bucket.id, name(middle)))? {
-                there = middle + 1;
-            } else {
-                end = middle;
-            }
-        }
-        Ok(there)
-    }
-
-    /// Commits the names with these numbers, in batches of this size.
-    pub(crate) fn fill(&mut self, numbers: Range<u64>, batch: usize) -> Result<()> {
+    /// Commits the names with these numbers.
+    pub(crate) fn fill(&mut self, numbers: Range<u64>) -> Result<()> {
         let mut from = numbers.start;
         while from < numbers.end {
-            let to = numbers.end.min(from + LEASE_CHUNKS);
-            self.fill_lease(from..to, batch)?;
+            let to = numbers.end.min(from + NAMES_PER_LEASE);
+            self.fill_lease(from..to)?;
             from = to;
         }
         Ok(())
     }
 
-    /// The same for as many names as one lease has chunks for.
-    fn fill_lease(&mut self, numbers: Range<u64>, batch: usize) -> Result<()> {
+    fn fill_lease(&mut self, numbers: Range<u64>) -> Result<()> {
         let session = self.session;
+        self.one(NamespaceCommand::RenewSession { session })?;
         let lease = match self.one(NamespaceCommand::OpenLease { session })? {
             Reply::Lease(lease) => lease,
             other => bail!("{other:?}"),
@@ -129,7 +140,7 @@ impl Filler {
         thread::scope(|scope| {
             scope.spawn(move || {
                 let numbers: Vec<u64> = numbers.collect();
-                for part in numbers.chunks(batch) {
+                for part in numbers.chunks(BATCH) {
                     let commits = part.iter().map(|number| maker.commit(*number));
                     // The other thread has failed, and reports its own error.
                     if made.send(commits.collect()).is_err() {
@@ -137,10 +148,7 @@ impl Filler {
                     }
                 }
             });
-            for batch in batches {
-                self.apply(batch)?;
-            }
-            anyhow::Ok(())
+            self.commit_all(batches)
         })?;
         self.sequence += u64::from(count);
         let lease = lease.id;
@@ -148,25 +156,42 @@ impl Filler {
         Ok(())
     }
 
-    fn one(&mut self, command: NamespaceCommand) -> Result<Reply> {
+    fn one(&self, command: NamespaceCommand) -> Result<Reply> {
         let proposal = proposal(0, command);
-        let mut txn = self.store.begin();
-        let reply = metadata::apply(&mut txn, &proposal)?;
-        self.store.commit(txn.into_changes(), &self.mark)?;
-        Ok(reply)
+        match &self.target {
+            Target::Log(node, runtime) => Ok(runtime.block_on(node.propose(proposal))?),
+            Target::Store(mark) => Ok(self.apply(&[proposal], mark)?.remove(0)),
+        }
     }
 
-    /// Applies a batch in one transaction.
-    fn apply(&mut self, batch: Vec<Proposal>) -> Result<()> {
-        let mut txn = self.store.begin();
-        for proposal in &batch {
-            match apply::apply(&mut txn, proposal)? {
-                Reply::Committed { .. } => {}
-                other => bail!("{other:?}"),
+    fn commit_all(&self, batches: mpsc::Receiver<Vec<Proposal>>) -> Result<()> {
+        let committed = |reply| match reply {
+            Reply::Committed { .. } => Ok(()),
+            other => bail!("{other:?}"),
+        };
+        match &self.target {
+            Target::Log(node, runtime) => {
+                let commits = stream::iter(batches.into_iter().flatten());
+                let replies = commits.map(|commit| node.propose(commit));
+                let replies = replies.buffered(UNDER_WAY).map(|reply| committed(reply?));
+                runtime.block_on(replies.try_collect())
             }
+            Target::Store(mark) => batches.into_iter().try_for_each(|batch| {
+                self.apply(&batch, mark)?
+                    .into_iter()
+                    .try_for_each(committed)
+            }),
         }
-        self.store.commit(txn.into_changes(), &self.mark)?;
-        Ok(())
+    }
+
+    /// Applies proposals in one transaction, as the state machine does.
+    fn apply(&self, batch: &[Proposal], mark: &[u8]) -> Result<Vec<Reply>, StoreError> {
+        let mut txn = self.store.begin();
+        apply::fetch_ahead(&mut txn, batch);
+        let replies = batch.iter().map(|one| apply::apply(&mut txn, one));
+        let replies = replies.collect::<Result<_, _>>()?;
+        self.store.commit(txn.into_changes(), mark)?;
+        Ok(replies)
     }
 
     /// Closes the store, as a server does.
@@ -205,9 +230,9 @@ impl Maker {
         let request = RequestId {
             session: self.session,
             sequence,
-            answered_below: sequence,
+            answered_below: sequence.saturating_sub(UNANSWERED).max(1),
         };
-        let (high, low) = (scatter(2 * number), scatter(2 * number + 1));
+        let (high, low) = (scatter(number), scatter(!(self.first_blob + nth)));
         let drawn = (u128::from(high) << 64 | u128::from(low)).to_be_bytes();
         let version = VersionId::new(drawn);
         let (key, blob) = (

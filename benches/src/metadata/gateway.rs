@@ -45,12 +45,12 @@ const GATEWAYS: &str = "gateway";
 const ANSWER: usize = 600;
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let folder = filled(&options.folder, FEW)?;
+    let folder = filled(options, FEW)?;
     let inside = threads(METADATA)?;
     let outside = threads(GATEWAYS)?;
     let authority = Authority::load(&Authority::generate()?)?;
     let book = AddressBook::default();
-    let replica = inside.block_on(replica(&folder, &authority, &book))?;
+    let replica = inside.block_on(replica(&folder, options.rows, &authority, &book))?;
     let replica = Arc::new(replica);
     let bucket = inside.block_on(async {
         replica.node().leader().await?;
@@ -288,7 +288,12 @@ impl rpc::Service for Echo {
     }
 }
 
-async fn replica(folder: &Path, authority: &Authority, book: &AddressBook) -> Result<Replica> {
+async fn replica(
+    folder: &Path,
+    cache: RowCacheConfig,
+    authority: &Authority,
+    book: &AddressBook,
+) -> Result<Replica> {
     let identity = Identity::server(CLUSTER, Role::Metadata, SERVER);
     let config = ReplicaConfig {
         raft: NodeConfig::new(SERVER),
@@ -299,7 +304,7 @@ async fn replica(folder: &Path, authority: &Authority, book: &AddressBook) -> Re
         book: book.clone(),
         listen: local(),
         store: rows_of(folder),
-        cache: RowCacheConfig::default(),
+        cache,
         secrets: secrets(),
         provider: seal::provider::default(),
         registrar_config: None,

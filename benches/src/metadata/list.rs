@@ -1,11 +1,11 @@
 //! The time for a page of a listing among many names, compared with few names.
 //!
 //! Estimate: a page needs one search and then reads a thousand rows in sequence, whatever else is in the bucket. With
-//! many names, the tree is deeper and fewer pages are in sled's cache, so it takes at most 1.3 times as long. With a
+//! many names, the tree is deeper and fewer pages are in the engine's cache, so it takes at most 1.3 times as long. With a
 //! delimiter, there is a search for each of a thousand prefixes with ten names each.
 
 use crate::fixed::{name, prefix_of};
-use crate::world::{CACHES, Running, cache, filled, log_of, random, rows_of};
+use crate::world::{Running, cache, filled, log_of, random, rows_of};
 use crate::{FEW, Options};
 use anyhow::{Result, ensure};
 use metadata::store::RowCacheConfig;
@@ -29,12 +29,12 @@ pub(crate) enum Kind {
 }
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let few = filled(&options.folder, FEW)?;
-    let many = filled(&options.folder, options.names)?;
+    let few = filled(options, FEW)?;
+    let many = filled(options, options.names)?;
     cache(&rows_of(&few))?;
     cache(&rows_of(&many))?;
-    for sled in CACHES {
-        runtime()?.block_on(measure_with(options, report, sled, (&few, &many)))?;
+    for rows in [options.rows, options.larger_cache()] {
+        runtime()?.block_on(measure_with(options, report, rows, (&few, &many)))?;
     }
     Ok(())
 }
@@ -42,11 +42,11 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
 async fn measure_with(
     options: &Options,
     report: &mut Report,
-    sled: RowCacheConfig,
+    rows: RowCacheConfig,
     (few, many): (&Path, &Path),
 ) -> Result<()> {
-    let few_running = Running::start_with(few, log_of(few)?, sled).await?;
-    let many_running = Running::start_with(many, log_of(many)?, sled).await?;
+    let few_running = Running::start(few, log_of(few)?, rows).await?;
+    let many_running = Running::start(many, log_of(many)?, rows).await?;
     let bucket = many_running.bucket().await?;
     ensure!(
         bucket.id == few_running.bucket().await?.id,
@@ -69,9 +69,9 @@ async fn measure_with(
             }
         }
         let case = format!(
-            "LIST of {what}, p50, among {} beside {FEW}, sled's cache {} MiB, files cached, warm",
+            "LIST of {what}, p50, among {} beside {FEW}, cache {} MiB, files cached, warm",
             options.names,
-            sled.cache.get() / MIB
+            rows.cache.get() / MIB
         );
         report.beside(&case, "ms", &pairs, Some(1.3));
     }
@@ -80,7 +80,7 @@ async fn measure_with(
     Ok(())
 }
 
-/// Lists the whole bucket once, to fill sled's cache.
+/// Lists the whole bucket once, to fill the engine's cache.
 pub(crate) async fn read_all(running: &Running, bucket: &Bucket, names: u64) -> Result<()> {
     for after in (0..names).step_by(LIMIT as usize) {
         running

@@ -1,11 +1,11 @@
 //! The time for a lookup among many names, compared with few names. Random names are looked up one after the other,
 //! with function calls.
 //!
-//! Estimate: a lookup reads three rows, each with a few more comparisons. If a row's page is not in sled's cache,
-//! reading it from the page cache takes 10 µs. With ten million names, hardly any page is in sled's cache; with a
+//! Estimate: a lookup reads three rows, each with a few more comparisons. If a row's page is not in the engine's cache,
+//! reading it from the page cache takes 10 µs. With ten million names, hardly any page is in the engine's cache; with a
 //! hundred thousand, nearly all are. The goal of 1.3 times the time needs a larger cache or cheap reads.
 
-use crate::world::{CACHES, Running, cache, filled, log_of, random, rows_of};
+use crate::world::{Running, cache, filled, log_of, random, rows_of};
 use crate::{FEW, Options};
 use anyhow::Result;
 use std::time::{Duration, Instant};
@@ -18,14 +18,14 @@ use types::wire::metadata::Bucket;
 const LOOKUPS: u64 = 20_000;
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let few = filled(&options.folder, FEW)?;
-    let many = filled(&options.folder, options.names)?;
+    let few = filled(options, FEW)?;
+    let many = filled(options, options.names)?;
     cache(&rows_of(&few))?;
     cache(&rows_of(&many))?;
-    for sled in CACHES {
+    for rows in [options.rows, options.larger_cache()] {
         runtime()?.block_on(async {
-            let few_running = Running::start_with(&few, log_of(&few)?, sled).await?;
-            let many_running = Running::start_with(&many, log_of(&many)?, sled).await?;
+            let few_running = Running::start(&few, log_of(&few)?, rows).await?;
+            let many_running = Running::start(&many, log_of(&many)?, rows).await?;
             let bucket = many_running.bucket().await?;
             few_running.warm(&bucket, FEW).await?;
             many_running.warm(&bucket, options.names).await?;
@@ -37,9 +37,9 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
                 p99.push((micros(ours.1), micros(other.1)));
             }
             let state = format!(
-                "among {} beside {FEW}, sled's cache {} MiB, files cached, warm",
+                "among {} beside {FEW}, cache {} MiB, files cached, warm",
                 options.names,
-                sled.cache.get() / MIB
+                rows.cache.get() / MIB
             );
             report.beside(&format!("lookup, p50, {state}"), "µs", &p50, Some(1.3));
             report.beside(&format!("lookup, p99, {state}"), "µs", &p99, None);

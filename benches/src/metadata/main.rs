@@ -1,15 +1,16 @@
 //! The metadata service with many names.
 //!
 //! ```text
-//! cargo xtask bench metadata [--names N] [--rounds N] [--json FILE] [--folder DIR] [--keep] [QUESTION…]
+//! cargo xtask bench metadata [--engine sled|lsm] [--cache-mib N] [--level N] [--names N] [--rounds N]
+//!                            [--json FILE] [--folder DIR] [--keep] [QUESTION…]
 //!
 //! world.rs      a single metadata server in a folder
 //! child.rs      child processes, to measure a start or to be killed
-//! fill.rs       creates millions of names through `apply`
+//! fill.rs       creates millions of names through the log
 //! commits.rs    commits while a sync takes 2 ms                            estimate: 0.25 of the writers share a sync
 //! gateway.rs    lookups of one gateway over mutual TLS, and their cost     estimate: 50 000 per second
-//! engines.rs    sled beside redb (redb.rs) in the same store
-//! names.rs      disk space and memory for a name; time to start            estimate: 2.5 × its rows; 40 bytes; 2 s, 60 s
+//! engines.rs    sled, the LSM tree and redb (redb.rs) in the same store
+//! names.rs      commits, disk space, memory, starts, reads of a lookup     goals: see there
 //! list.rs       a page of 1000 with many names and with 100 000            estimate: at most 1.3 times as long
 //! datasets.rs   versions of data sets, and pages of them                estimate: a commit; at most 1.2 times as long
 //! versions.rs   a page of 1000 versions, ten of each name                estimate: at most 1.3 times as long
@@ -26,6 +27,7 @@ mod child;
 mod commits;
 mod datasets;
 mod engines;
+mod file_reads;
 mod fill;
 mod fixed;
 mod gateway;
@@ -38,10 +40,14 @@ mod versions;
 mod world;
 
 use anyhow::{Context, Result, bail};
+use metadata::store::RowCacheConfig;
 use mimalloc::MiMalloc;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use strongroom_benches::report::Report;
+use types::ByteCount;
+use types::size::MIB;
+use types::wire::row_cache::RowEngine;
 
 /// As in `strongroom`.
 #[global_allocator]
@@ -55,11 +61,24 @@ pub(crate) struct Options {
     folder: PathBuf,
     /// Number of names in the largest bucket.
     names: u64,
+    rows: RowCacheConfig,
+    /// The cluster's feature level.
+    level: u32,
     rounds: usize,
     json: Option<PathBuf>,
     /// Keep the stores for the next run.
     keep: bool,
     questions: Vec<String>,
+}
+
+impl Options {
+    /// The same engine with eight times the memory.
+    fn larger_cache(&self) -> RowCacheConfig {
+        RowCacheConfig {
+            cache: ByteCount::new(8 * self.rows.cache.get()),
+            ..self.rows
+        }
+    }
 }
 
 type Question = (&'static str, fn(&Options, &mut Report) -> Result<()>);
@@ -116,6 +135,11 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
     let mut options = Options {
         folder: PathBuf::from("target/bench/metadata"),
         names: 10_000_000,
+        rows: RowCacheConfig {
+            engine: RowEngine::default(),
+            cache: ByteCount::new(1024 * MIB),
+        },
+        level: metadata::feature_level::KNOWN,
         rounds: 5,
         json: None,
         keep: false,
@@ -125,6 +149,9 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
         let mut value = || arguments.next().context("a value is missing");
         match argument.as_str() {
             "--folder" => options.folder = value()?.into(),
+            "--engine" => options.rows.engine = value()?.parse()?,
+            "--cache-mib" => options.rows.cache = ByteCount::new(value()?.parse::<u64>()? * MIB),
+            "--level" => options.level = value()?.parse()?,
             "--names" => options.names = value()?.parse()?,
             "--rounds" => options.rounds = value()?.parse()?,
             "--json" => options.json = Some(value()?.into()),
@@ -135,7 +162,7 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
             other => {
                 let names: Vec<&str> = QUESTIONS.iter().map(|(name, _)| *name).collect();
                 bail!(
-                    "{other:?} is not known; usage: [--folder DIR] [--names N] [--rounds N] [--json FILE] [--keep] [{}]",
+                    "{other:?} is not known; usage: [--engine sled|lsm] [--cache-mib N] [--level N] [--folder DIR] [--names N] [--rounds N] [--json FILE] [--keep] [{}]",
                     names.join(" | ")
                 );
             }
@@ -144,5 +171,11 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
     if options.names < FEW {
         bail!("at least {FEW} names are needed");
     }
+    // Stores that were filled in another way are not used again.
+    let RowCacheConfig { engine, cache } = options.rows;
+    let (mib, level) = (cache.get() / MIB, options.level);
+    options
+        .folder
+        .push(format!("{engine}-{mib}-mib-level-{level}"));
     Ok(options)
 }

@@ -37,11 +37,11 @@ const RENEW: Duration = Duration::from_secs(20);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let folder = filled(&options.folder, options.names)?;
+    let folder = filled(options, options.names)?;
     cache(&rows_of(&folder))?;
     let runtime = runtime()?;
     let load = runtime.block_on(async {
-        let running = Running::start(&folder, log_of(&folder)?).await?;
+        let running = Running::start(&folder, log_of(&folder)?, options.rows).await?;
         let (bucket, commits) = (
             running.bucket().await?,
             Commits::new(&running, "late").await?,

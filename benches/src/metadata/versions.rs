@@ -3,15 +3,12 @@
 //! Estimate: a page reads the rows that it returns, from three tables in turns, so it takes at most 1.3 times as long.
 
 use crate::Options;
-use crate::fill::Filler;
 use crate::fixed::{GATEWAY, name};
-use crate::world::{CACHES, Running, cache, clean, log_of, random, rows_of};
+use crate::world::{Running, cache, fill, log_of, random, rows_of};
 use anyhow::{Result, ensure};
-use metadata::{OpenOutcome, Store};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
-use strongroom_benches::report::{Report, percentile, print};
+use strongroom_benches::report::{Report, percentile};
 use strongroom_benches::run::runtime;
 use types::RequestId;
 use types::wire::MetadataService;
@@ -26,8 +23,8 @@ const LIMIT: u32 = 1000;
 const PAGES: usize = 60;
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let few = filled(&options.folder, FEW)?;
-    let many = filled(&options.folder, options.names)?;
+    let few = filled(options, FEW)?;
+    let many = filled(options, options.names)?;
     cache(&rows_of(&few))?;
     cache(&rows_of(&many))?;
     runtime()?.block_on(compare(options, report, (&few, &many)))
@@ -38,9 +35,9 @@ async fn compare(
     report: &mut Report,
     (few, many): (&Path, &Path),
 ) -> Result<()> {
-    let [_, large] = CACHES;
-    let few = Running::start_with(few, log_of(few)?, large).await?;
-    let many = Running::start_with(many, log_of(many)?, large).await?;
+    let large = options.larger_cache();
+    let few = Running::start(few, log_of(few)?, large).await?;
+    let many = Running::start(many, log_of(many)?, large).await?;
     for (running, versions) in [(&few, FEW), (&many, options.names)] {
         let bucket = running.bucket().await?;
         for after in (0..names(versions)).step_by((LIMIT / EACH) as usize) {
@@ -97,28 +94,12 @@ fn page(bucket: &Bucket, after: u64) -> ListVersions {
 }
 
 /// A folder with a server that has so many versions. Creates it if it is missing or unfinished.
-fn filled(at: &Path, versions: u64) -> Result<PathBuf> {
-    let folder = at.join(format!("versions-{versions}"));
-    let done = folder.join("filled");
-    if done.exists() {
-        return Ok(folder);
-    }
-    clean(&folder)?;
-    runtime()?.block_on(async {
-        let running = Running::start(&folder, log_of(&folder)?).await?;
-        running.begin().await?;
-        keep_versions(&running).await?;
-        running.stop().await;
-        anyhow::Ok(())
+fn filled(options: &Options, versions: u64) -> Result<PathBuf> {
+    let folder = options.folder.join(format!("versions-{versions}"));
+    fill(options, &folder, versions, async |running| {
+        keep_versions(running).await?;
+        Ok(names(versions))
     })?;
-    let (store, found) = Store::open_with(&CACHES[1], &rows_of(&folder))?;
-    ensure!(found == OpenOutcome::Intact, "{found:?}");
-    let (mut filler, began) = (Filler::new(store)?.over(names(versions)), Instant::now());
-    filler.fill(0..versions, 1000)?;
-    filler.close()?;
-    let took = began.elapsed().as_secs_f64();
-    print(&format!("{versions} versions in {took:.0} s"));
-    fs::write(done, "")?;
     Ok(folder)
 }
 

@@ -1,12 +1,15 @@
 //! A single metadata server in a folder. `log/` contains its log and its snapshot, `rows/` its row store.
 
+use crate::Options;
 use crate::fill::Filler;
 use crate::fixed::{GATEWAY, name, scatter, secrets};
 use anyhow::{Context, Result, ensure};
 use disk::{DiskIo, EngineChoice};
+use metadata::command::RaiseLevel;
 use metadata::raft::{Network, NodeConfig, RaftNode};
 use metadata::store::RowCacheConfig;
-use metadata::{Keyring, MetadataServer, OpenOutcome, ServerConfig, Store};
+use metadata::{Keyring, MetadataServer, OpenOutcome, Proposal, ServerConfig, Store};
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -14,33 +17,22 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use strongroom_benches::process::cpu_of;
 use strongroom_benches::report::print;
 use strongroom_benches::run::runtime;
 use types::placement::Disk as AdmittedDisk;
 use types::profile::{DiskClass, Profile};
-use types::size::MIB;
 use types::wire::MetadataService;
-use types::wire::metadata::{Bucket, CreateBucket, Lookup, LookupRange};
+use types::wire::metadata::{Bucket, CreateBucket, Lookup, LookupRange, WallTime};
 use types::{ByteCount, ClusterId, Label, NodeId, RequestId, TenantId};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::new([0x5e; 16]);
 pub(crate) const SERVER: NodeId = NodeId::new(1);
 const BUCKET: &str = "training";
-/// The default size of sled's cache, and a larger one.
-pub(crate) const CACHES: [RowCacheConfig; 2] = [
-    RowCacheConfig {
-        engine: types::wire::row_cache::RowEngine::Sled,
-        cache: ByteCount::new(1024 * MIB),
-    },
-    RowCacheConfig {
-        engine: types::wire::row_cache::RowEngine::Sled,
-        cache: ByteCount::new(8192 * MIB),
-    },
-];
 /// For a warm-up, one of so many names is looked up, because successive names share pages.
 const WARMS: usize = 8;
-/// Size of sled's cache while names are created.
-const FILLS_WITH: u64 = 4 << 30;
+/// The first and the last part of a fill are timed: a million names, or a tenth if that is less.
+const TIMED_NAMES: u64 = 1_000_000;
 
 pub(crate) type Service = Arc<MetadataServer>;
 
@@ -73,27 +65,37 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Starts a server with the default settings of sled.
-    pub(crate) async fn start(folder: &Path, log: Arc<dyn DiskIo>) -> Result<Self> {
-        Self::start_with(folder, log, CACHES[0]).await
-    }
-
-    pub(crate) async fn start_with(
+    /// Starts a server that writes snapshots only on request.
+    pub(crate) async fn start(
         folder: &Path,
         log: Arc<dyn DiskIo>,
-        sled: RowCacheConfig,
+        rows: RowCacheConfig,
     ) -> Result<Self> {
-        let began = Instant::now();
-        let (store, found) = Store::open_with(&sled, &rows_of(folder))?;
-        let opened = began.elapsed();
-        // The names are in no log, so a rebuilt store would be empty.
-        ensure!(!matches!(found, OpenOutcome::Rebuilt { .. }), "{found:?}");
-        let (secrets, provider) = (secrets(), seal::provider::default());
         let config = NodeConfig {
-            // Snapshots are written only on request.
             snapshot_after: ByteCount::new(u64::MAX),
             ..NodeConfig::new(SERVER)
         };
+        Self::start_with(folder, log, rows, config).await
+    }
+
+    /// Starts a server with the settings of production.
+    pub(crate) async fn start_as_usual(folder: &Path, rows: RowCacheConfig) -> Result<Self> {
+        Self::start_with(folder, log_of(folder)?, rows, NodeConfig::new(SERVER)).await
+    }
+
+    async fn start_with(
+        folder: &Path,
+        log: Arc<dyn DiskIo>,
+        rows: RowCacheConfig,
+        config: NodeConfig,
+    ) -> Result<Self> {
+        let began = Instant::now();
+        let (store, found) = Store::open_with(&rows, &rows_of(folder))?;
+        let opened = began.elapsed();
+        if let OpenOutcome::Rebuilt { reason } = found {
+            eprintln!("the rows are rebuilt from snapshot and log: {reason}");
+        }
+        let (secrets, provider) = (secrets(), seal::provider::default());
         let node = RaftNode::start(
             config,
             Arc::new(store),
@@ -115,9 +117,12 @@ impl Running {
         })
     }
 
-    /// Adds disks, creates groups, and creates the bucket.
-    pub(crate) async fn begin(&self) -> Result<()> {
+    /// Raises the feature level, adds disks, creates groups, and creates the bucket.
+    pub(crate) async fn begin(&self, level: u32) -> Result<()> {
         let server = &self.server;
+        let (wall, command) = (WallTime(0), metadata::Command::Raise(RaiseLevel { level }));
+        self.node.propose(Proposal { wall, command }).await?;
+        server.begin_usage().await?;
         let node = server.admit_node().await?;
         for _ in 0..6 {
             let (id, class) = (server.reserve_disk_id().await?, DiskClass::Flash);
@@ -179,48 +184,66 @@ pub(crate) fn whole(bucket: &Bucket, number: u64) -> Lookup {
     }
 }
 
-/// A folder with a server that has so many names. Creates it if it is missing, and completes an unfinished one.
-pub(crate) fn filled(at: &Path, names: u64) -> Result<PathBuf> {
-    let folder = at.join(format!("names-{names}"));
-    let done = folder.join("filled");
-    if done.exists() {
-        return Ok(folder);
+/// How a folder was filled. Rates are names a second.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct FillRecord {
+    pub(crate) rate: f64,
+    /// Names in the first and in the last part.
+    pub(crate) timed: u64,
+    pub(crate) first_rate: f64,
+    pub(crate) last_rate: f64,
+    /// Processor time of a commit, with that for making it up.
+    pub(crate) cpu_micros: f64,
+}
+
+impl FillRecord {
+    pub(crate) fn of(folder: &Path) -> Result<Self> {
+        Ok(serde_json::from_slice(&fs::read(folder.join("filled"))?)?)
     }
-    let (made, took) = fill(&folder, names)?;
-    print(&format!(
-        "{made} of {names} names in {:.0} s: {:.0} a second",
-        took.as_secs_f64(),
-        made as f64 / took.as_secs_f64()
-    ));
-    fs::write(done, names.to_string())?;
+}
+
+/// A folder with a server that has so many names. Creates it if it is missing or unfinished.
+pub(crate) fn filled(options: &Options, names: u64) -> Result<PathBuf> {
+    let folder = options.folder.join(format!("names-{names}"));
+    fill(options, &folder, names, async |_| Ok(u64::MAX))?;
     Ok(folder)
 }
 
-/// Creates names. Returns their number and the time for that.
-fn fill(folder: &Path, names: u64) -> Result<(u64, Duration)> {
-    let begun = folder.join("begun");
-    if !begun.exists() {
-        clean(folder)?;
-        runtime()?.block_on(async {
-            let running = Running::start(folder, log_of(folder)?).await?;
-            running.begin().await?;
-            running.stop().await;
-            anyhow::Ok(())
-        })?;
-        fs::write(begun, "")?;
+/// Makes so many commits through the log of a new server, unless the folder has them. `prepare` returns after how many
+/// names the first one is committed again.
+pub(crate) fn fill(
+    options: &Options,
+    folder: &Path,
+    commits: u64,
+    prepare: impl AsyncFnOnce(&Running) -> Result<u64>,
+) -> Result<()> {
+    let done = folder.join("filled");
+    if done.exists() {
+        return Ok(());
     }
-    // Version ids are random. With a small cache, nearly each one would need a page from disk.
-    let sled = RowCacheConfig {
-        engine: types::wire::row_cache::RowEngine::Sled,
-        cache: ByteCount::new(FILLS_WITH),
+    clean(folder)?;
+    let runtime = runtime()?;
+    let running = runtime.block_on(Running::start_as_usual(folder, options.rows))?;
+    runtime.block_on(running.begin(options.level))?;
+    let names = runtime.block_on(prepare(&running))?;
+    let mut filler = Filler::through_log(&running.node, runtime.handle())?.over(names);
+    let (timed, cpu) = (TIMED_NAMES.min(commits / 10), cpu_of("self"));
+    let mut seconds = Vec::new();
+    for part in [0..timed, timed..commits - timed, commits - timed..commits] {
+        let began = Instant::now();
+        filler.fill(part)?;
+        seconds.push(began.elapsed().as_secs_f64());
+    }
+    let record = FillRecord {
+        rate: commits as f64 / seconds.iter().sum::<f64>(),
+        timed,
+        first_rate: timed as f64 / seconds[0],
+        last_rate: timed as f64 / seconds[2],
+        cpu_micros: (cpu_of("self") - cpu).as_secs_f64() * 1e6 / commits.max(1) as f64,
     };
-    let (store, found) = Store::open_with(&sled, &rows_of(folder))?;
-    ensure!(found == OpenOutcome::Intact, "{found:?}");
-    let mut filler = Filler::new(store)?;
-    let (next, began) = (filler.next(names)?, Instant::now());
-    filler.fill(next..names, 1000)?;
-    filler.close()?;
-    Ok((names - next, began.elapsed()))
+    runtime.block_on(running.stop());
+    print(&format!("{commits} commits, {:.0} a second", record.rate));
+    Ok(fs::write(done, serde_json::to_vec(&record)?)?)
 }
 
 /// Removes a folder.
