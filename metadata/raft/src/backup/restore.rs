@@ -103,7 +103,7 @@ impl<'a> Restore<'a> {
         let backup = backup.await?;
         let missing = SnapshotError::from(io::Error::from(io::ErrorKind::NotFound));
         let file = backup.verify_current().await?.ok_or(missing)?;
-        let (store, _) = Store::open(self.store)?;
+        let (store, _) = Store::open_for(file.bytes, self.store)?;
         let store = Arc::new(store);
         snapshot_loader::load(&store, &Arc::new(ApplyLock::of(apart)), &file).await?;
         feature_level::check_known(&*store)?;

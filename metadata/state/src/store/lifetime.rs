@@ -12,9 +12,10 @@ use super::digest::RowsDigest;
 use super::engine::{Engine, StartEngine};
 use super::error::{StoreError, at, describe};
 use super::generation_folder::sync_all;
+use super::row_cache::AsFound;
 use super::row_format::{MARK, strip_frame};
 use super::shutdown_state::ShutdownState;
-use super::{RowCacheConfig, Store, StoreHead};
+use super::{Store, StoreHead};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -52,7 +53,15 @@ impl Store {
     /// # Errors
     /// When the folder cannot be read or written, is still in use, or the engine cannot start in an empty one.
     pub fn open(folder: &Path) -> Result<(Self, OpenOutcome), StoreError> {
-        Self::open_with(&RowCacheConfig::default(), folder)
+        Self::open_for(ByteCount::ZERO, folder)
+    }
+
+    /// As [`Store::open`], to load a snapshot of this size. A new folder gets the engine that suits it.
+    ///
+    /// # Errors
+    /// As [`Store::open`].
+    pub fn open_for(snapshot: ByteCount, folder: &Path) -> Result<(Self, OpenOutcome), StoreError> {
+        Self::open_with(&AsFound::or_for(snapshot), folder)
     }
 
     /// As [`Store::open`], with other settings, or with another engine. Rows that are in another engine than the

@@ -15,6 +15,8 @@ use types::size::MIB;
 use types::wire::row_cache::RowEngine;
 
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
+/// With more, the rows would have outgrown sled.
+const LARGE_SNAPSHOT_BYTES: u64 = 3 << 30;
 
 /// Settings of the row cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +32,33 @@ impl Default for RowCacheConfig {
             engine: RowEngine::default(),
             cache: ByteCount::new(128 * MIB),
         }
+    }
+}
+
+/// For a tool, which has no configuration. It leaves rows in the engine that has them.
+pub(super) struct AsFound(RowCacheConfig);
+
+impl AsFound {
+    /// An empty folder gets the engine that suits the rows of a snapshot of this size.
+    pub(super) fn or_for(snapshot: ByteCount) -> Self {
+        let engine = match snapshot.get() > LARGE_SNAPSHOT_BYTES {
+            true => RowEngine::Lsm,
+            false => RowEngine::Sled,
+        };
+        Self(RowCacheConfig {
+            engine,
+            ..RowCacheConfig::default()
+        })
+    }
+}
+
+impl StartEngine for AsFound {
+    fn start(&self, rows: &Path, let_go: Duration) -> Result<Box<dyn Engine>, StoreError> {
+        self.0.start(rows, let_go)
+    }
+
+    fn wanted(&self) -> Option<RowEngine> {
+        None
     }
 }
 

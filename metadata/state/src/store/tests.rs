@@ -441,3 +441,18 @@ fn rows_are_read_once_and_never_stale() {
     store.commit(txn.into_changes(), b"mark").unwrap();
     assert_eq!(store.digest().unwrap(), store.running_digest());
 }
+
+/// A restore loads a large backup into the LSM tree, and a rehearsal then leaves the rows there.
+#[test]
+fn tools_choose_the_engine_by_size_and_keep_it() {
+    for (gibibytes, engine) in [(1, RowEngine::Sled), (4, RowEngine::Lsm)] {
+        let folder = scratch();
+        let (store, _) = Store::open_for(ByteCount::new(gibibytes << 30), folder.path()).unwrap();
+        commit(&store, b"row", Some(b"value"));
+        store.close_clean().unwrap();
+        drop(store);
+        let (store, opened) = Store::open(folder.path()).unwrap();
+        let found = store.cache_state().unwrap().engine;
+        assert_eq!((opened, found), (OpenOutcome::Intact, engine));
+    }
+}
