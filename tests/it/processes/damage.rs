@@ -155,6 +155,16 @@ async fn damaged_state_is_rebuilt() {
             cluster.metadata[at].1.start().unwrap();
             caught_up(&cluster);
         }
+        // From here on, one server uses the other engine.
+        cluster.metadata[1].1.stop().unwrap();
+        let engine = "row_engine = 'lsm'";
+        cluster.configure("metadata-1", "metadata", engine).unwrap();
+        cluster.metadata[1].1.start().unwrap();
+        wait_until("the leader knows each server's engine", SOON, || {
+            let members = cluster.members().unwrap_or_default();
+            let engines = members.iter().map(|one| &one["row_cache"]["engine"]);
+            engines.eq(&["sled", "lsm", "sled"])
+        });
     });
     check(&client, 0..written).await;
     write(&client, written..written + 50).await;

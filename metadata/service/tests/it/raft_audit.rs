@@ -14,7 +14,7 @@ use types::wire::metadata::WallTime;
 /// Longer than a server takes to notice the result of an audit.
 const NOTICED: Duration = Duration::from_secs(60);
 
-fn raise(level: u32) -> Proposal {
+pub(crate) fn raise(level: u32) -> Proposal {
     let command = Command::Raise(RaiseLevel { level });
     Proposal {
         wall: WallTime(0),

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use strongroom_metadata::command::{ClusterCommand, Command, Proposal};
 use strongroom_metadata::raft::{Network, NodeConfig, RaftNode, StartError};
+use strongroom_metadata::store::RowCacheConfig;
 use strongroom_metadata::tables::KEKS;
 use strongroom_metadata::{LogError, Reply, Store};
 use tempfile::TempDir;
@@ -21,6 +22,7 @@ pub(crate) const MARKER: &str = "planted-name-of-an-object";
 pub(crate) struct Server {
     pub(crate) config: NodeConfig,
     pub(crate) disk: SimDisk,
+    pub(crate) rows: RowCacheConfig,
     store: TempDir,
     /// The store of the last started node.
     open: Mutex<Weak<Store>>,
@@ -41,6 +43,7 @@ impl Server {
         Self {
             config,
             disk: SimDisk::new(seed),
+            rows: RowCacheConfig::default(),
             store: TempDir::new().unwrap(),
             open: Mutex::default(),
             network: network.clone(),
@@ -58,7 +61,7 @@ impl Server {
     }
 
     pub(crate) async fn start(&self) -> Result<RaftNode, StartError> {
-        let (store, _) = Store::open(self.store()).unwrap();
+        let (store, _) = Store::open_with(&self.rows, self.store()).unwrap();
         let store = Arc::new(store);
         *self.open.lock().unwrap() = Arc::downgrade(&store);
         let disk: Arc<dyn DiskIo> = Arc::new(self.disk.clone());

@@ -145,6 +145,9 @@ fn no_key_that_is_left_opens_an_old_one() {
     let targets = world.outside.block_on(make_targets(&gateway));
     for host in &world.hosts {
         eventually("the rows show names", || {
+            // The LSM tree has new rows only in memory.
+            let replica = host.supervised.running().unwrap();
+            replica.node().applied_rows().persist().unwrap();
             has_text(&host.folder, DESTROYED[1])
         });
     }

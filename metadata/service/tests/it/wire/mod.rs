@@ -139,7 +139,10 @@ impl World {
                 book: book.clone(),
                 listen: local(),
                 store: own.join("sled"),
-                cache: strongroom_metadata::store::RowCacheConfig::default(),
+                cache: strongroom_metadata::store::RowCacheConfig {
+                    engine: types::wire::row_cache::RowEngine::ALL[hosts.len() % 2],
+                    ..Default::default()
+                },
                 secrets: ServerSecrets {
                     authority: None,
                     storage: StorageKey::random(),
