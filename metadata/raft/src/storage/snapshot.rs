@@ -22,19 +22,21 @@
 //! name, synced and read back before it is renamed. An older snapshot never replaces a newer one. [`VerifiedSnapshot`]
 //! rises only after all of this, and only then may the log be purged.
 
+mod part_file;
 mod parts;
 mod receiver;
 mod temporary_files;
 
+pub(crate) use part_file::{SnapshotParts, SnapshotWriter};
 pub(crate) use parts::{RowChanges, decode_part, encode_mutations, encode_rows};
 pub(crate) use receiver::{IncomingSnapshot, ResumePoint, SnapshotReceiver};
 
-use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind, FrameReader, FrameSealer};
+use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind, FrameSealer};
 use crate::storage::log::VerifiedSnapshot;
 use crate::storage::throttle::Throttle;
 use crate::type_config::AppliedMark;
 use disk::{BLOCK, DiskIo};
-use parts::{LABEL, PartsChecksum, TRAILER, Trailer, split};
+use parts::{LABEL, PartsChecksum};
 use receiver::InterruptedSnapshot;
 use seal::frame::FileId;
 use std::io;
@@ -151,88 +153,6 @@ pub(crate) fn label_of(piece: &[u8]) -> Result<AppliedMark, SnapshotError> {
     let body = piece.strip_prefix(&[LABEL]);
     let label = body.and_then(|body| types::codec::decode(body).ok());
     label.ok_or(SnapshotError::Damaged("its label"))
-}
-
-/// A snapshot's parts, in order.
-pub(crate) struct SnapshotParts<'a> {
-    frames: FrameReader<'a>,
-    sum: PartsChecksum,
-}
-
-impl SnapshotParts<'_> {
-    /// The next part, with its first byte. `None` after the last part of a complete snapshot.
-    pub(crate) async fn next(&mut self) -> Result<Option<Vec<u8>>, SnapshotError> {
-        let frame = self.frames.next().await?;
-        let plain = frame
-            .ok_or(SnapshotError::Damaged("its trailer is missing"))?
-            .plain;
-        match split(&plain)? {
-            (TRAILER, body) => {
-                let trailer: Trailer = types::codec::decode(body)
-                    .map_err(|_| SnapshotError::Damaged("its trailer"))?;
-                if trailer == self.sum.trailer() {
-                    Ok(None)
-                } else {
-                    Err(SnapshotError::Damaged("it does not add up to its trailer"))
-                }
-            }
-            _ => {
-                self.sum.add(&plain)?;
-                Ok(Some(plain))
-            }
-        }
-    }
-}
-
-/// A snapshot that is being written, under a name of its own.
-pub(crate) struct SnapshotWriter {
-    frames: FrameFile,
-    unfinished: TemporaryFile,
-    at: u64,
-    next: u64,
-    sum: PartsChecksum,
-    /// Length of the first part.
-    label: usize,
-}
-
-impl SnapshotWriter {
-    /// Adds a part, as [`SnapshotParts`] returns it. The label is already written.
-    pub(crate) async fn add(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
-        self.sum.add(piece)?;
-        self.write(piece).await
-    }
-
-    /// Adds a part from another server. Only rows and mutations are accepted.
-    pub(crate) async fn add_received(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
-        if piece.first() == Some(&LABEL) {
-            return Err(SnapshotError::Damaged("a second label"));
-        }
-        self.add(piece).await
-    }
-
-    /// Bytes written so far.
-    pub(crate) fn bytes(&self) -> ByteCount {
-        ByteCount::new(self.at)
-    }
-
-    /// Writes the trailer, and makes everything durable. Returns the trailer.
-    async fn end(&mut self) -> Result<Vec<u8>, SnapshotError> {
-        let mut piece = vec![TRAILER];
-        piece.extend_from_slice(&types::codec::encode(&self.sum.trailer()));
-        self.write(&piece).await?;
-        self.frames.file.sync().await?;
-        Ok(piece)
-    }
-
-    async fn write(&mut self, plain: &[u8]) -> Result<(), SnapshotError> {
-        let buffer = self.frames.encode(self.next, plain);
-        let length = buffer.len() as u64;
-        let at = ByteOffset::new(self.at);
-        self.frames.file.write(at, buffer).await?;
-        self.at += length;
-        self.next += 1;
-        Ok(())
-    }
 }
 
 /// This server's snapshot files: the current one, and unfinished ones.
