@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! NAME/snapshot   like a server's own snapshot file, but sealed under the cluster's backup key (`seal::key`)
+//! NAME/rows-…     from feature level 8 on: the files that it names. Backups share them by hard links
 //! NAME/settings   from feature level 8 on: the settings of the server that wrote it
 //! NAME/keys       if there is a recovery key: the cluster's keys, sealed for it
 //! NAME/about      text: the cluster, the keys that open it, and the last log entry in the backup
@@ -28,11 +29,12 @@ use crate::state_machine::snapshot_schedule::take_snapshot;
 use crate::storage::blocking::BlockingMode;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::LogOpenError;
-use crate::storage::snapshot::{SnapshotError, SnapshotFile, SnapshotStore};
+use crate::storage::snapshot::{Manifest, SnapshotError, SnapshotFile, SnapshotStore};
 use disk::{DiskIo, EngineChoice};
-use folder::{is_name, sweep, unfinished};
+use folder::{is_name, prepare, sweep, unfinished};
 use futures::future::BoxFuture;
 use metadata_state::queries::recoding::first_unissued_chunk;
+use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::restore::restored_rows::RestoreRowsError;
 use metadata_state::store::StoreError;
 use metadata_state::tables::REVISION;
@@ -134,7 +136,8 @@ async fn open(
 
 impl RaftNode {
     /// Writes a backup of everything that is applied now, as a folder `name` under `under`, which is created if it does
-    /// not exist. Removes unfinished backups of any name first, since only one backup runs at a time.
+    /// not exist. It writes only the files that no backup there has, finished or not. Unfinished backups are removed,
+    /// since only one backup runs at a time.
     ///
     /// # Errors
     /// When a backup with this name exists, this server cannot take a snapshot, or a disk fails.
@@ -155,11 +158,18 @@ impl RaftNode {
             if whole.exists() {
                 return Err(BackupError::Exists(whole));
             }
-            let left = under.to_owned();
-            let swept = BlockingMode::Offload.run(move || sweep(&left)).await;
-            swept.map_err(io_error_at(under))??;
+            // Unfinished backups may take the room that the snapshot needs.
+            if self.room.is_short(self.snapshots.likely_next().await).await {
+                let left = under.to_owned();
+                let swept = BlockingMode::Offload.run(move || sweep(&left)).await;
+                swept.map_err(io_error_at(under))??;
+            }
             let (current, span) = self.take_current_snapshot(SNAPSHOT_TIMEOUT).await?;
-            fs::create_dir_all(&folder).map_err(io_error_at(&folder))?;
+            let files = current.manifest.as_ref().map(Manifest::names);
+            let (place, own, keys) = (under.to_owned(), folder.clone(), (cluster, ring.version()));
+            let prepared = move || prepare(&place, &own, keys, &files.unwrap_or_default());
+            let prepared = BlockingMode::Offload.run(prepared).await;
+            prepared.map_err(io_error_at(under))??;
             let backup = open(folder_disk(&folder)?, provider, ring, cluster).await?;
             let mut about = write_onto(&backup, &current, span, ring, cluster).await?;
             if let Some(attachments) = attachments {
@@ -212,6 +222,17 @@ impl RaftNode {
             .get(&*self.applied_rows(), &())
             .map_err(unreadable)?;
         take_snapshot(&self.raft, &self.snapshots, &self.room, patience).await?;
+        self.upkeep.mend().await?;
+        // A backup under a destruction's new ring key outlives it, and must not have what was deleted.
+        let open = open_destruction(&*self.applied_rows()).map_err(unreadable)?;
+        let lingers = |file: Arc<SnapshotFile>| {
+            (file.manifest.as_ref()).is_some_and(Manifest::has_destroyed_rows)
+        };
+        if open.is_some_and(|(_, row)| row.begun.is_some())
+            || self.snapshots.current().await.is_some_and(lingers)
+        {
+            self.upkeep.merger().merge_all().await?;
+        }
         let current = self.snapshots.current().await;
         let current =
             current.ok_or_else(|| LogError::Unavailable("there is no snapshot".into()))?;

@@ -27,7 +27,8 @@ pub struct NodeConfig {
     pub log_cache: ByteCount,
     /// Entries that are kept after a snapshot, so that a peer that is a little behind does not need the snapshot.
     pub keep_entries: u64,
-    /// A snapshot is due when the log since the last one is longer than this, and longer than that snapshot.
+    /// A snapshot is due when the log since the last one is longer than this. Below feature level 8 it must also be longer
+    /// than that snapshot.
     pub snapshot_after: ByteCount,
     /// How often a server verifies its stored rows, and the leader has all servers compare theirs.
     pub audit_every: Duration,

@@ -49,7 +49,7 @@ pub use start_error::{RebuildError, StartError};
 pub use storage::log::LogOpenError;
 #[cfg(debug_assertions)]
 pub use storage::log::{LoggedEntry, LoggedPayload};
-pub use storage::snapshot::SnapshotError;
+pub use storage::snapshot::{SnapshotError, is_row_file};
 pub use type_config::LogPosition;
 
 /// Whether a disk holds a log. If so, this server has run before, and its key file must exist.

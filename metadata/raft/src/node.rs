@@ -79,6 +79,7 @@ pub struct RaftNode {
     gate: Arc<ApplyLock>,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) room: Arc<DiskSpace>,
+    pub(crate) upkeep: Arc<crate::state_machine::snapshot_upkeep::SnapshotUpkeep>,
     rounds: ReadRounds,
     proposer: Arc<Proposer>,
     #[cfg(debug_assertions)]
@@ -165,6 +166,7 @@ impl RaftNode {
             Arc::clone(&audits),
         );
         let machine = machine.map_err(StartError::Store)?;
+        let upkeep = machine.upkeep(&view);
         let links = network.links_of(id);
         let started = async {
             let raft = RaftHandle::build(id, Arc::new(settings), links, log_store, machine).await;
@@ -208,6 +210,7 @@ impl RaftNode {
             snapshots: Arc::clone(&snapshots),
             room: Arc::clone(&room),
             after: config.snapshot_after,
+            upkeep: Arc::clone(&upkeep),
         };
         let auditor = Arc::new(Auditor {
             id,
@@ -228,6 +231,7 @@ impl RaftNode {
             gate,
             snapshots,
             room,
+            upkeep,
             rounds,
             #[cfg(debug_assertions)]
             log: seen,
@@ -502,6 +506,7 @@ impl RaftNode {
             tasks.rounds.abort();
             drop(tasks.rounds.await);
             tasks.log.ended().await;
+            self.upkeep.close().await;
             if let Err(error) = self.store.close_clean() {
                 tracing::warn!(%error, "the metadata store did not close; it is examined at the next start");
             }

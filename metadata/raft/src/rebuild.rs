@@ -6,9 +6,11 @@
 //! at entry i      the snapshot is at i                        used as it is
 //! ahead of both   the log has lost entries that it applied    wiped, rebuilt
 //! behind          the log was purged beyond i                 wiped, rebuilt
-//! behind          the snapshot is ahead of it                 wiped, rebuilt
+//! behind          the snapshot is ahead of it                 gets the newest layers, or is rebuilt
 //! none            nothing was ever purged                     empty; the log is applied again
 //! ```
+//!
+//! If the store is used, a start reads only the manifest of a layered snapshot. Its files are verified in the background.
 //!
 //! To rebuild means to load the snapshot file. Openraft then applies the log after it. If neither the store nor the
 //! snapshot can be used and the log was purged, only a peer has the state. The log is intact in this case, so this
@@ -22,7 +24,7 @@
 use crate::network::Network;
 use crate::start_error::{RebuildError, StartError};
 use crate::state_machine::ApplyLock;
-use crate::state_machine::snapshot_loader::{load, mark_of};
+use crate::state_machine::snapshot_loader::{catch_up, load, mark_of};
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log;
 use crate::storage::log::{LogConfig, LogOpenError, LogView};
@@ -133,6 +135,13 @@ async fn prepare(
     }
     // Soon the log may be truncated or purged up to the snapshot. So the snapshot has to be intact.
     let needed = verdict != StoreVerdict::Use || label > log.last();
+    if snapshots.trust_manifest().await? && label <= log.last() {
+        let file = snapshots.current().await.expect("it has a manifest");
+        if verdict == StoreVerdict::Use || catch_up(store, gate, &file).await {
+            gate.changed.up_to_now(store);
+            return Ok(());
+        }
+    }
     let current = match snapshots.verify_current().await {
         Ok(current) => current,
         Err(error @ SnapshotError::Version(_)) => return Err(error.into()),
@@ -148,7 +157,12 @@ async fn prepare(
         Err(error) => return Err(error.into()),
     };
     match (verdict, current) {
-        (StoreVerdict::Use, _) => Ok(()),
+        (StoreVerdict::Use, file) => {
+            if file.is_some_and(|file| file.manifest.is_some()) {
+                gate.changed.up_to_now(store);
+            }
+            Ok(())
+        }
         (StoreVerdict::Rebuild(_), Some(file)) => load(store, gate, &file).await,
         (StoreVerdict::Rebuild(_), None) => match log.purged() {
             Some(purged) => Err(RebuildError::Lost { purged }),

@@ -58,7 +58,10 @@ pub enum RebuildError {
 impl RebuildError {
     /// Whether only the state is lost, and the log is intact.
     pub(crate) fn is_state_alone(&self) -> bool {
-        let damaged = matches!(self, Self::Snapshot(SnapshotError::Damaged(_)));
+        let damaged = matches!(
+            self,
+            Self::Snapshot(SnapshotError::Damaged(_) | SnapshotError::OtherRows)
+        );
         damaged || matches!(self, Self::Lost { .. })
     }
 }

@@ -11,9 +11,12 @@
 //! store. A snapshot that finds no room is no such error.
 
 mod persisting_builder;
+mod changed_rows;
+mod layer_builder;
 mod snapshot_builder;
 pub(crate) mod snapshot_loader;
 pub(crate) mod snapshot_schedule;
+pub(crate) mod snapshot_upkeep;
 
 pub(crate) use snapshot_builder::RowSnapshotBuilder;
 
@@ -55,6 +58,8 @@ pub(crate) struct ApplyLock {
     rows: Arc<RwLock<()>>,
     /// Held while a batch is applied, and when a scan begins or ends, so that a scan has an exact entry.
     changing: Mutex<ChangeListener>,
+    /// The changes for the next snapshot.
+    pub(crate) changed: changed_rows::ChangedRows,
     /// Where long work on rows runs.
     pub(crate) apart: BlockingMode,
     /// Counts reads and batches.
@@ -98,7 +103,7 @@ impl ApplyLock {
         let recorded = changing.is_some().then(|| changes.0.clone());
         {
             let _closed = self.write().await;
-            store.commit(changes, &types::codec::encode(mark))?;
+            (self.changed).commit(store, changes, &types::codec::encode(mark))?;
         }
         answer();
         if let (Some(recorded), Some(scan)) = (recorded, changing.as_ref())
@@ -307,7 +312,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<PersistingBuilder> {
-        let likely = self.snapshots.size().await;
+        let likely = self.snapshots.likely_next().await;
         // A disk that does not report its free space fails elsewhere if it is full.
         let room = self.room.fits_snapshot(likely).await.unwrap_or(true);
         if force {

@@ -46,6 +46,7 @@
 //!         tenants, users and roles may have weights and ceilings
 //!         disks that stay away are healed; there may be maintenance; moves and repairs may be paused and limited
 //!         servers may have names; there is a log of events, and the content of each disk is noted
+//!         snapshots and backups are incremental; a destruction also removes deleted rows from snapshots and logs
 //!         stored blobs may get another profile
 //!         disks may be spinning; objects may have a storage class; data set versions may be staged on flash
 //!         the rotation of a bucket's key records how far it has come
@@ -156,6 +157,8 @@ pub const SEALED_TARGETS: u32 = 8;
 pub const SHARES: u32 = 8;
 /// Disks that stay away are healed, and operators may hold that back.
 pub const HEALING: u32 = 8;
+/// Snapshots and backups consist of a manifest and files of rows.
+pub const LAYERED_SNAPSHOTS: u32 = 8;
 /// Servers may have names.
 pub const SERVER_NAMES: u32 = 8;
 /// There is a log of events, and the content of each disk is noted.

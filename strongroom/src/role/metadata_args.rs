@@ -72,7 +72,7 @@ pub(crate) struct MetadataArgs {
     /// Size of one file of the log; with less than twice as much free space, writes are refused [default: 64]
     #[arg(long, value_name = "MIB", env = "STRONGROOM_LOG_FILE_MIB")]
     pub(crate) log_file_mib: Option<u64>,
-    /// A snapshot is written once the log since the last one is longer than this and than that snapshot [default: 64]
+    /// A snapshot is written once the log since the last one is longer than this [default: 64]
     #[arg(long, value_name = "MIB", env = "STRONGROOM_SNAPSHOT_AFTER_MIB")]
     pub(crate) snapshot_after_mib: Option<u64>,
     /// Log entries that are kept after a snapshot, for servers that are behind [default: 100000]

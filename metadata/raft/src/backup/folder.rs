@@ -12,7 +12,7 @@ use types::{ChunkId, ClusterId};
 
 /// The file with the [`BackupDescription`].
 pub const DESCRIPTION_FILE: &str = "about";
-/// The file with the rows.
+/// The file with the rows, or with the names of the [files of rows](crate::is_row_file).
 pub const SNAPSHOT_FILE: &str = crate::storage::snapshot::CURRENT;
 /// The file with the cluster's keys, sealed for the recovery key.
 pub const KEYS_FILE: &str = "keys";
@@ -163,21 +163,63 @@ pub(super) fn unfinished(under: &Path, name: &str) -> PathBuf {
     under.join(format!(".{name}.new"))
 }
 
-/// Removes unfinished backups.
-pub(super) fn sweep(under: &Path) -> Result<(), BackupError> {
-    let entries = match fs::read_dir(under) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        entries => entries.map_err(io_error_at(under))?,
-    };
-    for entry in entries {
-        let path = entry.map_err(io_error_at(under))?.path();
-        let name = path.file_name().and_then(|name| name.to_str());
-        let name = name.and_then(|name| name.strip_prefix('.')?.strip_suffix(".new"));
-        if name.is_some_and(is_name) && path.is_dir() {
-            fs::remove_dir_all(&path).map_err(io_error_at(&path))?;
+/// Makes the folder of a new backup, with hard links to those of its files of rows that other backups have under the same
+/// keys. Removes everything else of unfinished backups. The caller verifies the linked files, and writes the others.
+pub(super) fn prepare(
+    under: &Path,
+    folder: &Path,
+    (cluster, ring): (ClusterId, u32),
+    files: &[String],
+) -> Result<(), BackupError> {
+    fs::create_dir_all(folder).map_err(io_error_at(folder))?;
+    for path in paths_in(folder)? {
+        if !files.iter().any(|file| path.ends_with(file)) {
+            fs::remove_file(&path).map_err(io_error_at(&path))?;
         }
     }
-    Ok(())
+    let mut abandoned = unfinished_in(under)?;
+    abandoned.retain(|path| path != folder);
+    let stored = stored_backups(under).map_err(io_error_at(under))?;
+    let alike =
+        (stored.iter().rev()).filter(|it| (it.about.cluster, it.about.ring) == (cluster, ring));
+    let mut sources: Vec<PathBuf> = alike.map(|backup| under.join(&backup.name)).collect();
+    sources.extend_from_slice(&abandoned);
+    for file in files {
+        let link = folder.join(file);
+        // A file system may have no hard links. The file is written then.
+        let _is_there = link.exists()
+            || (sources.iter()).any(|source| fs::hard_link(source.join(file), &link).is_ok());
+    }
+    remove_all(&abandoned)
+}
+
+/// Removes unfinished backups.
+pub(super) fn sweep(under: &Path) -> Result<(), BackupError> {
+    match under.exists() {
+        true => remove_all(&unfinished_in(under)?),
+        false => Ok(()),
+    }
+}
+
+fn remove_all(folders: &[PathBuf]) -> Result<(), BackupError> {
+    let remove = |folder: &PathBuf| fs::remove_dir_all(folder).map_err(io_error_at(folder));
+    folders.iter().try_for_each(remove)
+}
+
+fn unfinished_in(under: &Path) -> Result<Vec<PathBuf>, BackupError> {
+    let mut paths = paths_in(under)?;
+    paths.retain(|path| {
+        let name = path.file_name().and_then(|name| name.to_str());
+        let name = name.and_then(|name| name.strip_prefix('.')?.strip_suffix(".new"));
+        name.is_some_and(is_name) && path.is_dir()
+    });
+    Ok(paths)
+}
+
+fn paths_in(folder: &Path) -> Result<Vec<PathBuf>, BackupError> {
+    let paths =
+        fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    paths.map_err(io_error_at(folder))
 }
 
 #[cfg(test)]

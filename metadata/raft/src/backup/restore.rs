@@ -8,7 +8,9 @@ use crate::state_machine::{ApplyLock, snapshot_loader};
 use crate::storage::blocking::BlockingMode;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::{self, LogConfig, VerifiedSnapshot};
-use crate::storage::snapshot::{SnapshotError, SnapshotFile, SnapshotStore, encode_rows};
+use crate::storage::snapshot::{
+    PART_BYTES, SnapshotError, SnapshotFile, SnapshotStore, encode_rows,
+};
 use crate::type_config::{AppliedMark, Membership, StoredMembership, Vote};
 use disk::DiskIo;
 use futures::future::LocalBoxFuture;
@@ -31,8 +33,6 @@ use types::wire::metadata::WallTime;
 use types::wire::recovery::RecoveryPublicKey;
 use types::{ByteCount, NodeId};
 
-/// Bytes of rows in one frame.
-const PIECE: usize = 512 << 10;
 /// How many ring keys may have followed the newest one that a restore has.
 const MAX_UNKNOWN_RINGS: u32 = 10_000;
 
@@ -208,7 +208,7 @@ async fn write(
         let row = row?;
         bytes += row.0.len() + row.1.len();
         piece.push(row);
-        if bytes >= PIECE {
+        if bytes >= PART_BYTES {
             writer.add(&encode_rows(&piece)).await?;
             piece.clear();
             bytes = 0;

@@ -11,6 +11,9 @@
 //! | `/raft/read-index` | nothing | [`LogPosition`]: the entry that rows must have reached to be read from now on |
 //! | `/raft/received` | 16 bytes: the id of a snapshot file | how many parts of it have arrived |
 //! | `/raft/snapshot` | [`StoredVote`], then the snapshot's parts without the trailer; if some have arrived before, first how many | [`StoredVote`] |
+//! | `/raft/rows-offered` | the names of the files that a manifest names; the receiver gives up its other spares | the entry of its own layered snapshot, or none |
+//! | `/raft/rows-held` | the name and digest of such a file | whether the receiver has it, verified |
+//! | `/raft/rows` | the parts of such a file, in the same way as a snapshot's | nothing |
 //! | `/raft/condition` | nothing | [`ServerCondition`] |
 //! | `/raft/restore` | a snapshot's parts, in the same way | nothing |
 //! | `/raft/restore-all` | [`LogRestart`], then a snapshot's parts, in the same way | nothing |
@@ -34,6 +37,9 @@ pub(super) const PRE_VOTE_PATH: &str = "/raft/pre-vote";
 pub(super) const TRANSFER_PATH: &str = "/raft/transfer";
 pub(super) const SNAPSHOT_PATH: &str = "/raft/snapshot";
 pub(super) const RECEIVED_PATH: &str = "/raft/received";
+pub(super) const ROWS_OFFERED_PATH: &str = "/raft/rows-offered";
+pub(super) const ROWS_HELD_PATH: &str = "/raft/rows-held";
+pub(super) const ROWS_PATH: &str = "/raft/rows";
 pub(super) const DIGEST_PATH: &str = "/raft/digest";
 pub(super) const VERDICT_PATH: &str = "/raft/verdict";
 pub(super) const LEVEL_PATH: &str = "/raft/level";
@@ -355,6 +361,15 @@ mod tests {
             };
             assert_eq!(AppendEntriesRequest::from(call).leader_commit, expected);
         }
+    }
+
+    #[test]
+    fn the_id_of_a_file_of_rows_is_golden() {
+        let (name, digest) = ("rows-07-01-a5".to_owned(), [0x3c; 32]);
+        golden(
+            "rows-held",
+            &crate::storage::snapshot::RowFileId { name, digest },
+        );
     }
 
     /// Every message survives the conversion to openraft's types and back, and its encoding stays the same.

@@ -1,17 +1,18 @@
 //! Raft over the network, the calling end. All calls to a peer share one channel.
 
+mod snapshots;
+
 use super::message::{
     APPEND_PATH, AppendCall, AppendResult, AuditVerdict, CONDITION_PATH, DIGEST_PATH, DigestQuery,
-    LEVEL_PATH, LogRestart, PRE_VOTE_PATH, READ_INDEX_PATH, RECEIVED_PATH, RESTORE_ALL_PATH,
-    RESTORE_PATH, SNAPSHOT_PATH, ServerCondition, SnapshotFileId, TRANSFER_PATH, TransferCall,
+    LEVEL_PATH, PRE_VOTE_PATH, READ_INDEX_PATH, ServerCondition, TRANSFER_PATH, TransferCall,
     TransferResult, VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
 };
 use super::pacing::{Pacing, Traffic, is_full};
 use super::{AppendAnswers, LocalRaft, PeerQueries, RaftCallHandler};
 use crate::peers::audit_records::AuditDigest;
 use crate::state_machine::OpenraftSnapshot;
-use crate::storage::snapshot::{ResumePoint, SnapshotFile};
-use crate::type_config::{LogPosition, StoredVote, TypeConfig, Vote};
+use crate::storage::snapshot::SnapshotFile;
+use crate::type_config::{LogPosition, TypeConfig, Vote};
 use bytes::Bytes;
 use ca::{Credentials, Identity, PeerCertificate, Role};
 use futures::Stream;
@@ -22,7 +23,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use rpc::{AddressBook, AddressResolver, Body, CallError, Channel, PartWriter, StatusCode};
+use rpc::{AddressBook, AddressResolver, Body, CallError, Channel, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -31,9 +32,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::{ClusterId, HostAddress, NodeId};
-
-/// How long a peer may take to notice that an earlier transfer broke off, with some reserve.
-const RECEIVED_WITHIN: Duration = Duration::from_secs(12);
 
 /// Connects a server with the peers in Raft's membership.
 #[derive(Clone)]
@@ -192,45 +190,6 @@ impl WireLink {
         let asked = self.ask(READ_INDEX_PATH, &(), limit).await;
         asked.map_err(|error| error.to_string())
     }
-
-    /// How many parts of a snapshot the peer has. `None`: the peer runs an older build, and always starts from the
-    /// beginning.
-    async fn received(&self, file: &SnapshotFile) -> Result<Option<u64>, String> {
-        let body = rpc::full_body(types::codec::encode(&SnapshotFileId(file.id().0)));
-        let called = self.call(RECEIVED_PATH, body, RECEIVED_WITHIN).await;
-        let has = called.and_then(|(status, answer)| match status {
-            StatusCode::NOT_FOUND => Ok(None),
-            status => answered(status, &answer).map(Some),
-        });
-        has.map_err(|error| error.to_string())
-    }
-
-    /// Sends a snapshot's parts to a peer that has lost its state.
-    pub(super) async fn restore(
-        &self,
-        file: &SnapshotFile,
-        anew: Option<LogRestart>,
-        limit: Duration,
-    ) -> Result<(), String> {
-        // A waiting peer of an older build does not answer this, and starts from the beginning.
-        let has = self.received(file).await.unwrap_or(None);
-        let (parts, body) = rpc::part_channel();
-        let path = anew.map_or(RESTORE_PATH, |_| RESTORE_ALL_PATH);
-        let asked = self.send::<()>(path, body, limit);
-        let fed = async {
-            if let Some(anew) = anew {
-                let anew = types::codec::encode(&anew);
-                parts.send(&anew).await.map_err(hungup)?;
-            }
-            send_snapshot_parts(file, has, parts).await
-        };
-        let (fed, answered) = futures::join!(fed, asked);
-        match (answered, fed) {
-            (Ok(()), _) => Ok(()),
-            (Err(_), Err(why)) => Err(why),
-            (Err(error), Ok(())) => Err(error.to_string()),
-        }
-    }
 }
 
 impl PeerQueries for WireLink {
@@ -333,24 +292,7 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let sent = async {
-            let has = self.received(&snapshot.snapshot).await;
-            let has = has.map_err(Unreachable::from_string)?;
-            let (parts, body) = rpc::part_channel();
-            let asked = self.send::<StoredVote>(SNAPSHOT_PATH, body, option.soft_ttl());
-            let fed = async {
-                let vote = types::codec::encode(&StoredVote::from(&vote));
-                parts.send(&vote).await.map_err(hungup)?;
-                send_snapshot_parts(&snapshot.snapshot, has, parts).await
-            };
-            let (fed, answered) = futures::join!(fed, asked);
-            // A peer that has answered accepts no more parts.
-            match (answered, fed) {
-                (Ok(vote), _) => Ok(SnapshotResponse::new(vote.into())),
-                (Err(_), Err(why)) => Err(NetworkError::from_string(why).into()),
-                (Err(error), Ok(())) => Err(StreamingError::from(error)),
-            }
-        };
+        let sent = self.send_snapshot(vote, &snapshot.snapshot, option.soft_ttl());
         tokio::select! {
             answer = sent => answer,
             closed = cancel => Err(closed.into()),
@@ -374,41 +316,4 @@ fn check_status(status: StatusCode, answer: &[u8]) -> Result<(), RPCError<TypeCo
     let text = String::from_utf8_lossy(answer);
     let text = format!("the peer answered {status}: {text}");
     Err(Unreachable::from_string(text).into())
-}
-
-fn hungup(error: rpc::ReceiverClosed) -> String {
-    error.to_string()
-}
-
-/// Sends a snapshot's parts, opened under this server's key, without those that the peer has. If the parts do not match
-/// the trailer, the transfer never finishes.
-async fn send_snapshot_parts(
-    file: &SnapshotFile,
-    has: Option<u64>,
-    parts: PartWriter,
-) -> Result<(), String> {
-    let unread = |error: crate::SnapshotError| format!("reading the snapshot: {error}");
-    let mut pieces = file.pieces().await.map_err(unread)?;
-    let mut skip = has.unwrap_or(0);
-    if let Some(with) = has {
-        let goes_on = ResumePoint {
-            of: file.id(),
-            with,
-        };
-        parts.send(&goes_on.encode()).await.map_err(hungup)?;
-    }
-    if skip > 0 {
-        tracing::info!(
-            parts = skip,
-            "a snapshot is sent on from where it broke off"
-        );
-    }
-    while let Some(piece) = pieces.next().await.map_err(unread)? {
-        if skip > 0 {
-            skip -= 1;
-        } else {
-            parts.send(&piece).await.map_err(hungup)?;
-        }
-    }
-    parts.finish().await.map_err(hungup)
 }

@@ -1,26 +1,25 @@
 //! Raft over the network, the answering end.
 
+mod snapshots;
+
 use super::message::{
     APPEND_PATH, AppendCall, AppendResult, AuditVerdict, CONDITION_PATH, DIGEST_PATH, DigestQuery,
-    LEVEL_PATH, LogRestart, LostData, PRE_VOTE_PATH, READ_INDEX_PATH, RECEIVED_PATH,
-    RESTORE_ALL_PATH, RESTORE_PATH, SNAPSHOT_PATH, ServerCondition, SnapshotFileId, TRANSFER_PATH,
-    TransferCall, TransferResult, VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
+    LEVEL_PATH, LogRestart, LostData, PRE_VOTE_PATH, READ_INDEX_PATH, RESTORE_ALL_PATH,
+    RESTORE_PATH, SNAPSHOT_PATH, ServerCondition, TRANSFER_PATH, TransferCall, TransferResult,
+    VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
 };
 use super::pacing::Pacing;
 use super::{FULL, LocalRaft, read_index};
 use crate::state_machine::OpenraftSnapshot;
-use crate::storage::snapshot::{
-    IncomingSnapshot as Received, ResumePoint, SnapshotError, SnapshotFile, SnapshotReceiver,
-    SnapshotStore,
-};
+use crate::storage::snapshot::{SnapshotError, SnapshotStore};
 use crate::time::wall_now;
 use crate::type_config::StoredVote;
 use futures::future::BoxFuture;
 use metadata_state::feature_level;
 use rpc::{CallResponse, Incoming, PartError, PartReader, StatusCode, make_response};
-use seal::frame::FileId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use snapshots::{receive_snapshot, transfer};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -28,8 +27,6 @@ use types::codec::{self, DecodeError};
 
 /// Longest call apart from snapshots. The longest entries that are sent at once fit into it.
 const LONGEST: usize = 32 << 20;
-/// How soon a broken transfer is noticed if the connection stays alive.
-const BROKEN_OFF_WITHIN: Duration = Duration::from_secs(10);
 /// Longest part of a snapshot: a full part, and one more row.
 const LONGEST_PART: usize = 8 << 20;
 
@@ -209,12 +206,11 @@ impl RaftCallHandler {
                 self.pacing.suspend();
                 encode_answer(&read_index(server).await.map_err(raft)?)
             }
-            RECEIVED_PATH => received(snapshots, body).await,
             SNAPSHOT_PATH => {
                 let mut parts = PartReader::new(body, LONGEST_PART);
                 let received = match first_of::<StoredVote>(&mut parts).await {
                     Ok(vote) => {
-                        let file = receive(snapshots, parts, || {}).await;
+                        let file = receive_snapshot(snapshots, parts, || {}).await;
                         file.map(|file| (vote, file))
                     }
                     Err(refused) => Err(refused),
@@ -234,7 +230,9 @@ impl RaftCallHandler {
                 snapshots.remove_abandoned_files().await;
                 encode_answer(&StoredVote::from(&installed?.vote))
             }
-            _ => Err(RaftCallError::Unknown),
+            _ => transfer(snapshots, path, body, || {})
+                .await
+                .unwrap_or(Err(RaftCallError::Unknown)),
         }
     }
 
@@ -278,7 +276,6 @@ impl PendingRestore {
                     row_cache: None,
                 })
             }
-            RECEIVED_PATH => received(&self.snapshots, body).await,
             RESTORE_PATH => {
                 let LostData::State { needs } = self.lost else {
                     return Err(RaftCallError::NotAsked);
@@ -294,7 +291,12 @@ impl PendingRestore {
                 }
                 self.take(parts, 0, Some(vote)).await
             }
-            _ => Err(RaftCallError::NotRunning),
+            _ => {
+                let waiting = self.clone();
+                let came = move || waiting.hear_a_leader();
+                let answer = transfer(&self.snapshots, path, body, came).await;
+                answer.unwrap_or(Err(RaftCallError::NotRunning))
+            }
         }
     }
 
@@ -307,7 +309,7 @@ impl PendingRestore {
     ) -> Result<Vec<u8>, RaftCallError> {
         let waiting = self.clone();
         let came = move || waiting.hear_a_leader();
-        let file = receive(&self.snapshots, parts, came).await?;
+        let file = receive_snapshot(&self.snapshots, parts, came).await?;
         if file.label.applied.is_none_or(|at| at.index < needs) {
             return Err(RaftCallError::Early(needs));
         }
@@ -328,70 +330,6 @@ impl PendingRestore {
 async fn first_of<T: DeserializeOwned>(parts: &mut PartReader) -> Result<T, RaftCallError> {
     let first = parts.next().await?.ok_or(PartError::Short)?;
     Ok(codec::decode(&first)?)
-}
-
-/// How many parts of a snapshot have arrived. Waits until a running transfer has ended.
-async fn received(
-    snapshots: &Arc<SnapshotStore>,
-    body: Incoming,
-) -> Result<Vec<u8>, RaftCallError> {
-    let SnapshotFileId(of) = read(body).await?;
-    let place = tokio::time::timeout(BROKEN_OFF_WITHIN, SnapshotReceiver::of(snapshots)).await;
-    let place = place.map_err(|_| RaftCallError::Busy)?;
-    encode_answer(&place.has(FileId(of)))
-}
-
-/// Receives a snapshot part by part on this server's disk, and verifies it there. If the call breaks off, its future is
-/// dropped at any point. So the work runs in a task of its own, which ends soon afterwards and keeps the received
-/// parts. It calls `came` for each part.
-async fn receive(
-    snapshots: &Arc<SnapshotStore>,
-    parts: PartReader,
-    came: impl Fn() + Send + Sync + 'static,
-) -> Result<Arc<SnapshotFile>, RaftCallError> {
-    let receiving = tokio::spawn(receive_parts(Arc::clone(snapshots), parts, came));
-    match receiving.await {
-        Ok(received) => received,
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        Err(_) => Err(RaftCallError::NotRunning),
-    }
-}
-
-async fn receive_parts(
-    snapshots: Arc<SnapshotStore>,
-    mut parts: PartReader,
-    came: impl Fn() + Send + Sync,
-) -> Result<Arc<SnapshotFile>, RaftCallError> {
-    let first = parts.next().await?.ok_or(PartError::Short)?;
-    let mut place = SnapshotReceiver::of(&snapshots).await;
-    let mut incoming = match ResumePoint::decode(&first) {
-        None => place.begin(None, &first).await?,
-        Some(ResumePoint { of, with: 0 }) => {
-            let label = parts.next().await?.ok_or(PartError::Short)?;
-            place.begin(Some(of), &label).await?
-        }
-        Some(from) => place.resume(from)?,
-    };
-    match add_all(&mut incoming, &mut parts, &came).await {
-        Ok(()) => Ok(place.finish(incoming).await?),
-        Err(broke_off @ RaftCallError::Part(_)) => {
-            place.keep(incoming);
-            Err(broke_off)
-        }
-        Err(error) => Err(error),
-    }
-}
-
-async fn add_all(
-    incoming: &mut Received,
-    parts: &mut PartReader,
-    came: &(impl Fn() + Sync),
-) -> Result<(), RaftCallError> {
-    while let Some(part) = parts.next().await? {
-        came();
-        incoming.add(&part).await?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

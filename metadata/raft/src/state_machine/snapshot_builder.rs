@@ -1,4 +1,5 @@
-//! Writes a snapshot file of the store's rows, a little at a time, while entries are applied and rows are read.
+//! Writes a snapshot file of the store's rows, a little at a time, while entries are applied and rows are read. From
+//! feature level 8 on, `layer_builder.rs` writes the snapshot instead.
 //!
 //! ```text
 //! begin   from now on each batch sends its changes
@@ -16,7 +17,7 @@ use crate::storage::disk_space::DiskSpace;
 use crate::storage::log::LogProgress;
 use crate::storage::snapshot;
 use crate::storage::snapshot::{
-    RowChanges, SnapshotError, SnapshotFile, SnapshotStore, SnapshotWriter,
+    PART_BYTES, RowChanges, SnapshotError, SnapshotFile, SnapshotStore, SnapshotWriter,
 };
 use crate::storage::throttle::Throttle;
 use crate::type_config::{AppliedMark, TypeConfig};
@@ -31,8 +32,6 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use types::ByteCount;
 
-/// Bytes of rows or changes in one frame of a snapshot.
-const PIECE: usize = 8 * SLICE_BYTES;
 /// How many batches' changes can wait for the scan.
 const RECORDED: usize = 64;
 /// How long to wait after a snapshot that found no room. Each further wait is twice as long.
@@ -65,7 +64,7 @@ impl RowSnapshotBuilder {
     /// and again after each restart, because the snapshot would be due at once. Entries are applied between the
     /// attempts.
     async fn build(&mut self) -> Result<Arc<SnapshotFile>, SnapshotError> {
-        let mut likely = self.snapshots.size().await;
+        let mut likely = self.snapshots.likely_next().await;
         let mut pause = PAUSE;
         loop {
             match self.attempt(&mut likely).await {
@@ -98,6 +97,10 @@ impl RowSnapshotBuilder {
         &self,
         likely: &mut ByteCount,
     ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let _building = self.snapshots.building.lock().await;
+        if self.writes_layers().await? {
+            return self.attempt_layers(likely).await;
+        }
         let (label, recorded) = {
             let mut changing = self.gate.changing.lock().await;
             let label = snapshot_loader::mark_of(&self.store)?;
@@ -106,9 +109,7 @@ impl RowSnapshotBuilder {
             {
                 return Ok(current);
             }
-            if !self.room.fits_snapshot(*likely).await? {
-                return Err(io::Error::from(io::ErrorKind::StorageFull).into());
-            }
+            self.check_room(*likely).await?;
             let (tell, recorded) = mpsc::channel(RECORDED);
             *changing = Some(tell);
             (label, recorded)
@@ -134,6 +135,24 @@ impl RowSnapshotBuilder {
         let rests = Throttle::new(&self.gate.served);
         let file = self.snapshots.finish_scan(writer, &label, rests).await?;
         self.snapshots.publish(&file).await
+    }
+
+    /// A few rows, as they are between two batches. The engine loads them before the lock is taken.
+    pub(super) async fn slice(&self, from: Bound<Vec<u8>>) -> Result<Vec<Row>, SnapshotError> {
+        let (store, start) = (Arc::clone(&self.store), from.clone());
+        let warm = self.gate.apart.run(move || store.prefetch(start));
+        warm.await?;
+        let _open = self.gate.read_beside().await;
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        for row in self.store.scan(from, Bound::Unbounded) {
+            let row = row.map_err(io::Error::other)?;
+            bytes += length(&row);
+            rows.push(row);
+            if bytes >= SLICE_BYTES {
+                break;
+            }
+        }
+        Ok(rows)
     }
 }
 
@@ -216,8 +235,8 @@ impl<'a> RowScan<'a> {
     /// The next rows, enough for one part. Empty after the last row.
     async fn piece(&mut self) -> Result<Vec<Row>, SnapshotError> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        while bytes < PIECE {
-            let slice = self.slice().await?;
+        while bytes < PART_BYTES {
+            let slice = self.of.slice(self.scanned.next()).await?;
             let Some((last, _)) = slice.last() else { break };
             self.scanned = ScanPosition::UpTo(last.clone());
             let scanned = slice.iter().map(length).sum::<usize>();
@@ -225,24 +244,6 @@ impl<'a> RowScan<'a> {
             self.passed += scanned as u64;
             rows.extend(slice);
             self.rest().await?;
-        }
-        Ok(rows)
-    }
-
-    /// A few rows, as they are between two batches. The engine loads them before the lock is taken.
-    async fn slice(&self) -> Result<Vec<Row>, SnapshotError> {
-        let (store, from) = (Arc::clone(&self.of.store), self.scanned.next());
-        let warm = self.of.gate.apart.run(move || store.prefetch(from));
-        warm.await?;
-        let _open = self.of.gate.read_beside().await;
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        for row in self.of.store.scan(self.scanned.next(), Bound::Unbounded) {
-            let row = row.map_err(io::Error::other)?;
-            bytes += length(&row);
-            rows.push(row);
-            if bytes >= SLICE_BYTES {
-                break;
-            }
         }
         Ok(rows)
     }
@@ -268,7 +269,7 @@ impl<'a> RowScan<'a> {
         }
         // A skipped pause is not made up for later.
         self.rests.reset();
-        if self.kept.bytes >= PIECE {
+        if self.kept.bytes >= PART_BYTES {
             self.write_kept().await?;
         }
         Ok(())
@@ -278,7 +279,7 @@ impl<'a> RowScan<'a> {
         self.of.room.check_room_for_log().await?;
         self.kept.bytes = 0;
         let changes = std::mem::take(&mut self.kept.changes);
-        for piece in snapshot::encode_mutations(&changes, PIECE) {
+        for piece in snapshot::encode_mutations(&changes, PART_BYTES) {
             self.writer.add(&piece).await?;
         }
         Ok(())

@@ -20,7 +20,7 @@ use std::io;
 use std::sync::Arc;
 use types::{ByteCount, ByteOffset};
 
-/// The only format version so far.
+/// The format version of all files but manifests.
 pub(crate) const FORMAT: u32 = 1;
 /// Bytes before the sealed part.
 const FRAME_HEAD: usize = 24;
@@ -34,6 +34,10 @@ pub(crate) enum FrameFileKind {
     /// A piece of the log.
     Log,
     Snapshot,
+    /// A snapshot that names files of rows. It has a snapshot's magic and the next version.
+    Manifest,
+    /// A file that a manifest names.
+    Rows,
     /// A piece of the audit trail, as it was written.
     Trail,
     /// The same, packed.
@@ -41,10 +45,18 @@ pub(crate) enum FrameFileKind {
 }
 
 impl FrameFileKind {
+    fn version(self) -> u32 {
+        match self {
+            Self::Manifest => FORMAT + 1,
+            _ => FORMAT,
+        }
+    }
+
     fn magic(self) -> &'static [u8; 8] {
         match self {
             Self::Log => b"SRoomLog",
-            Self::Snapshot => b"SRoomSna",
+            Self::Snapshot | Self::Manifest => b"SRoomSna",
+            Self::Rows => b"SRoomRow",
             Self::Trail => b"SRoomTrl",
             Self::PackedTrail => b"SRoomTrP",
         }
@@ -186,6 +198,12 @@ impl FrameFile {
         self.key
             .open(number, sealed)
             .map_err(|_| FrameError::DoesNotOpen { number })
+    }
+
+    /// The blocks that the frame with this content takes.
+    pub(crate) fn blocks_of(plain: &[u8]) -> u32 {
+        let bytes = FRAME_HEAD + plain.len() + types::block::SEAL_OVERHEAD;
+        u32::try_from(bytes.div_ceil(BLOCK)).expect("frames are far below 4 GiB")
     }
 
     /// Reads frames in order, from block 1 on.
@@ -386,7 +404,7 @@ impl FileHeader {
     fn encode(&self, kind: FrameFileKind) -> [u8; HEADER] {
         let mut bytes = [0; HEADER];
         bytes[..8].copy_from_slice(kind.magic());
-        bytes[8..12].copy_from_slice(&FORMAT.to_be_bytes());
+        bytes[8..12].copy_from_slice(&kind.version().to_be_bytes());
         bytes[12..16].copy_from_slice(&self.number.to_be_bytes());
         bytes[16..32].copy_from_slice(&self.id.0);
         bytes[32..64].copy_from_slice(&self.salt);
@@ -401,7 +419,7 @@ impl FileHeader {
             return Err(FrameError::Header);
         }
         match u32::from_be_bytes(array(&bytes[8..12])) {
-            FORMAT => Ok(Self {
+            version if version == kind.version() => Ok(Self {
                 number: u32::from_be_bytes(array(&bytes[12..16])),
                 id: FileId(array(&bytes[16..32])),
                 salt: array(&bytes[32..64]),

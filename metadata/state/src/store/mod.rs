@@ -31,6 +31,7 @@ mod memory_engine;
 mod read_rows;
 mod row_cache;
 mod row_format;
+mod row_sum;
 mod shutdown_state;
 mod sled_engine;
 pub mod txn;
@@ -63,6 +64,7 @@ pub use error::{StoreError, describe};
 pub use lifetime::OpenOutcome;
 pub use memory_engine::InMemory;
 pub use row_cache::RowCacheConfig;
+pub use row_sum::RowSum;
 pub use verification::VerificationStep;
 
 /// The rows.

@@ -42,6 +42,7 @@ use memory::{InMemoryLog, LogGapError};
 use record::Checkpoint;
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -175,6 +176,8 @@ struct SharedLog {
     files: Mutex<BTreeMap<u32, Arc<FrameFile>>>,
     progress: watch::Sender<LogProgress>,
     verified: Arc<VerifiedSnapshot>,
+    /// Files up to this number take no more frames.
+    closed: AtomicU32,
     config: LogConfig,
 }
 
@@ -227,6 +230,18 @@ impl LogView {
     pub(crate) async fn entries(&self, from: u64) -> io::Result<Vec<LoggedEntry>> {
         let reader = LogReader::new(Arc::clone(&self.shared));
         reader.logged(from).await
+    }
+
+    /// The number of the oldest file.
+    pub(crate) fn first_file(&self) -> u32 {
+        self.shared.files().keys().next().copied().unwrap_or(0)
+    }
+
+    /// Has the next frame begin a new file, so that a purge can remove the newest one. Returns its number.
+    pub(crate) fn close_file(&self) -> u32 {
+        let newest = self.shared.files().keys().next_back().copied().unwrap_or(0);
+        self.shared.closed.fetch_max(newest, Ordering::SeqCst);
+        newest
     }
 
     /// Whether nothing was ever written.
@@ -284,6 +299,7 @@ pub(crate) async fn open(
         files: Mutex::new(recovered.files),
         progress: watch::Sender::new(progress),
         verified,
+        closed: AtomicU32::new(0),
         config,
     });
     let (close, asked) = oneshot::channel();

@@ -19,6 +19,7 @@ use openraft::storage::IOFlushed;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -242,7 +243,8 @@ impl LogWriter {
     async fn write(&mut self, plain: &[u8]) -> io::Result<u32> {
         let padded = self.end.file.encode(self.end.frame, plain);
         let fits = self.end.at + padded.len() as u64 <= self.shared.config.segment.get();
-        let buffer = if fits || self.end.frame == 1 {
+        let is_open = self.end.file.number > self.shared.closed.load(Ordering::SeqCst);
+        let buffer = if is_open && (fits || self.end.frame == 1) {
             padded
         } else {
             self.next_file().await?;

@@ -1,51 +1,62 @@
 //! Reads and writes a file of parts that ends with a trailer.
 
 use super::SnapshotError;
-use super::parts::{LABEL, PartsChecksum, TRAILER, Trailer, split};
+use super::parts::{
+    LABEL, MANIFEST, MANIFEST_LABEL, MUTATIONS, NAME, PartsChecksum, ROWS, TRAILER, split,
+};
 use super::temporary_files::TemporaryFile;
-use crate::storage::frame_file::{FrameFile, FrameReader};
+use crate::storage::frame_file::{FrameFile, FrameFileKind, FrameReader};
 use types::{ByteCount, ByteOffset};
 
 /// A snapshot's parts, in order.
 pub(crate) struct SnapshotParts<'a> {
-    pub(super) frames: FrameReader<'a>,
-    pub(super) sum: PartsChecksum,
+    frames: FrameReader<'a>,
+    sum: PartsChecksum,
 }
 
-impl SnapshotParts<'_> {
+impl<'a> SnapshotParts<'a> {
+    /// The parts of a file. Their end is reached only if everything before it matches the trailer.
+    pub(crate) async fn of(file: &'a FrameFile) -> Result<Self, SnapshotError> {
+        Ok(Self {
+            frames: file.frames().await?,
+            sum: PartsChecksum::default(),
+        })
+    }
+
     /// The next part, with its first byte. `None` after the last part of a complete snapshot.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<u8>>, SnapshotError> {
         let frame = self.frames.next().await?;
-        let plain = frame
-            .ok_or(SnapshotError::Damaged("its trailer is missing"))?
-            .plain;
-        match split(&plain)? {
-            (TRAILER, body) => {
-                let trailer: Trailer = types::codec::decode(body)
-                    .map_err(|_| SnapshotError::Damaged("its trailer"))?;
-                if trailer == self.sum.trailer() {
-                    Ok(None)
-                } else {
-                    Err(SnapshotError::Damaged("it does not add up to its trailer"))
-                }
-            }
-            _ => {
-                self.sum.add(&plain)?;
-                Ok(Some(plain))
-            }
-        }
+        let frame = frame.ok_or(SnapshotError::Damaged("its trailer is missing"))?;
+        self.sum.accept(frame.plain)
+    }
+
+    /// Reads the rest, and returns the digest in the trailer.
+    pub(super) async fn verify(mut self) -> Result<[u8; 32], SnapshotError> {
+        while self.next().await?.is_some() {}
+        Ok(self.sum.trailer().digest)
+    }
+}
+
+/// The kind of file that begins with this part.
+pub(super) fn kind_of(first: &[u8]) -> Result<FrameFileKind, SnapshotError> {
+    match split(first)?.0 {
+        LABEL => Ok(FrameFileKind::Snapshot),
+        MANIFEST_LABEL => Ok(FrameFileKind::Manifest),
+        NAME => Ok(FrameFileKind::Rows),
+        _ => Err(SnapshotError::Damaged("its label")),
     }
 }
 
 /// A snapshot that is being written, under a name of its own.
 pub(crate) struct SnapshotWriter {
     pub(super) frames: FrameFile,
+    pub(super) kind: FrameFileKind,
     pub(super) unfinished: TemporaryFile,
     pub(super) at: u64,
     pub(super) next: u64,
     pub(super) sum: PartsChecksum,
-    /// Length of the first part.
-    pub(super) label: usize,
+    /// The first part.
+    pub(super) first: Vec<u8>,
 }
 
 impl SnapshotWriter {
@@ -55,12 +66,28 @@ impl SnapshotWriter {
         self.write(piece).await
     }
 
-    /// Adds a part from another server. Only rows and mutations are accepted.
+    /// Adds a part from another server, if this kind of file has such parts after its first one.
     pub(crate) async fn add_received(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
-        if piece.first() == Some(&LABEL) {
-            return Err(SnapshotError::Damaged("a second label"));
+        let allowed: &[u8] = match self.kind {
+            FrameFileKind::Manifest => &[MANIFEST],
+            FrameFileKind::Rows => &[MUTATIONS],
+            _ => &[ROWS, MUTATIONS],
+        };
+        if !allowed.contains(&split(piece)?.0) {
+            return Err(SnapshotError::Damaged("a part does not belong in it"));
         }
         self.add(piece).await
+    }
+
+    /// Adds the remaining parts of another file.
+    pub(super) async fn add_all(
+        &mut self,
+        mut from: SnapshotParts<'_>,
+    ) -> Result<(), SnapshotError> {
+        while let Some(piece) = from.next().await? {
+            self.add_received(&piece).await?;
+        }
+        Ok(())
     }
 
     /// Bytes written so far.

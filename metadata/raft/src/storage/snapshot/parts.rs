@@ -1,6 +1,7 @@
 //! The parts of a snapshot: their encoding, and their checksum.
 
 use crate::storage::snapshot::SnapshotError;
+use bytes::Bytes;
 use metadata_state::store;
 use metadata_state::store::ReplacementPart;
 use metadata_state::store::txn::Row;
@@ -9,9 +10,15 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
 pub(super) const LABEL: u8 = b'L';
-const ROWS: u8 = b'R';
-const MUTATIONS: u8 = b'M';
+pub(super) const MANIFEST_LABEL: u8 = b'S';
+pub(super) const NAME: u8 = b'N';
+pub(super) const ROWS: u8 = b'R';
+pub(super) const MUTATIONS: u8 = b'M';
+pub(super) const MANIFEST: u8 = b'I';
 pub(super) const TRAILER: u8 = b'T';
+
+/// Bytes of rows or changes in one part.
+pub(crate) const PART_BYTES: usize = 512 << 10;
 
 /// The last frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +26,7 @@ pub(super) struct Trailer {
     rows: u64,
     mutations: u64,
     #[serde(with = "serde_bytes")]
-    digest: [u8; 32],
+    pub(super) digest: [u8; 32],
 }
 
 impl Trailer {
@@ -32,12 +39,16 @@ impl Trailer {
 /// Changes of rows: the new value of each, or `None` if it is deleted.
 pub(crate) type RowChanges = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
+/// A row's key, and its new value or `None` if it is deleted.
+pub(crate) type RowChange = (Bytes, Option<Bytes>);
+
 /// Decodes a part for the store. The label has nothing for it.
 pub(crate) fn decode_part(piece: &[u8]) -> Result<Option<ReplacementPart>, SnapshotError> {
     Ok(match split(piece)? {
         (ROWS, body) => Some(ReplacementPart::Rows(decode_rows(body)?)),
         (MUTATIONS, body) => {
-            let changes = decode_mutations(body)?.into_iter().collect();
+            let owned = |(key, value): Mutation<'_>| (key.to_vec(), value.map(<[u8]>::to_vec));
+            let changes = decode_mutations(body)?.into_iter().map(owned).collect();
             Some(ReplacementPart::Changes(store::ChangeSet(changes)))
         }
         _ => None,
@@ -59,14 +70,7 @@ pub(crate) fn encode_mutations(changes: &RowChanges, bytes: usize) -> Vec<Vec<u8
     let mut pieces = Vec::new();
     let mut piece = vec![MUTATIONS];
     for (key, value) in changes {
-        put_field(&mut piece, key);
-        match value {
-            None => piece.push(0),
-            Some(value) => {
-                piece.push(1);
-                put_field(&mut piece, value);
-            }
-        }
+        put_change(&mut piece, key, value.as_deref());
         if piece.len() > bytes {
             pieces.push(std::mem::replace(&mut piece, vec![MUTATIONS]));
         }
@@ -75,6 +79,24 @@ pub(crate) fn encode_mutations(changes: &RowChanges, bytes: usize) -> Vec<Vec<u8
         pieces.push(piece);
     }
     pieces
+}
+
+/// Appends a change to the body of a part.
+pub(crate) fn put_change(body: &mut Vec<u8>, key: &[u8], value: Option<&[u8]>) {
+    put_field(body, key);
+    body.push(u8::from(value.is_some()));
+    if let Some(value) = value {
+        put_field(body, value);
+    }
+}
+
+/// Decodes what [`put_change`] has written, without copying it.
+pub(crate) fn decode_changes(body: &Bytes) -> Result<Vec<RowChange>, SnapshotError> {
+    let shared = |field| body.slice_ref(field);
+    let changes = decode_mutations(body)?.into_iter();
+    Ok(changes
+        .map(|(key, value)| (shared(key), value.map(shared)))
+        .collect())
 }
 
 /// Counts and digest of all parts so far.
@@ -86,9 +108,24 @@ pub(super) struct PartsChecksum {
 }
 
 impl PartsChecksum {
+    /// Adds the next frame of a file, and returns it. `None` for the trailer, if it matches everything before it.
+    pub(super) fn accept(&mut self, plain: Vec<u8>) -> Result<Option<Vec<u8>>, SnapshotError> {
+        let (TRAILER, body) = split(&plain)? else {
+            self.add(&plain)?;
+            return Ok(Some(plain));
+        };
+        let trailer: Trailer =
+            types::codec::decode(body).map_err(|_| SnapshotError::Damaged("its trailer"))?;
+        if trailer == self.trailer() {
+            Ok(None)
+        } else {
+            Err(SnapshotError::Damaged("it does not add up to its trailer"))
+        }
+    }
+
     pub(super) fn add(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
         match split(piece)? {
-            (LABEL, _) => {}
+            (LABEL | MANIFEST_LABEL | NAME | MANIFEST, _) => {}
             (ROWS, body) => self.rows += decode_rows(body)?.len() as u64,
             (MUTATIONS, body) => self.mutations += decode_mutations(body)?.len() as u64,
             _ => {
@@ -144,9 +181,9 @@ fn decode_rows(mut body: &[u8]) -> Result<Vec<Row>, SnapshotError> {
     Ok(rows)
 }
 
-type Mutation = (Vec<u8>, Option<Vec<u8>>);
+type Mutation<'a> = (&'a [u8], Option<&'a [u8]>);
 
-fn decode_mutations(mut body: &[u8]) -> Result<Vec<Mutation>, SnapshotError> {
+fn decode_mutations(mut body: &[u8]) -> Result<Vec<Mutation<'_>>, SnapshotError> {
     let mut mutations = Vec::new();
     while !body.is_empty() {
         let mutation = take_mutation(&mut body).ok_or(SnapshotError::Damaged("its mutations"))?;
@@ -155,13 +192,13 @@ fn decode_mutations(mut body: &[u8]) -> Result<Vec<Mutation>, SnapshotError> {
     Ok(mutations)
 }
 
-fn take_mutation(body: &mut &[u8]) -> Option<Mutation> {
-    let key = take_field(body)?.to_vec();
+fn take_mutation<'a>(body: &mut &'a [u8]) -> Option<Mutation<'a>> {
+    let key = take_field(body)?;
     let (kind, rest) = body.split_first()?;
     *body = rest;
     match kind {
         0 => Some((key, None)),
-        1 => Some((key, Some(take_field(body)?.to_vec()))),
+        1 => Some((key, Some(take_field(body)?))),
         _ => None,
     }
 }

@@ -5,12 +5,17 @@
 //!   `---- kept: the parts so far ---------' the transfer broke off
 //! ```
 //!
+//! The files of rows that a manifest names arrive before it, each in the same way, unless the receiver has them. Complete
+//! ones stay on its disk as spares, also across a restart.
+//!
 //! Invariants: one snapshot is received at a time, so the reported number of parts stays right. The id of the sender's
 //! file identifies the parts, and part n of a file always has the same bytes. Kept parts only serve to resume. They are
 //! dropped when another snapshot that is at least as new arrives, and when the process ends.
 
+use crate::storage::frame_file::{FrameFile, FrameFileKind};
+use crate::storage::snapshot::part_file::kind_of;
 use crate::storage::snapshot::{
-    SnapshotError, SnapshotFile, SnapshotStore, SnapshotWriter, label_of,
+    SnapshotError, SnapshotFile, SnapshotParts, SnapshotStore, SnapshotWriter, label_of,
 };
 use crate::type_config::AppliedMark;
 use seal::frame::FileId;
@@ -108,13 +113,16 @@ impl SnapshotReceiver {
     pub(crate) async fn begin(
         &mut self,
         of: Option<FileId>,
-        label: &[u8],
+        first: &[u8],
     ) -> Result<IncomingSnapshot, SnapshotError> {
         if of.is_some() {
             *self.kept = None;
         }
-        let label = label_of(label)?;
-        let writer = self.snapshots.begin(&label).await?;
+        let label = match kind_of(first)? {
+            FrameFileKind::Rows => AppliedMark::default(),
+            _ => label_of(first)?,
+        };
+        let writer = self.snapshots.begin_with(first.to_vec()).await?;
         Ok(IncomingSnapshot { of, label, writer })
     }
 
@@ -142,12 +150,96 @@ impl SnapshotReceiver {
         }
     }
 
-    /// Completes a transfer whose parts have all arrived.
+    /// Completes a transfer whose parts have all arrived. `None` if it was a file of rows.
     pub(crate) async fn finish(
         self,
         incoming: IncomingSnapshot,
+    ) -> Result<Option<Arc<SnapshotFile>>, SnapshotError> {
+        if incoming.writer.kind == FrameFileKind::Rows {
+            self.snapshots.rows.adopt_spare(incoming.writer).await?;
+            return Ok(None);
+        }
+        self.snapshots
+            .finish_received(incoming.writer)
+            .await
+            .map(Some)
+    }
+}
+
+impl SnapshotStore {
+    /// Copies a snapshot from another disk, sealed under this store's key, without the files that are here. It is not
+    /// the current one yet. Complete files of an interrupted copy serve the next attempt.
+    pub(crate) async fn receive(
+        &self,
+        from: &SnapshotFile,
     ) -> Result<Arc<SnapshotFile>, SnapshotError> {
-        self.snapshots.finish(incoming.writer).await
+        if let Some(manifest) = &from.manifest {
+            self.rows.keep_spares(&manifest.names());
+            for id in manifest.files_for(self.continues_from().await) {
+                if !self.rows.holds(id).await {
+                    let copy = self.copy_rows(from, &id.name).await?;
+                    self.rows.adopt_spare(copy).await?;
+                }
+            }
+        }
+        self.finish_received(self.copy(&from.frames).await?).await
+    }
+
+    /// The entry of the current snapshot, if another server's later layers can be put on top of it.
+    pub(crate) async fn continues_from(&self) -> Option<u64> {
+        self.current().await?.continues_from()
+    }
+
+    async fn copy_rows(
+        &self,
+        from: &SnapshotFile,
+        name: &str,
+    ) -> Result<SnapshotWriter, SnapshotError> {
+        let copied = async { self.copy(&from.rows.open(name).await?).await }.await;
+        if copied.is_err() {
+            // Either disk may have failed.
+            from.rows.examine(name).await;
+        }
+        copied
+    }
+
+    async fn copy(&self, from: &FrameFile) -> Result<SnapshotWriter, SnapshotError> {
+        let mut parts = SnapshotParts::of(from).await?;
+        let first = parts.next().await?.unwrap_or_default();
+        let mut writer = self.begin_with(first).await?;
+        writer.add_all(parts).await?;
+        Ok(writer)
+    }
+
+    /// If only the newest layers of a manifest have arrived, the result has them on top of the current snapshot.
+    async fn finish_received(
+        &self,
+        writer: SnapshotWriter,
+    ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let file = self.finish(writer).await?;
+        let Some(sent) = &file.manifest else {
+            return Ok(file);
+        };
+        let have_arrived = |entry| {
+            let files = sent.files_for(entry);
+            files.iter().all(|id| self.rows.is_verified_spare(id))
+        };
+        if have_arrived(None) {
+            return Ok(file);
+        }
+        let own = self.current().await;
+        let continued = own.as_ref().and_then(|own| {
+            let entry = own
+                .continues_from()
+                .filter(|entry| have_arrived(Some(*entry)))?;
+            let mut manifest = own.manifest.clone()?;
+            manifest.layers.extend_from_slice(sent.continuation(entry)?);
+            manifest.digest = sent.digest;
+            Some(manifest)
+        });
+        let missing = SnapshotError::Damaged("a file of rows has not arrived");
+        self.write_manifest(&file.label, &continued.ok_or(missing)?)
+            .await
     }
 }
 

@@ -4,7 +4,8 @@
 //! a disk. So the destructor only records the file's name, and the next sweep removes the file. The next start removes
 //! files that a process has left behind.
 
-use super::{SnapshotStore, UNFINISHED};
+use super::{Manifest, SnapshotStore, UNFINISHED, is_row_file};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,10 +14,36 @@ use types::ByteCount;
 impl SnapshotStore {
     /// Bytes of unfinished files, including those that are about to be removed.
     pub(crate) async fn unfinished(&self) -> io::Result<ByteCount> {
-        let files = self.disk.list().await?.into_iter();
+        let files = self.rows.disk.list().await?.into_iter();
         let unfinished = files.filter(|file| file.name.starts_with(UNFINISHED));
         let bytes = unfinished.map(|file| file.length.get()).sum();
         Ok(ByteCount::new(bytes))
+    }
+
+    /// Removes the files of earlier snapshots and of interrupted transfers. Returns whether only the files of the current
+    /// snapshot are left, for good. Others stay while they are written, sent, copied or verified.
+    pub(crate) async fn remove_all_but_current(&self) -> io::Result<bool> {
+        let Some(current) = self.current().await else {
+            return Ok(false);
+        };
+        self.kept.outdated_by(&current.label);
+        self.rows.keep_spares(&[]);
+        let disk = &self.rows.disk;
+        let named = current.manifest.iter().flat_map(Manifest::files);
+        let named: BTreeSet<&str> = named.map(|file| file.id.name.as_str()).collect();
+        let others = async || {
+            let names = disk.list().await?.into_iter().map(|entry| entry.name);
+            let others = names.filter(|name| is_row_file(name) && !named.contains(name.as_str()));
+            io::Result::Ok(others.collect::<Vec<_>>())
+        };
+        // A removal may have failed before. A claim that ends has it tried again.
+        drop(self.rows.claim(others().await?).await);
+        self.remove_abandoned_files().await;
+        if !others().await?.is_empty() || self.unfinished().await? > ByteCount::ZERO {
+            return Ok(false);
+        }
+        disk.sync_folder().await?;
+        Ok(true)
     }
 }
 

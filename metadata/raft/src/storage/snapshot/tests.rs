@@ -1,12 +1,17 @@
 //! Snapshot files on a simulated disk.
 
 use super::*;
+use crate::storage::frame_file::FrameSealer;
+use crate::storage::log::VerifiedSnapshot;
+use crate::storage::throttle::Throttle;
 use crate::type_config::{LogPosition, StoredMembership};
 use disk::sim::{CallOutcome, Operation, SimDisk};
+use disk::{BLOCK, DiskIo};
 use metadata_state::store::ReplacementPart;
 use metadata_state::store::txn::Row;
 use seal::StorageKey;
 use std::time::Duration;
+use types::ByteOffset;
 
 fn sealing(key: u8) -> FrameSealer {
     FrameSealer::new(seal::provider::default(), StorageKey::new([key; 32]))

@@ -1,0 +1,343 @@
+//! The snapshots on one disk: the current one, and how another one takes its place.
+
+use super::part_file::kind_of;
+use super::parts::{LABEL, MANIFEST, MANIFEST_LABEL, PartsChecksum};
+use super::receiver::InterruptedSnapshot;
+use super::temporary_files::{AbandonedFiles, TemporaryFile};
+use super::{
+    CURRENT, Manifest, PART_BYTES, RowFiles, SnapshotError, SnapshotFile, SnapshotWriter,
+    UNFINISHED, label_piece,
+};
+use crate::storage::frame_file::{FrameFile, FrameSealer};
+use crate::storage::log::VerifiedSnapshot;
+use crate::storage::throttle::Throttle;
+use crate::type_config::AppliedMark;
+use disk::{BLOCK, DiskIo};
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError};
+use tokio::sync::Mutex;
+use types::{ByteCount, ByteOffset};
+
+/// How much longer a label may become during a scan: enough for some tens of servers.
+const LABEL_ROOM: usize = 2048;
+
+/// This server's snapshot files: the current one, and unfinished ones.
+pub(crate) struct SnapshotStore {
+    pub(crate) rows: Arc<RowFiles>,
+    verified: Arc<VerifiedSnapshot>,
+    current: Mutex<Option<Arc<SnapshotFile>>>,
+    /// Held while this server writes a snapshot of its rows.
+    pub(crate) building: Mutex<()>,
+    /// Held while layers are merged.
+    pub(crate) merging: Mutex<()>,
+    /// Held from a look at the current snapshot until its successor has replaced it.
+    publishing: Mutex<()>,
+    /// Why the current snapshot could not be opened, if there is one.
+    unread: std::sync::Mutex<Option<SnapshotError>>,
+    leftovers: Arc<AbandonedFiles>,
+    written: AtomicU64,
+    /// The received parts of a snapshot whose transfer broke off.
+    pub(super) kept: InterruptedSnapshot,
+}
+
+impl SnapshotStore {
+    /// Finds the current snapshot, and removes unfinished ones. If the current one is unreadable,
+    /// [`SnapshotStore::verify_current`] returns the error, since the snapshot may not be needed.
+    ///
+    /// # Errors
+    /// When the disk cannot be listed, or a later build has written the file.
+    pub(crate) async fn open(
+        disk: Arc<dyn DiskIo>,
+        sealing: FrameSealer,
+        verified: Arc<VerifiedSnapshot>,
+    ) -> Result<Self, SnapshotError> {
+        let (mut current, mut unread) = (None, None);
+        let rows = Arc::new(RowFiles::new(Arc::clone(&disk), sealing));
+        let entries = disk.list().await?;
+        for entry in &entries {
+            if entry.name.starts_with(UNFINISHED) {
+                disk.remove(&entry.name).await?;
+            } else if entry.name == CURRENT {
+                match SnapshotFile::open(&rows, CURRENT).await {
+                    Ok(file) => current = Some(Arc::new(file)),
+                    Err(error @ SnapshotError::Version(_)) => return Err(error),
+                    Err(error) => unread = Some(error),
+                }
+            }
+        }
+        rows.take_over(&entries, current.as_deref(), unread.is_some())
+            .await?;
+        Ok(Self {
+            rows,
+            verified,
+            current: Mutex::new(current),
+            building: Mutex::default(),
+            merging: Mutex::default(),
+            publishing: Mutex::default(),
+            unread: std::sync::Mutex::new(unread),
+            leftovers: Arc::default(),
+            written: AtomicU64::new(0),
+            kept: InterruptedSnapshot::default(),
+        })
+    }
+
+    pub(crate) async fn current(&self) -> Option<Arc<SnapshotFile>> {
+        self.current.lock().await.clone()
+    }
+
+    /// Whether there is a current snapshot that could not be opened.
+    pub(crate) fn is_unread(&self) -> bool {
+        self.unread().is_some()
+    }
+
+    fn unread(&self) -> std::sync::MutexGuard<'_, Option<SnapshotError>> {
+        self.unread.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The current snapshot's size. Zero if there is none.
+    pub(crate) async fn size(&self) -> ByteCount {
+        let current = self.current().await;
+        current.map_or(ByteCount::ZERO, |file| file.bytes)
+    }
+
+    /// About how many bytes the next snapshot writes. Zero if there is none to judge by.
+    pub(crate) async fn likely_next(&self) -> ByteCount {
+        let current = self.current().await;
+        current.map_or(ByteCount::ZERO, |file| file.likely_next())
+    }
+
+    /// Lets the log be purged up to the current snapshot without reading its files of rows, which were read back when
+    /// they were written. Returns false for a snapshot without a manifest.
+    pub(crate) async fn trust_manifest(&self) -> Result<bool, SnapshotError> {
+        let current = self.current().await;
+        let Some(file) = current.filter(|file| file.manifest.is_some()) else {
+            return Ok(false);
+        };
+        // The last process may have ended between the rename and its sync.
+        self.rows.disk.sync_folder().await?;
+        self.allow_purge(&file);
+        Ok(true)
+    }
+
+    fn allow_purge(&self, file: &SnapshotFile) {
+        if let Some(at) = file.label.applied {
+            self.verified.raise(at.index);
+        }
+    }
+
+    /// Reads the current snapshot to its end, if there is one. From then on the log may be purged up to it.
+    pub(crate) async fn verify_current(&self) -> Result<Option<Arc<SnapshotFile>>, SnapshotError> {
+        let Some(file) = self.current().await else {
+            return self.unread().take().map_or(Ok(None), Err);
+        };
+        file.verify().await?;
+        self.allow_purge(&file);
+        Ok(Some(file))
+    }
+
+    /// Stops using an unreadable current snapshot. There is none afterwards.
+    pub(crate) async fn forget_current(&self) {
+        *self.current.lock().await = None;
+    }
+
+    /// Creates a file for a state with this label.
+    pub(crate) async fn begin(&self, label: &AppliedMark) -> Result<SnapshotWriter, SnapshotError> {
+        self.begin_with(label_piece(LABEL, label)).await
+    }
+
+    /// Creates a file for a scan of the rows. It gets the current label for now, and has room for the final one.
+    pub(crate) async fn begin_scan(
+        &self,
+        label: &AppliedMark,
+    ) -> Result<SnapshotWriter, SnapshotError> {
+        let mut piece = label_piece(LABEL, label);
+        piece.resize(piece.len() + LABEL_ROOM, 0);
+        self.begin_with(piece).await
+    }
+
+    /// Creates the kind of file that begins with this part.
+    pub(super) async fn begin_with(&self, first: Vec<u8>) -> Result<SnapshotWriter, SnapshotError> {
+        let kind = kind_of(&first)?;
+        self.remove_abandoned_files().await;
+        let number = self.written.fetch_add(1, Ordering::Relaxed);
+        let unfinished = TemporaryFile::new(format!("{UNFINISHED}{number}"), &self.leftovers);
+        let (disk, sealing) = (self.rows.disk.as_ref(), &self.rows.sealing);
+        let frames =
+            FrameFile::create(disk, &unfinished.name, kind, 0, ByteCount::ZERO, sealing).await?;
+        let mut writer = SnapshotWriter {
+            frames,
+            kind,
+            unfinished,
+            at: BLOCK as u64,
+            next: 0,
+            sum: PartsChecksum::default(),
+            first: Vec::new(),
+        };
+        writer.add(&first).await?;
+        writer.first = first;
+        Ok(writer)
+    }
+
+    /// Completes a file whose label is only known now. Reads everything back from the disk to compute the trailer, and
+    /// then reads the trailer back as well. The file is not the current snapshot yet.
+    pub(crate) async fn finish_scan(
+        &self,
+        mut writer: SnapshotWriter,
+        label: &AppliedMark,
+        mut rests: Throttle,
+    ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let mut piece = label_piece(LABEL, label);
+        if piece.len() > writer.first.len() {
+            return Err(io::Error::other("the membership grew beyond the room for it").into());
+        }
+        piece.resize(writer.first.len(), 0);
+        let first = writer.frames.encode(0, &piece);
+        let at = ByteOffset::new(BLOCK as u64);
+        writer.frames.file.write(at, first).await?;
+        writer.frames.file.sync().await?;
+        let mut sum = PartsChecksum::default();
+        let mut frames = writer.frames.frames().await?;
+        for number in 0..writer.next {
+            let frame = frames.next().await?;
+            let frame = frame.ok_or(SnapshotError::Damaged("it ends early"))?;
+            if number == 0 && frame.plain != piece {
+                return Err(SnapshotError::Damaged("its label"));
+            }
+            sum.add(&frame.plain)?;
+            rests.pause().await;
+        }
+        drop(frames);
+        if sum.trailer().counts() != writer.sum.trailer().counts() {
+            return Err(SnapshotError::Damaged("it is not what was written"));
+        }
+        writer.sum = sum;
+        let at = u32::try_from(writer.at / BLOCK as u64).expect("files stay below 16 TiB");
+        let trailer = writer.end().await?;
+        if writer.frames.read(at).await? != trailer {
+            return Err(SnapshotError::Damaged("its trailer"));
+        }
+        self.finished(writer).await
+    }
+
+    /// Completes a file: syncs it, and reads it back from the disk. It is not the current snapshot yet.
+    pub(crate) async fn finish(
+        &self,
+        mut writer: SnapshotWriter,
+    ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        writer.end().await?;
+        let file = self.finished(writer).await?;
+        file.pieces().await?.verify().await?;
+        Ok(file)
+    }
+
+    /// Opens a completely written file.
+    async fn finished(&self, writer: SnapshotWriter) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let name = &writer.unfinished.name;
+        let mut file = SnapshotFile::open(&self.rows, name).await?;
+        file.unfinished = Some(writer.unfinished);
+        Ok(Arc::new(file))
+    }
+
+    /// Removes files that are unfinished or no longer needed, and that nobody uses any more.
+    pub(crate) async fn remove_abandoned_files(&self) {
+        while let Some(name) = self.leftovers.take() {
+            match self.rows.disk.remove(&name).await {
+                Ok(()) => {}
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                // The next start removes it.
+                Err(error) => {
+                    tracing::debug!(%error, name, "an unfinished snapshot stays for now");
+                }
+            }
+        }
+        self.rows.remove_unused().await;
+    }
+
+    /// Makes a finished file the current snapshot, unless the current one is at least as new. A file on another
+    /// server's disk is copied first.
+    pub(crate) async fn publish(
+        &self,
+        file: &Arc<SnapshotFile>,
+    ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let received = if Arc::ptr_eq(&file.rows.disk, &self.rows.disk) {
+            Arc::clone(file)
+        } else {
+            self.receive(file).await?
+        };
+        let _publishing = self.publishing.lock().await;
+        match self.current().await {
+            Some(newer) if newer.label.applied >= received.label.applied => Ok(newer),
+            _ => self.make_current(&received).await,
+        }
+    }
+
+    /// Replaces the current snapshot by the manifest that `next` makes of it. Its new files must be written and claimed.
+    ///
+    /// # Errors
+    /// [`SnapshotError::Superseded`] when `next` returns nothing, or an older label than the current one.
+    pub(crate) async fn revise(
+        &self,
+        next: impl FnOnce(Option<&SnapshotFile>) -> Option<(AppliedMark, Manifest)>,
+    ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let _publishing = self.publishing.lock().await;
+        let current = self.current().await;
+        let (label, manifest) = next(current.as_deref()).ok_or(SnapshotError::Superseded)?;
+        if current.is_some_and(|current| current.label.applied > label.applied) {
+            return Err(SnapshotError::Superseded);
+        }
+        self.make_current(&self.write_manifest(&label, &manifest).await?)
+            .await
+    }
+
+    pub(super) async fn write_manifest(
+        &self,
+        label: &AppliedMark,
+        manifest: &Manifest,
+    ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let mut writer = self.begin_with(label_piece(MANIFEST_LABEL, label)).await?;
+        for piece in types::codec::encode(manifest).chunks(PART_BYTES) {
+            writer.add(&[&[MANIFEST], piece].concat()).await?;
+        }
+        self.finish(writer).await
+    }
+
+    async fn make_current(
+        &self,
+        file: &Arc<SnapshotFile>,
+    ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let Some(unfinished) = &file.unfinished else {
+            return Ok(Arc::clone(file));
+        };
+        // An abandoned file may still be on its way to being renamed, and must not arrive after this one.
+        self.remove_abandoned_files().await;
+        let disk = &self.rows.disk;
+        if let Some(manifest) = &file.manifest {
+            if !self.rows.note_missing(manifest, &disk.list().await?) {
+                return Err(SnapshotError::Damaged("a file of rows is missing"));
+            }
+            disk.sync_folder().await?;
+        }
+        // Until the folder is synced, a power cut may leave either manifest.
+        self.rows.pinned().extend_from_slice(&file.claims);
+        let mut current = self.current.lock().await;
+        disk.rename(&unfinished.name, CURRENT).await?;
+        unfinished.published();
+        disk.sync_folder().await?;
+        let published = Arc::new(SnapshotFile::open(&self.rows, CURRENT).await?);
+        // The log is purged up to this label.
+        if (&published.label, &published.manifest) != (&file.label, &file.manifest) {
+            return Err(SnapshotError::Damaged("its label"));
+        }
+        self.rows.pinned().clone_from(&published.claims);
+        self.allow_purge(&published);
+        // A merge leaves the label as it is, and says nothing about a transfer.
+        if (current.as_ref()).is_none_or(|before| before.label != published.label) {
+            self.kept.outdated_by(&published.label);
+            self.rows.keep_spares(&[]);
+        }
+        *current = Some(Arc::clone(&published));
+        self.rows.changed.notify_one();
+        Ok(published)
+    }
+}
