@@ -1,7 +1,8 @@
 //! Destroys what was deleted: the part that needs more than rows. `leader/destruction.rs` has all steps.
 //!
 //! Every metadata server erases the earlier ring keys from its key file and its memory, and writes its rows into new
-//! files, since the old ones still have deleted names. The leader notes which servers have done both.
+//! files, since the old ones still have deleted names. So do its snapshot and its log, which it merges and purges. The
+//! leader notes which servers have done all of this.
 //! A server that is away does it later, since the state says from which version on ring keys are kept.
 
 use super::{Registrar, RegistrarConfig};
@@ -104,6 +105,10 @@ impl Registrar {
                 return Ok(());
             }
             *rewritten_for = Some(number);
+            let forgotten = self.node().forget_deleted_rows(number, REWRITING).await;
+            if !forgotten.map_err(|error| MetadataError::Unavailable(describe(&error)))? {
+                return Ok(());
+            }
             let new_root = config.secrets.has_own_root();
             let node = own;
             let erasure = RingErasure {
