@@ -45,7 +45,7 @@ const INCARNATION_BITS: u32 = 56;
 /// The wall clock during restores.
 const RESTORED: WallTime = WallTime(1_700_000_000_000);
 
-fn ring() -> RingKey {
+pub(crate) fn ring() -> RingKey {
     RingKey::new(3, [5; 32])
 }
 
@@ -99,7 +99,7 @@ async fn worked(belongings: &Belongings) -> (Arc<RaftNode>, SessionId) {
     (node, session)
 }
 
-async fn backup(
+pub(crate) async fn backup(
     node: &RaftNode,
     under: &Path,
     name: &str,
@@ -110,7 +110,7 @@ async fn backup(
 }
 
 /// Where a restored server is.
-struct Place {
+pub(crate) struct Place {
     store: TempDir,
     log: SimDisk,
     storage: StorageKey,
@@ -121,7 +121,7 @@ struct Place {
 }
 
 impl Place {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             store: TempDir::new().unwrap(),
             log: SimDisk::new(5),
@@ -135,7 +135,11 @@ impl Place {
         Arc::new(self.log.clone())
     }
 
-    async fn restore(&self, backup: &Path, rings: &[RingKey]) -> Result<NodeId, BackupError> {
+    pub(crate) async fn restore(
+        &self,
+        backup: &Path,
+        rings: &[RingKey],
+    ) -> Result<NodeId, BackupError> {
         let restored = self.restore_for(backup, rings, true).await;
         restored.map(|restored| restored.node)
     }
@@ -163,7 +167,7 @@ impl Place {
         restore.run().await
     }
 
-    async fn start(&self, node: NodeId) -> RaftNode {
+    pub(crate) async fn start(&self, node: NodeId) -> RaftNode {
         let (store, _) = Store::open(self.store.path()).unwrap();
         let network = Network::new();
         let node = RaftNode::start(

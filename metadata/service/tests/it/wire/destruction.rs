@@ -8,6 +8,8 @@ use crate::fixture::{bucket_name, key};
 use ca::Role;
 use client::{Client, MetadataRouter, NewBucket};
 use rpc::AddressResolver;
+use seal::StorageKey;
+use seal::frame::{FileId, FrameKey};
 use seal::wrap::unwrap_kek;
 use std::path::Path;
 use std::sync::Arc;
@@ -95,9 +97,42 @@ fn has_text(folder: &Path, text: &str) -> bool {
     })
 }
 
+/// The files in a folder that have these bytes in a frame, opened as `docs/reference/formats/raft.md` says.
+fn sealed_in(folder: &Path, storage: &StorageKey, wanted: &[&[u8]]) -> Vec<String> {
+    let has_them = |path: &Path| {
+        let file = std::fs::read(path).unwrap_or_default();
+        if !file.starts_with(b"SRoom") {
+            return false;
+        }
+        let id = FileId(file[16..32].try_into().unwrap());
+        let salt = file[32..64].try_into().unwrap();
+        let key = FrameKey::derive(&*seal::provider::default(), storage, id, salt);
+        let frames = (0..file.len()).step_by(4096).map(|at| &file[at..]);
+        frames
+            .filter(|frame| frame.starts_with(b"SRfr"))
+            .any(|frame| {
+                let length = u32::from_be_bytes(frame[4..8].try_into().unwrap()) as usize;
+                let number = u64::from_be_bytes(frame[8..16].try_into().unwrap());
+                // A frame may just be being written.
+                let plain = frame
+                    .get(24..24 + length)
+                    .and_then(|sealed| key.open(number, sealed).ok());
+                let plain = plain.unwrap_or_default();
+                (wanted.iter())
+                    .any(|bytes| plain.windows(bytes.len()).any(|window| window == *bytes))
+            })
+    };
+    let entries = std::fs::read_dir(folder).unwrap().map(Result::unwrap);
+    let found = entries.filter(|entry| has_them(&entry.path()));
+    found
+        .map(|entry| entry.file_name().into_string().unwrap())
+        .collect()
+}
+
 /// Bucket keys that a thief has copied open with none of the ring keys that are left on any server, and did open before.
 /// What was not deleted is read as before, and sessions go on. The receipt names what was deleted and the bucket that has
-/// a copy, and no file of any server has a destroyed name.
+/// a copy, and no file of any server has a destroyed name. Log, snapshot and the destruction's backup have neither a name
+/// nor an old key under their seals.
 /// Method: three servers with real connections, whose buckets' keys are replaced within a minute.
 #[test]
 fn no_key_that_is_left_opens_an_old_one() {
@@ -178,6 +213,15 @@ fn no_key_that_is_left_opens_an_old_one() {
         rings.iter().any(open)
     };
     assert!(opens(&world.rings));
+    let keys = stolen.iter().map(|(_, row)| &row.wrapped[..]);
+    let secrets: Vec<&[u8]> = keys.chain(DESTROYED.map(str::as_bytes)).collect();
+    for host in &world.hosts {
+        let replica = host.supervised.running().unwrap();
+        host.block_on(replica.node().snapshot_now()).unwrap();
+        let files = sealed_in(&host.folder.join("log"), &host.storage, &secrets);
+        let has = |prefix| files.iter().any(|file| file.starts_with(prefix));
+        assert!(has("log-") && has("rows-"), "{files:?}");
+    }
 
     let ask = |by: &client::RemoteMetadata| {
         let asked = by.destroy("the project has ended".to_owned(), 0, targets.clone());
@@ -204,7 +248,19 @@ fn no_key_that_is_left_opens_an_old_one() {
         for name in DESTROYED {
             assert!(!has_text(&host.folder, name), "{name}");
         }
+        let files = sealed_in(&host.folder.join("log"), &host.storage, &secrets);
+        assert!(files.is_empty(), "{files:?}");
     }
+    let name = format!("destruction-{}", done.number);
+    let mut backups = world
+        .hosts
+        .iter()
+        .map(|host| host.registrar_config.backups.join(&name));
+    let backup = backups.find(|backup| backup.exists()).unwrap();
+    let ring = &world.hosts[0].registrar_config.secrets.rings()[0];
+    let key = StorageKey::for_backups(ring, CLUSTER);
+    assert!(!sealed_in(&backup, &key, &[b"registers"]).is_empty());
+    assert_eq!(sealed_in(&backup, &key, &secrets), Vec::<String>::new());
     assert_eq!(done.targets, targets);
     let found = accounts.session(session.session.credential.key.id, session.token);
     let found = world.outside.block_on(found);

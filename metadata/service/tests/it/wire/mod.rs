@@ -63,6 +63,7 @@ pub(crate) struct Host {
     pub(crate) supervised: ReplicaSupervisor,
     pub(crate) folder: std::path::PathBuf,
     pub(crate) registrar_config: Arc<RegistrarConfig>,
+    pub(crate) storage: StorageKey,
     /// The certificates that it accepts.
     pub(crate) trust: TrustList,
 }
@@ -151,6 +152,7 @@ impl World {
                 provider: seal::provider::default(),
                 registrar_config: Some(Arc::clone(&registrar_config)),
             };
+            let storage = config.secrets.storage.clone();
             let (disks, log) = (Arc::clone(disks), own.join("log"));
             let trail = has_trails.then(|| {
                 std::fs::create_dir_all(own.join("audit")).unwrap();
@@ -173,6 +175,7 @@ impl World {
                 supervised,
                 folder: own,
                 registrar_config,
+                storage,
                 trust,
             });
         }

@@ -1,12 +1,26 @@
 //! A server that was away while the log was purged, and a snapshot whose transfer breaks off.
 
+use super::downtime::operator;
 use super::load::Registers;
 use super::{World, eventually, real_disks};
 use std::io::Read;
+use strongroom_metadata::raft::is_row_file;
 use types::NodeId;
 
 /// Objects that each task writes to fill the rows.
 const FILLED: u64 = 120;
+
+/// Has all servers but one write a snapshot, and purge their logs beyond an entry.
+fn purge_beyond(world: &World, away: usize, had: u64) {
+    for (at, host) in world.hosts.iter().enumerate() {
+        if at != away {
+            let replica = host.supervised.running().unwrap();
+            host.block_on(replica.node().snapshot_now()).unwrap();
+            let purged = || replica.node().status().purged;
+            eventually("the log is purged", || purged() > Some(had));
+        }
+    }
+}
 
 /// A server that is behind the purged log gets a snapshot over the network, and has the same rows afterwards. Nothing
 /// is sent or stored in plain text.
@@ -29,19 +43,7 @@ fn a_server_that_was_away_gets_a_snapshot_over_the_wire() {
     world.hosts[away].supervised.set_away(true);
     eventually("it is away", || world.statuses().len() == 2);
     write(20, 150);
-    for (at, host) in world.hosts.iter().enumerate() {
-        if at != away {
-            let replica = host.supervised.running().unwrap();
-            host.block_on(replica.node().snapshot_now()).unwrap();
-            eventually("the log is purged", || {
-                replica
-                    .node()
-                    .status()
-                    .purged
-                    .is_some_and(|purged| purged > had)
-            });
-        }
-    }
+    purge_beyond(&world, away, had);
     world.hosts[away].supervised.set_away(false);
     eventually("it has a snapshot", || {
         let status = world.statuses().remove(&away);
@@ -66,8 +68,8 @@ fn a_server_that_was_away_gets_a_snapshot_over_the_wire() {
     world.assert_same_rows();
 }
 
-/// A snapshot whose connection breaks continues from there, and not from its beginning. The rows are the same
-/// afterwards.
+/// A snapshot whose connection breaks continues from there, and not from its beginning. The next snapshot comes
+/// without the files that the server has. The rows are the same afterwards.
 /// Method: a follower is away while the rows grow to several megabytes. When it is back, its snapshot's connection
 /// breaks three times, each time after half a snapshot. In total hardly more than one snapshot is sent.
 #[test]
@@ -76,6 +78,7 @@ fn a_snapshot_goes_on_where_it_broke_off() {
     let gateway = world.client(NodeId::new(101));
     let registers = Registers::make(&world, &gateway, "registers");
     let outside = world.outside.handle().clone();
+    world.until_level(&operator(&world, Some(1)));
     outside.block_on(registers.write(0, 0)).unwrap();
     world.agree();
     let away = (world.leader() + 1) % 3;
@@ -86,18 +89,11 @@ fn a_snapshot_goes_on_where_it_broke_off() {
     outside.block_on(futures::future::join_all(
         (0..16).map(|one| fill(one * FILLED)),
     ));
-    for (at, host) in world.hosts.iter().enumerate() {
-        if at != away {
-            let replica = host.supervised.running().unwrap();
-            host.block_on(replica.node().snapshot_now()).unwrap();
-            let purged = || replica.node().status().purged;
-            eventually("the log is purged", || purged() > Some(had));
-        }
-    }
-    let leader = &world.hosts[world.leader()].folder;
-    let length = std::fs::metadata(leader.join("log/snapshot"))
-        .unwrap()
-        .len();
+    purge_beyond(&world, away, had);
+    let files = std::fs::read_dir(world.hosts[world.leader()].folder.join("log"));
+    let files = files.unwrap().map(Result::unwrap);
+    let rows = files.filter(|file| is_row_file(file.file_name().to_str().unwrap()));
+    let length: u64 = rows.map(|file| file.metadata().unwrap().len()).sum();
     assert!(length > 4 << 20, "{length}");
     let flow = world.proxies.flow(world.hosts[away].id);
     let (before, mut breaks) = (flow.bytes(), 0);
@@ -117,6 +113,20 @@ fn a_snapshot_goes_on_where_it_broke_off() {
     // If each transfer had begun again, it would be two snapshots.
     assert!(flown < length * 3 / 2, "{flown} of {length}");
     world.agree();
+
+    world.hosts[away].supervised.set_away(true);
+    eventually("it is away", || world.statuses().len() == 2);
+    let had = world.statuses()[&world.leader()].last.unwrap();
+    outside.block_on(registers.write(0, 1)).unwrap();
+    eventually("the others have it", || {
+        (world.statuses().values()).all(|status| status.applied > Some(had))
+    });
+    purge_beyond(&world, away, had);
+    let before = flow.bytes();
+    world.hosts[away].supervised.set_away(false);
+    world.agree();
+    let flown = flow.bytes() - before;
+    assert!(flown < length / 10, "{flown} of {length}");
     outside.block_on(gateway.shutdown());
     world.assert_same_rows();
 }
