@@ -100,7 +100,7 @@ impl BackupCopier {
             record(registrar, status);
             let (folder, name) = (self.folder.join(&backup.stored.name), backup.copy_name());
             // One backup that cannot be read must not hold up the others.
-            if let Err(error) = bucket.upload(&folder, &name).await {
+            if let Err(error) = bucket.upload(&folder, &name, &copies).await {
                 failure.get_or_insert(error);
                 continue;
             }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use metadata::raft::DESCRIPTION_FILE;
+use metadata::raft::{BackupDescription, DESCRIPTION_FILE, is_row_file};
 use reqwest::Method;
 use seal::md5::Md5;
 use std::collections::BTreeMap;
@@ -118,16 +118,71 @@ impl S3Backups {
         }
     }
 
-    /// Copies the backup in a folder, under a name.
-    pub(super) async fn upload(&self, folder: &Path, name: &str) -> Result<()> {
-        let mut files: Vec<String> = file_lengths(folder)?.into_keys().collect();
-        files.sort_by_key(|file| file == DESCRIPTION_FILE);
-        for file in files {
-            let sent = self
-                .send(&self.path(name, &file), &folder.join(&file))
-                .await;
+    /// Copies the backup in a folder, under a name. `copies` are those at the place. A file of rows is sent only if neither
+    /// an interrupted copy under this name has it, nor a whole copy under the same keys.
+    pub(super) async fn upload(
+        &self,
+        folder: &Path,
+        name: &str,
+        copies: &BTreeMap<String, FileLengths>,
+    ) -> Result<()> {
+        let mut files: Vec<(String, u64)> = file_lengths(folder)?.into_iter().collect();
+        files.sort_by_key(|(file, _)| file == DESCRIPTION_FILE);
+        let mut sources = self.copies_like(folder, &files, copies).await;
+        for (file, length) in files {
+            let has = |copy: &FileLengths| is_row_file(&file) && copy.get(&file) == Some(&length);
+            if copies.get(name).is_some_and(has) {
+                continue;
+            }
+            let to = self.path(name, &file);
+            if let Some(source) = sources.iter().find(|source| has(&copies[**source])) {
+                match self.copy(&self.path(source, &file), &to).await {
+                    Ok(()) => continue,
+                    Err(error) => {
+                        tracing::warn!(
+                            "S3 does not copy {to}, so the backup is sent whole: {error:#}"
+                        );
+                        sources.clear();
+                    }
+                }
+            }
+            let sent = self.send(&to, &folder.join(&file)).await;
             sent.with_context(|| format!("sending {}{name}/{file}", self.place))?;
         }
+        Ok(())
+    }
+
+    /// The whole copies that have some of these files of rows, under the keys of the backup in a folder.
+    async fn copies_like<'a>(
+        &self,
+        folder: &Path,
+        files: &[(String, u64)],
+        copies: &'a BTreeMap<String, FileLengths>,
+    ) -> Vec<&'a str> {
+        let keys = |about: BackupDescription| (about.cluster, about.ring);
+        let own = BackupDescription::read(folder).ok().map(keys);
+        let mut alike = Vec::new();
+        for (name, copy) in copies.iter().rev() {
+            if copy.contains_key(DESCRIPTION_FILE)
+                && (files.iter()).any(|(file, _)| is_row_file(file) && copy.contains_key(file))
+                && let Ok(text) = self.read(name, DESCRIPTION_FILE).await
+                && let Some(about) = BackupDescription::parse(&String::from_utf8_lossy(&text))
+                && Some(keys(about)) == own
+            {
+                alike.push(name.as_str());
+            }
+        }
+        alike
+    }
+
+    /// Has the endpoint copy one of its objects.
+    async fn copy(&self, from: &str, to: &str) -> Result<()> {
+        let source = [("x-amz-copy-source", from)];
+        let copied = (self.endpoint).send_with(&Method::PUT, to, &[], &source, Bytes::new());
+        let answer = copied.await?.body;
+        // An endpoint may notice a failure after it has begun to answer.
+        let is_whole = element(&String::from_utf8_lossy(&answer), "ETag").is_some();
+        ensure!(is_whole, "the endpoint did not complete the copy");
         Ok(())
     }
 
@@ -352,12 +407,85 @@ mod tests {
             // Its MD5 is in RFC 1321.
             fs::write(folder.path().join(file), "abc").unwrap();
         }
-        bucket.upload(folder.path(), "monday").await.unwrap();
+        bucket
+            .upload(folder.path(), "monday", &BTreeMap::new())
+            .await
+            .unwrap();
         assert_eq!(stored.lock().unwrap()[2].0, "away/monday/about");
         let files = file_lengths(folder.path()).unwrap();
         assert_eq!(
             bucket.list().await.unwrap(),
             BTreeMap::from([("monday".to_owned(), files)])
         );
+    }
+
+    /// A file of rows is sent only if the place lacks it under the same ring key, and every copy still gets all its files.
+    /// Method: an endpoint that notes what it is sent and what it copies, and fails to copy from one folder.
+    #[tokio::test]
+    async fn only_missing_files_are_sent() {
+        let about = |ring: u32| {
+            let cluster = "07".repeat(16);
+            format!(
+                "strongroom metadata backup, format 1\ncluster {cluster}\nring {ring}\nentry 7\n"
+            )
+        };
+        let seen = Arc::new(Mutex::new(Vec::<String>::new()));
+        let noted = Arc::clone(&seen);
+        let answer = move |request: Request| async move {
+            let (path, mut noted) = (request.uri().path(), noted.lock().unwrap());
+            let file = path.rsplit('/').next().unwrap();
+            match request.headers().get("x-amz-copy-source") {
+                _ if request.method() == Method::GET => about(1 + u32::from(!path.contains("old"))),
+                Some(from) if from == "far/failing/rows-1" => "<Error/>".to_owned(),
+                Some(from) => {
+                    noted.push(from.to_str().unwrap().to_owned());
+                    "<ETag>1</ETag>".to_owned()
+                }
+                None => {
+                    noted.push(file.to_owned());
+                    String::new()
+                }
+            }
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let bucket = S3Backups {
+            endpoint: S3Endpoint::of_test(listener.local_addr().unwrap()),
+            place: "s3://far".parse().unwrap(),
+        };
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+        let folder = tempfile::tempdir().unwrap();
+        for file in ["rows-1", "rows-2", "snapshot"] {
+            fs::write(folder.path().join(file), "abc").unwrap();
+        }
+        fs::write(folder.path().join("about"), about(2)).unwrap();
+
+        let (whole, partial) = (
+            ["about", "rows-1", "snapshot"],
+            ["keys", "rows-1", "snapshot"],
+        );
+        for (there, files, length, first) in [
+            ("sunday", whole, 3, Some("far/sunday/rows-1")),
+            ("sunday", whole, 2, Some("rows-1")),
+            ("sunday", partial, 3, Some("rows-1")),
+            ("old", whole, 3, Some("rows-1")),
+            ("failing", whole, 3, Some("rows-1")),
+            ("monday", partial, 3, None),
+        ] {
+            let files = FileLengths::from(files.map(|file| (file.to_owned(), length)));
+            let copies = BTreeMap::from([(there.to_owned(), files)]);
+            bucket
+                .upload(folder.path(), "monday", &copies)
+                .await
+                .unwrap();
+            let expected: Vec<_> = first
+                .into_iter()
+                .chain(["rows-2", "snapshot", "about"])
+                .collect();
+            assert_eq!(
+                std::mem::take(&mut *seen.lock().unwrap()),
+                expected,
+                "{copies:?}"
+            );
+        }
     }
 }

@@ -5,13 +5,14 @@
 //! are those that the cluster had last.
 
 use super::kept_keys::KeptKeys;
-use super::s3_backups::{FileLengths, S3Backups, S3Place};
+use super::s3_backups::{FileLengths, S3Backups, S3Place, file_lengths};
 use crate::date::date;
 use crate::s3_endpoint::S3Endpoint;
 use anyhow::{Context, Result, bail, ensure};
 use metadata::ClusterKeys;
 use metadata::raft::{
-    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, stored_backups,
+    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, is_row_file,
+    stored_backups,
 };
 use seal::recovery::RecoveryKey;
 use std::collections::BTreeMap;
@@ -268,6 +269,24 @@ impl BackupSource {
     }
 }
 
+impl OpenedBackup {
+    /// The names and paths of its snapshot, and of the files of rows that this names.
+    pub(crate) fn snapshot_files(&self) -> Result<Vec<(String, PathBuf)>> {
+        let reading = || format!("reading {}", self.folder.display());
+        let mut files = file_lengths(&self.folder).with_context(reading)?;
+        ensure!(
+            files.contains_key(SNAPSHOT_FILE),
+            "{} lacks the file {SNAPSHOT_FILE}: restore another backup",
+            self.folder.display()
+        );
+        files.retain(|name, _| name == SNAPSHOT_FILE || is_row_file(name));
+        let paths = files
+            .into_keys()
+            .map(|name| (name.clone(), self.folder.join(name)));
+        Ok(paths.collect())
+    }
+}
+
 impl BackupStore {
     fn address(&self, name: &str) -> String {
         match self {
@@ -289,9 +308,11 @@ impl BackupStore {
                     .collect()
             }
             Self::S3(_, folders) => {
-                let begun = folders
-                    .iter()
-                    .filter(|(_, found)| files.iter().any(|file| found.contains_key(*file)));
+                let begun = folders.iter().filter(|(_, found)| {
+                    found
+                        .keys()
+                        .any(|file| is_row_file(file) || files.contains(&file.as_str()))
+                });
                 begun.map(|(name, _)| name.clone()).collect()
             }
         }
