@@ -25,9 +25,7 @@ use crate::role::block_on;
 use anyhow::{Context, Result, bail, ensure};
 use client::RemoteMetadata;
 use metadata::ArchivedGroupTable;
-use metadata::raft::{
-    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE,
-};
+use metadata::raft::{BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE};
 use seal::recovery::RecoveryKey;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -236,7 +234,9 @@ fn operator_folder(target: &Cluster) -> Result<PathBuf> {
 
 /// What the first machine gets.
 struct Transfer {
-    /// The files of a backup, by name.
+    /// The files of a backup that are sent as they are.
+    rows: Vec<(String, PathBuf)>,
+    /// Its other files, by name.
     backup: Vec<(&'static str, Box<dyn Read>)>,
     tables: BTreeSet<Vec<u8>>,
     /// Opens the keys in that backup.
@@ -260,17 +260,15 @@ impl Transfer {
             restore::settings(kept, backup)?.text()?,
         );
         let settings = seal::wrap::wrap_settings(&*provider, ring, cluster, settings.as_bytes());
-        let snapshot = backup.folder.join(SNAPSHOT_FILE);
-        let snapshot =
-            File::open(&snapshot).with_context(|| format!("reading {}", snapshot.display()))?;
+        let rows = backup.snapshot_files()?;
         let small = |bytes: Vec<u8>| Box::new(std::io::Cursor::new(bytes)) as Box<dyn Read>;
         let backup = vec![
-            (SNAPSHOT_FILE, Box::new(snapshot) as Box<dyn Read>),
             (SETTINGS_FILE, small(settings.into())),
             (KEYS_FILE, small(backup.keys.seal(key.public(), cluster)?)),
             (DESCRIPTION_FILE, small(about.text().into())),
         ];
         Ok(Self {
+            rows,
             backup,
             tables,
             key,
@@ -300,6 +298,10 @@ fn make_first(first: Server<'_>, transfer: Transfer, let_all_in: bool) -> Result
     let staging = format!("{data}/restoring");
     let backup = format!("{staging}/backup");
     let restored = || -> Result<String> {
+        for (name, path) in &transfer.rows {
+            let reading = || format!("reading {}", path.display());
+            first.send(&backup, name, &mut File::open(path).with_context(reading)?)?;
+        }
         for (name, mut content) in transfer.backup {
             first.send(&backup, name, &mut content)?;
         }
