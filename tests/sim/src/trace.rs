@@ -70,7 +70,10 @@ impl Trace {
         disk.script(move |call| {
             let (operation, name, at) = (call.operation, &call.name, call.at.get());
             let length = call.length.get();
-            trace.note(format_args!("{whose}: {operation:?} {name} {at} {length}"));
+            // The name of a snapshot's file of rows ends with a random number.
+            let shown = name.rsplit_once('-').filter(|_| name.starts_with("rows-"));
+            let shown = shown.map_or(name.as_str(), |(known, _)| known);
+            trace.note(format_args!("{whose}: {operation:?} {shown} {at} {length}"));
             match operation {
                 Operation::Read if unread.as_ref() == Some(name) => CallOutcome::Fail(BROKEN),
                 _ => CallOutcome::Proceed,
