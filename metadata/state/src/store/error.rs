@@ -5,8 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use types::wire::row_cache::RowEngine;
 
-/// Why a row cannot be read or written. Every variant means that this copy is broken: the server stops, and rebuilds
-/// the copy at its next start.
+/// Why a row cannot be read or written. Every variant but `ViewEnded` means that this copy is broken: the server stops,
+/// and rebuilds the copy at its next start.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -82,6 +82,9 @@ pub enum StoreError {
     /// The store was closed, or failed before.
     #[error("the store is closed")]
     Closed,
+    /// A view no longer has the rows of its beginning. A new one can be read.
+    #[error("too many rows have changed during the read: try again")]
+    ViewEnded,
 }
 
 impl StoreError {

@@ -36,6 +36,7 @@ mod shutdown_state;
 mod sled_engine;
 pub mod txn;
 mod verification;
+mod views;
 mod write_buffer;
 
 use crate::store::txn::{Row, RowIter, Rows, Txn};
@@ -49,8 +50,9 @@ use row_format::{
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use verification::VerificationScan;
+use views::{Access, Readers};
 
 /// Stored rows in one step when all rows are replaced. With 2000, sled takes half as much memory again, and is no
 /// faster.
@@ -66,9 +68,17 @@ pub use memory_engine::InMemory;
 pub use row_cache::RowCacheConfig;
 pub use row_sum::RowSum;
 pub use verification::VerificationStep;
+pub use views::{RowChange, RowObserver};
 
 /// The rows.
 pub struct Store {
+    state: Arc<StoreState>,
+    access: Access,
+}
+
+/// What a store shares with its [views](Store::view).
+pub struct StoreState {
+    readers: Mutex<Readers>,
     folder: PathBuf,
     engine: Box<dyn Engine>,
     head: Mutex<StoreHead>,
@@ -95,7 +105,8 @@ struct StoreHead {
 
 impl Store {
     fn new(folder: &Path, engine: Box<dyn Engine>, head: StoreHead) -> Self {
-        Self {
+        let state = Arc::new(StoreState {
+            readers: Mutex::default(),
             folder: folder.to_owned(),
             engine,
             head: Mutex::new(head),
@@ -107,12 +118,16 @@ impl Store {
             journal: Mutex::default(),
             rows_read: AtomicU64::new(0),
             bytes_written: AtomicU64::new(0),
-        }
+        });
+        let access = Access::Present;
+        Self { state, access }
     }
 
     /// Notes from now on which rows with these first bytes change. Returns the present position.
     pub fn watch_tables(&self, tables: &[u8]) -> JournalPosition {
-        self.journal().watch(tables)
+        let position = self.journal().watch(tables);
+        self.note_unseen_changes();
+        position
     }
 
     /// The keys of watched rows that have changed since then, perhaps repeated. `None` if they are forgotten.
@@ -155,7 +170,7 @@ impl Store {
     /// When the store is broken. Then none of the changes was made, or this copy must not be used again.
     pub fn commit(&self, changes: ChangeSet, mark: &[u8]) -> Result<(), StoreError> {
         self.check_writable()?;
-        let result = self.write(changes, mark);
+        let result = self.beside_readers(changes, |changes| self.write(changes, mark));
         self.record_failure(result)
     }
 
@@ -240,6 +255,7 @@ impl Store {
         mark: &[u8],
     ) -> Result<(), E> {
         self.check_writable()?;
+        self.dismiss_readers();
         let result = self.write_all(parts, mark);
         if result.is_err() {
             self.broken.store(true, Ordering::SeqCst);
@@ -353,6 +369,9 @@ impl Store {
 
     /// Remembers a failure, so that this run does not count as closed cleanly.
     fn record_failure<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        if matches!(self.access, Access::Tentative) {
+            return result;
+        }
         if let Err(error) = &result {
             self.broken.store(true, Ordering::SeqCst);
             if error.is_damage() {
@@ -369,6 +388,9 @@ impl Store {
 
 impl Rows for Store {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        if let Access::View(view) = &self.access {
+            return view.get(key);
+        }
         self.check_trusted()?;
         self.rows_read.fetch_add(1, Ordering::Relaxed);
         let result = self.read_row(key);
@@ -376,6 +398,9 @@ impl Rows for Store {
     }
 
     fn scan(&self, from: Bound<Vec<u8>>, to: Bound<Vec<u8>>) -> RowIter<'_> {
+        if let Access::View(view) = &self.access {
+            return view.scan(from, to);
+        }
         let stored = self.engine.scan(first(from), last(to));
         Box::new(stored.map(|row| {
             self.rows_read.fetch_add(1, Ordering::Relaxed);
