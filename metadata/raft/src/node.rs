@@ -380,7 +380,7 @@ impl RaftNode {
         }
     }
 
-    /// Whether other servers' wall clocks confirm this one's. The clock of a server without peers counts as right.
+    /// Whether the other voters' wall clocks confirm this one's. The clock of the only voter counts as right.
     pub fn wall_is_confirmed(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move { self.peers.wall_is_confirmed().await })
     }
@@ -544,6 +544,10 @@ impl ReplicatedLog for RaftNode {
 
     fn linearizable(&self, read: RowRead) -> BoxFuture<'_, Result<(), LogError>> {
         RaftNode::linearizable(self, read).boxed()
+    }
+
+    fn allows_threads(&self) -> bool {
+        self.gate.apart == BlockingMode::Offload
     }
 
     fn leads(&self) -> bool {

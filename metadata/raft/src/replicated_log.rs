@@ -33,8 +33,15 @@ pub trait ReplicatedLog: Any + Send + Sync {
     fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Reply, LogError>>;
 
     /// Runs `read` on rows that contain everything that was acknowledged before the call, while no batch is applied.
-    /// `read` has run if and only if the result is `Ok`.
+    /// `read` has run if and only if the result is `Ok`. It runs on the runtime's thread and commits wait for it, so a
+    /// long read only takes a [view](Store::view) there.
     fn linearizable(&self, read: RowRead) -> BoxFuture<'_, Result<(), LogError>>;
+
+    /// Whether reads may go on in other threads. Not so in a simulation, whose course must not depend on which thread is
+    /// faster.
+    fn allows_threads(&self) -> bool {
+        false
+    }
 
     /// Whether this server leads, as far as it knows. Only the leader sends ticks.
     fn leads(&self) -> bool;
@@ -69,6 +76,10 @@ impl<L: ReplicatedLog> ReplicatedLog for std::sync::Arc<L> {
 
     fn linearizable(&self, read: RowRead) -> BoxFuture<'_, Result<(), LogError>> {
         (**self).linearizable(read)
+    }
+
+    fn allows_threads(&self) -> bool {
+        (**self).allows_threads()
     }
 
     fn leads(&self) -> bool {

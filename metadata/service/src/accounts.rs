@@ -259,7 +259,7 @@ impl MetadataServer {
     }
 
     pub(crate) async fn credential(&self, id: String) -> Result<Option<Credential>, MetadataError> {
-        let found = self.read(move |store| key_and_user(store, &id)).await?;
+        let found = self.read_few(move |store| key_and_user(store, &id)).await?;
         let Some((key, user, sealed, policies)) = found else {
             return Ok(None);
         };

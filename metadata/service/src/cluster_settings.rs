@@ -31,7 +31,7 @@ impl MetadataServer {
     /// # Errors
     /// When there is no quorum.
     pub async fn current_settings(&self) -> Result<&KnownSettings, MetadataError> {
-        self.read(|_| Ok(())).await?;
+        self.read_few(|_| Ok(())).await?;
         Ok(&self.settings)
     }
 

@@ -1,7 +1,7 @@
 //! A metadata server's keys in memory: ring keys, and the bucket keys (KEKs) that they open.
 //!
-//! A KEK is opened when it is first needed, and kept until its bucket is deleted. A server that does not lead keeps it
-//! for a second, since nobody tells it about deletions. So no lookup waits for a key service. Data keys pass through
+//! A KEK is opened when it is first needed, and kept until this server applies a change of its bucket's keys
+//! (`reads/bucket_cache.rs`). So no lookup waits for a key service. Data keys pass through
 //! here and are not kept. Keys are only stored or sent wrapped, and never printed. The one exception is the data key
 //! that a gateway gets for its request.
 //!
@@ -280,15 +280,9 @@ impl Keyring {
         open(key).map_err(|_| KeyError::Refused)
     }
 
-    /// Drops destroyed versions of a bucket's key.
-    pub fn forget_before(&self, bucket: BucketId, version: u32) {
-        let keks = &mut self.unsealed().keks;
-        keks.retain(|(held, old), _| *held != bucket || *old >= version);
-    }
-
-    /// Drops every version of a bucket's key.
-    pub fn forget(&self, bucket: BucketId) {
-        self.unsealed().keks.retain(|(held, _), _| *held != bucket);
+    /// Drops a version of a bucket's key.
+    pub(crate) fn forget(&self, bucket: BucketId, version: u32) {
+        self.unsealed().keks.remove(&(bucket, version));
     }
 
     /// Drops all bucket keys. They are opened again when they are needed.

@@ -78,7 +78,7 @@ impl KnownSettings {
         }
     }
 
-    /// Takes the values during a linearizable read. No batch is applied then, so old values never replace newer ones.
+    /// Takes the values at the beginning of a linearizable read. No batch is applied then, so old values never replace newer ones.
     pub(crate) fn confirm(&self, store: &Store) -> Result<(), StoreError> {
         let values = CLUSTER_SETTINGS.get(store, &())?.unwrap_or_default();
         let mut cluster = self.cluster();

@@ -13,7 +13,8 @@
 //! | module | job |
 //! | --- | --- |
 //! | [`keyring`], [`server_secrets`] | bucket keys in memory; this server's key files |
-//! | `server` | proposes, reads, and caches buckets and keys |
+//! | `server` | proposes commands; what a server holds |
+//! | `reads` | linearizable reads beside commits; the cache of buckets and keys; whether the server is busy |
 //! | `upkeep` | what storage servers pull and report; which disk has which slots |
 //! | `objects`, `accounts`, `usage` | what gateways ask |
 //! | `shares` | weights and ceilings, and how they are divided among gateways |
@@ -43,6 +44,7 @@ mod named_keys;
 mod objects;
 mod peer_calls;
 mod policies;
+mod reads;
 mod registrar;
 mod remembered;
 mod roles;

@@ -9,9 +9,10 @@
 
 use crate::audit::state::CallAudit;
 use crate::events::sightings::Sightings;
-use crate::keyring::{BucketKey, KeyError, Keyring};
+use crate::keyring::{KeyError, Keyring};
 use crate::known_settings::KnownSettings;
 use crate::leader::recoding::RecodingMemory;
+use crate::reads::{BucketCache, ReadLoad, RowReads};
 use crate::remembered::{CachedAccessList, ClockReading, ConfirmedClock, DatasetSearches};
 use crate::shares::ShareReports;
 use crate::upkeep::disk_reports::DiskReports;
@@ -23,14 +24,14 @@ use metadata_state::command::{Command, Proposal};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, BucketRow, KEKS};
+use metadata_state::tables::BUCKETS;
 use std::any::Any;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::id::{BucketId, NodeId, SessionId};
@@ -57,6 +58,9 @@ pub struct ServerConfig {
     pub worn_after: u64,
     /// How soon replaced keys go.
     pub pace: Pace,
+    /// Gateways spread their reads over all servers once calls at the leader find so many other reads under way. 0:
+    /// always.
+    pub busy_from: usize,
 }
 
 /// How fast the leader replaces and destroys keys.
@@ -96,6 +100,7 @@ impl ServerConfig {
             other_settings: SettingValues::default(),
             worn_after: 1 << 28,
             pace: Pace::Normal,
+            busy_from: 8,
         }
     }
 }
@@ -106,9 +111,9 @@ pub struct MetadataServer {
     pub(crate) keys: Arc<Keyring>,
     pub(crate) config: ServerConfig,
     pub(crate) settings: Arc<KnownSettings>,
-    /// Buckets that were looked up. The leader removes a bucket when its label or key changes, and the others clear the
-    /// list every second. Whether the bucket still exists is up to `apply`.
-    pub(crate) buckets: Arc<Mutex<HashMap<BucketId, Arc<BucketRow>>>>,
+    pub(crate) buckets: Arc<BucketCache>,
+    pub(crate) reads: RowReads,
+    pub(crate) load: ReadLoad,
     /// The gateways of sessions that were looked up. They never change.
     pub(crate) sessions: Mutex<HashMap<SessionId, NodeId>>,
     /// Disclosures of access keys to gateways that are recorded. Ids are never used again, so they stay right.
@@ -154,12 +159,15 @@ impl MetadataServer {
         keys: Keyring,
         config: ServerConfig,
     ) -> Arc<Self> {
+        let keys = Arc::new(keys);
         Arc::new_cyclic(|this| Self {
             log,
-            keys: Arc::new(keys),
+            buckets: Arc::new(BucketCache::new(Arc::clone(&keys))),
+            keys,
+            reads: RowReads::default(),
+            load: ReadLoad::new(config.busy_from),
             settings: Arc::new(KnownSettings::new(config.setting_values())),
             config,
-            buckets: Arc::default(),
             sessions: Mutex::default(),
             disclosed_keys: Mutex::default(),
             applies_fences: AtomicBool::new(false),
@@ -224,50 +232,14 @@ impl MetadataServer {
         self.log.propose(proposal).await.map_err(unavailable)
     }
 
-    /// Reads rows, linearizably.
-    pub(crate) async fn read<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, MetadataError> {
-        let (answer, answered) = oneshot::channel();
-        let settings = Arc::clone(&self.settings);
-        let read = Box::new(move |store: &Store| {
-            drop(answer.send(settings.confirm(store).and_then(|()| read(store))));
-        });
-        self.log.linearizable(read).await.map_err(unavailable)?;
-        let rows = answered.await.expect("an accepted read has run");
-        rows.map_err(|error| {
-            tracing::error!(%error, "a read failed: the store is broken");
-            MetadataError::Unavailable(error.to_string())
-        })
-    }
-
-    /// A bucket as it was when it was first looked up.
-    pub(crate) async fn bucket_row(&self, id: BucketId) -> Result<Arc<BucketRow>, MetadataError> {
-        if let Some(row) = lock(&self.buckets).get(&id) {
-            return Ok(row.clone());
-        }
-        let buckets = Arc::clone(&self.buckets);
-        // The row is kept while it is read. So it cannot return after a batch has changed it.
-        let read = move |store: &Store| {
-            let row = BUCKETS.get(store, &id)?.map(Arc::new);
-            lock(&buckets).extend(row.clone().map(|row| (id, row)));
-            Ok(row)
-        };
-        self.read(read).await?.ok_or(MetadataError::NoSuchBucket)
-    }
-
-    /// Forgets all buckets that were looked up.
-    pub(crate) fn forget_buckets(&self) {
-        lock(&self.buckets).clear();
-        if let Some(audit) = self.audit.get() {
-            audit.forget_names();
-        }
+    /// How many lookups and listings this server has been asked for.
+    pub fn reads_asked(&self) -> u64 {
+        self.load.begun()
     }
 
     /// The feature level of buckets and objects.
     pub(crate) async fn feature_level(&self) -> Result<u32, MetadataError> {
-        self.read(feature_level::of_namespace).await
+        self.read_few(feature_level::of_namespace).await
     }
 
     /// Refuses a request while the feature level allows builds that cannot read its command.
@@ -282,31 +254,9 @@ impl MetadataServer {
     pub(crate) async fn note_level(&self) -> Result<(), MetadataError> {
         if !self.keys.seals_apart() {
             self.keys
-                .note_level(self.read(feature_level::of_cluster).await?);
+                .note_level(self.read_few(feature_level::of_cluster).await?);
         }
         Ok(())
-    }
-
-    /// One version of a bucket's key.
-    pub(crate) async fn bucket_key(
-        &self,
-        bucket: BucketId,
-        version: u32,
-    ) -> Result<Arc<BucketKey>, MetadataError> {
-        if let Some(key) = self.keys.cached_key(bucket, version) {
-            return Ok(key);
-        }
-        let keys = self.keys.clone();
-        // The key is kept while the row is read. So it cannot return after a batch has destroyed it.
-        let unseal = move |store: &Store| {
-            keys.note_level(feature_level::of_namespace(store)?);
-            match KEKS.get(store, &(bucket, version))? {
-                Some(row) => Ok(Ok(keys.unseal(bucket, version, &row.wrapped))),
-                None => Ok(Err(missing_key(store, bucket, version)?)),
-            }
-        };
-        let key = self.read(unseal).await??;
-        key.map_err(|error| report_damaged("a bucket's key", bucket, error))
     }
 }
 

@@ -41,7 +41,7 @@ impl MetadataServer {
     /// Whether an object of this size would be accepted now.
     pub(super) async fn fits(&self, asked: QuotaCheck) -> Result<(), MetadataError> {
         let exceeded = self
-            .read(move |store| apply::exceeded_quota(store, &asked))
+            .read_few(move |store| apply::exceeded_quota(store, &asked))
             .await?;
         exceeded.map_or(Ok(()), |exceeded| {
             Err(MetadataError::QuotaExceeded(exceeded))

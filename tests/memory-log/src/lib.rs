@@ -204,6 +204,7 @@ impl ReplicatedLog for MemoryLog {
 
     fn linearizable(&self, read: RowRead) -> BoxFuture<'_, Result<(), LogError>> {
         Box::pin(async move {
+            let _no_batch = self.0.applied.lock().unwrap();
             read(&self.0.store);
             Ok(())
         })

@@ -1,30 +1,23 @@
 //! Finds the name and the label of the bucket that a call is about.
 
 use super::subject::CallSubject;
-use crate::audit::state::{CallAudit, NamedBucket};
-use crate::server::{MetadataServer, lock};
-use metadata_state::queries::datasets::shown_bucket;
-use metadata_state::store::Store;
+use crate::reads::NamedBucket;
+use crate::server::MetadataServer;
 use std::collections::HashMap;
 use std::sync::Arc;
 use types::wire::metadata::MetadataError;
 use types::{BucketId, BucketName, Label};
 
-/// Buckets whose names are remembered. Then all are forgotten, and read again.
-const MAX_NAMES: usize = 10_000;
-
 /// Finds the buckets of one call. It may have thousands of subjects, so no row is read twice.
 pub(super) struct BucketFinder<'a> {
-    audit: &'a CallAudit,
     server: &'a MetadataServer,
     missing: Vec<BucketId>,
     by_name: HashMap<BucketName, Vec<Arc<NamedBucket>>>,
 }
 
 impl<'a> BucketFinder<'a> {
-    pub(super) fn new(audit: &'a CallAudit, server: &'a MetadataServer) -> Self {
+    pub(super) fn new(server: &'a MetadataServer) -> Self {
         Self {
-            audit,
             server,
             missing: Vec::new(),
             by_name: HashMap::new(),
@@ -47,24 +40,10 @@ impl<'a> BucketFinder<'a> {
     }
 
     async fn with_id(&mut self, id: BucketId) -> Result<Option<Arc<NamedBucket>>, MetadataError> {
-        if let Some(known) = lock(&self.audit.names).get(&id) {
-            return Ok(Some(Arc::clone(known)));
-        }
         if self.missing.contains(&id) {
             return Ok(None);
         }
-        let names = Arc::clone(&self.audit.names);
-        // The label is kept while it is read. So it cannot return after a batch has changed it.
-        let read = move |store: &Store| {
-            let named = shown_bucket(store, id)?.map(|bucket| Arc::new(NamedBucket::from(bucket)));
-            let mut names = lock(&names);
-            if names.len() >= MAX_NAMES {
-                names.clear();
-            }
-            names.extend(named.clone().map(|named| (id, named)));
-            Ok(named)
-        };
-        let named = self.server.read(read).await?;
+        let named = self.server.named_bucket(id).await?;
         self.missing.extend(named.is_none().then_some(id));
         Ok(named)
     }

@@ -41,8 +41,8 @@ use ca::{Identity, Role};
 use metadata_raft::trail::{AuditTrail, TrailError};
 use serde::Deserialize;
 use std::collections::HashSet;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use subject::CallSubject;
 use tokio::sync::watch;
@@ -105,7 +105,6 @@ impl CallAudit {
             node,
             has_run,
             noted_on: Mutex::default(),
-            names: Arc::default(),
             disclosed: Mutex::new((Instant::now(), HashSet::new())),
             // Commands of different runs are told apart by the time at which the run began.
             commands: AtomicU64::new(metadata_raft::time::wall_now().0 << 20),
@@ -168,7 +167,7 @@ impl CallAudit {
         common: &AuditRecord,
         subjects: Vec<CallSubject>,
     ) -> Result<Vec<AuditRecord>, MetadataError> {
-        let mut buckets = BucketFinder::new(self, server);
+        let mut buckets = BucketFinder::new(server);
         let mut records = Vec::with_capacity(subjects.len());
         for subject in subjects {
             let bucket = buckets.find(&subject).await?;
@@ -307,11 +306,6 @@ impl CallAudit {
             *disclosed = (Instant::now(), HashSet::new());
         }
         disclosed.1.contains(disclosure)
-    }
-
-    /// Forgets the names and labels of buckets.
-    pub(crate) fn forget_names(&self) {
-        lock(&self.names).clear();
     }
 }
 

@@ -2,13 +2,12 @@
 
 use metadata_raft::trail::AuditTrail;
 use std::collections::{HashMap, HashSet};
+use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use types::wire::metadata::Bucket;
+use types::NodeId;
 use types::wire::trail::TrailPosition;
-use types::{BucketId, Label, NodeId};
 
 /// Records calls.
 pub(crate) struct CallAudit {
@@ -18,8 +17,6 @@ pub(crate) struct CallAudit {
     pub(super) has_run: bool,
     /// Whether the audit was on when this run last looked.
     pub(super) noted_on: Mutex<Option<bool>>,
-    /// Forgotten together with the server's buckets, because labels can change.
-    pub(super) names: Arc<Mutex<HashMap<BucketId, Arc<NamedBucket>>>>,
     /// Since when, and which gateway has got which access key since.
     pub(super) disclosed: Mutex<(Instant, HashSet<(String, String)>)>,
     /// The number of the next command of this run.
@@ -30,25 +27,6 @@ pub(crate) struct CallAudit {
     pub(super) exported: Mutex<HashMap<&'static str, u64>>,
     /// The trail that this server takes over.
     pub(super) handover: tokio::sync::Mutex<Option<HandoverProgress>>,
-}
-
-/// What a record says of a bucket.
-pub(super) struct NamedBucket {
-    pub(super) id: BucketId,
-    pub(super) name: String,
-    pub(super) label: Label,
-    pub(super) dataset_of: Option<BucketId>,
-}
-
-impl From<Bucket> for NamedBucket {
-    fn from(bucket: Bucket) -> Self {
-        Self {
-            id: bucket.id,
-            name: bucket.name.into(),
-            label: bucket.label,
-            dataset_of: bucket.dataset.map(|source| source.bucket),
-        }
-    }
 }
 
 /// How far a trail was copied.

@@ -265,20 +265,13 @@ impl LabelScoped {
         }
     }
 
-    /// Whether the label covers a bucket. `None` if there is no such bucket.
+    /// Whether the label covers a bucket, or a data set version. `None` if there is no such bucket.
     async fn covers_bucket(&self, bucket: BucketId) -> Result<Option<bool>, MetadataError> {
         if self.label.is_none() {
             return Ok(Some(true));
         }
-        match self.server.bucket_row(bucket).await {
-            Ok(row) => Ok(Some(self.covers(&row.bucket.label))),
-            // A version of a data set has the label of its bucket.
-            Err(MetadataError::NoSuchBucket) => {
-                let label = self.server.dataset_label(bucket).await?;
-                Ok(label.map(|label| self.covers(&label)))
-            }
-            Err(error) => Err(error),
-        }
+        let named = self.server.named_bucket(bucket).await?;
+        Ok(named.map(|named| self.covers(&named.label)))
     }
 
     /// Whether the caller gets a session with its secret. Replacing the access key that asked for it ends the session,

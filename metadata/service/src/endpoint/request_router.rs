@@ -16,8 +16,8 @@
 //! removed server does not get here, since the listener does not answer it.
 //!
 //! Status 200 carries the answer. 421 says that nothing was done: this server does not lead, and the body names the
-//! leader if it knows one. For a read, 421 says that the leader does not answer this server, or that its rows are
-//! behind. 403 says that the caller's certificate is for something else. The socket is open before and after the server
+//! leader if it knows one. For a read, 421 says that the leader does not answer this server, that its rows are
+//! behind, or that a label has changed during the call. 403 says that the caller's certificate is for something else. The socket is open before and after the server
 //! behind it runs. Meanwhile every call gets 421 or 503.
 
 use crate::MetadataServer;
@@ -205,6 +205,7 @@ async fn serve(
             biased;
             now = node.leadership_after(known, LEADER_POLL_TIMEOUT) => now,
             () = trust.wait_for_newer_than(version) => node.leadership(),
+            () = server.load.became_busy.notified() => node.leadership(),
         };
         let (version, servers) = node.membership();
         let told = ClusterView {
@@ -279,6 +280,12 @@ async fn serve(
             Err(error) => make_response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
         };
     }
+    let is_gateway = caller.role == Role::Gateway;
+    let term = node.leadership().term;
+    if is_gateway && !is_read_only && server.catch_up_as_leader(term).await.is_err() {
+        return misdirected(node.leadership());
+    }
+    let relabellings = server.buckets.relabellings();
     let audited = match server.begin_audit(caller, path, body).await {
         Ok(audited) => audited,
         Err(MetadataError::Unavailable(_)) if !leads && !of_every_server => {
@@ -336,6 +343,10 @@ async fn serve(
     match answered {
         Some(Ok(encoded)) => {
             let encoded = encoded.await;
+            if is_gateway && is_read_only && server.buckets.relabellings() != relabellings {
+                // The caller's limit and the record went by labels from before the rows that were read.
+                return misdirected(node.leadership());
+            }
             if let Some(call) = call {
                 server.record_change(caller, call, body, &encoded).await;
             }

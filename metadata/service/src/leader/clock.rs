@@ -66,9 +66,6 @@ async fn tick(server: &MetadataServer, beats: &watch::Sender<Beat>) {
             beat.ticks += 1;
             beats.send_replace(beat);
         } else if !server.log.leads() {
-            // Another leader may destroy keys and delete buckets without telling this server.
-            server.keys.forget_all();
-            server.forget_buckets();
             beat.reign += 1;
         }
     }

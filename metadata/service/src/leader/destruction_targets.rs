@@ -47,7 +47,6 @@ impl MetadataServer {
             let row = self.read(move |store| DESTRUCTIONS.get(store, &number));
             deletes = row.await?.is_some_and(|row| row.next_target().is_some());
         }
-        self.forget_buckets();
         if !deletes {
             tracing::warn!(number, "what the operators have named is deleted");
             self.record_deleted_targets(number).await;

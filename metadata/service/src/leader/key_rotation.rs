@@ -16,7 +16,7 @@
 
 use super::clock::ROUND;
 use super::reseal_walk::{ResealWalk, now_ms};
-use crate::server::{MetadataServer, Pace, lock};
+use crate::server::{MetadataServer, Pace};
 use futures::future::join_all;
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
@@ -81,7 +81,6 @@ impl MetadataServer {
         let to = self.install_next(bucket).await?;
         let rotate = NamespaceCommand::RotateKek { bucket, from, to };
         self.propose(Command::Namespace(rotate)).await?;
-        lock(&self.buckets).remove(&bucket);
         tracing::info!(%bucket, from, to, "the bucket uses a new key");
         let now = self.read(move |store| key_versions(store, bucket)).await?;
         now.ok_or(MetadataError::NoSuchBucket)
@@ -171,7 +170,6 @@ impl MetadataServer {
                         rotated_by_ms,
                     };
                     self.propose(Command::Namespace(retire)).await?;
-                    lock(&self.buckets).remove(&bucket);
                 }
                 RotationStep::Walk { .. } => {
                     if rekeying.walks.iter().all(|walk| walk.bucket != bucket) {
@@ -224,7 +222,6 @@ impl MetadataServer {
             self.propose(Command::Cluster(destroy)).await?;
             tracing::info!(%bucket, version, "an old key of the bucket is destroyed");
         }
-        self.keys.forget_before(bucket, before);
         Ok(())
     }
 }

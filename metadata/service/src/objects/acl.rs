@@ -40,6 +40,6 @@ impl MetadataServer {
             }))
         };
         let set = self.propose_for_version(target, version, seal).await;
-        changed_version(&self.forget_if_failed(bucket, set)?)
+        changed_version(&set?)
     }
 }

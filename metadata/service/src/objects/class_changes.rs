@@ -1,6 +1,6 @@
 //! Gives a bucket another class of disks, and brings data set versions to flash.
 
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::command::{ClassCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::shown_bucket;
@@ -41,7 +41,6 @@ impl MetadataServer {
             moves,
         };
         self.change_class(set).await?;
-        lock(&self.buckets).remove(&bucket);
         Ok(profile)
     }
 

@@ -83,7 +83,7 @@ impl MetadataServer {
             Some(reply) => Ok(Ok(WriteState::Answered(Box::new(reply)))),
             None => Ok(find(store, &key)?.map(WriteState::Found)),
         };
-        self.read(see).await?
+        self.read_few(see).await?
     }
 
     async fn judge(

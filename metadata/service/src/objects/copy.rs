@@ -62,9 +62,7 @@ impl MetadataServer {
         tags::bounded(&request.tags, MAX_TAGS)?;
         self.check_encryption(request.bucket, &request.attributes)
             .await?;
-        let bucket = request.bucket;
-        let copied = self.seal_and_copy(request).await;
-        self.forget_if_failed(bucket, copied)
+        self.seal_and_copy(request).await
     }
 
     async fn seal_and_copy(&self, request: CopyObject) -> Result<WallTime, MetadataError> {
@@ -155,9 +153,7 @@ impl MetadataServer {
         bounded_part(request.number, &request.etag, &request.checksums)?;
         self.require_checksum_level(algorithms(&request.checksums))
             .await?;
-        let bucket = request.bucket;
-        let copied = self.seal_and_copy_part(request).await;
-        self.forget_if_failed(bucket, copied)
+        self.seal_and_copy_part(request).await
     }
 
     async fn seal_and_copy_part(&self, request: CopyPart) -> Result<WallTime, MetadataError> {

@@ -13,7 +13,6 @@ use metadata_state::tables::{
 };
 use std::time::Duration;
 use tokio::time::Instant;
-use types::Label;
 use types::id::BucketId;
 use types::name::ObjectKey;
 use types::wire::metadata::{Dataset, DropDataset, ListObjects, MetadataError, NameDataset};
@@ -42,12 +41,6 @@ impl MetadataServer {
         self.require_level(feature_level::DATASETS).await?;
         let command = NamespaceCommand::DropDataset(request);
         self.propose(Command::Namespace(command)).await.map(drop)
-    }
-
-    /// The label of a data set version. `None` if there is none with this id.
-    pub(crate) async fn dataset_label(&self, id: BucketId) -> Result<Option<Label>, MetadataError> {
-        let found = self.read(move |store| datasets::find_dataset(store, id));
-        Ok(found.await?.map(|found| found.source.bucket.label))
     }
 
     pub(crate) async fn datasets(&self, bucket: BucketId) -> Result<Vec<Dataset>, MetadataError> {

@@ -30,7 +30,10 @@ impl MetadataServer {
             return Ok(());
         }
         let name = used.name().unwrap_or_default().to_owned();
-        match self.read(move |store| NAMED_KEYS.get(store, &name)).await? {
+        match self
+            .read_few(move |store| NAMED_KEYS.get(store, &name))
+            .await?
+        {
             Some(NamedKeyRow::Held { key, .. }) if !row.bucket.label.dominates(&key.label) => {
                 Err(MetadataError::NoSuchNamedKey)
             }

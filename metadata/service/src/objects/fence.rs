@@ -89,7 +89,7 @@ impl MetadataServer {
         if fence.is_none() {
             return Ok(());
         }
-        let outdated = self.read(move |store| is_outdated(store, bucket, fence.as_ref()));
+        let outdated = self.read_few(move |store| is_outdated(store, bucket, fence.as_ref()));
         match outdated.await? {
             true => Err(MetadataError::BucketChanged),
             false => Ok(()),

@@ -15,7 +15,7 @@ impl MetadataServer {
         version: Option<ObjectVersion>,
     ) -> Result<Option<ObjectGuards>, MetadataError> {
         let asked = (bucket, key.clone());
-        let found = self.read(move |store| find_guards(store, &asked, version));
+        let found = self.read_few(move |store| find_guards(store, &asked, version));
         let Some(found) = found.await?? else {
             return Ok(None);
         };

@@ -47,7 +47,6 @@ impl MetadataServer {
         }
         let destroy = Command::Cluster(ClusterCommand::DestroyKeks { bucket });
         self.propose(destroy).await?;
-        self.keys.forget(bucket);
         let forget = Command::Namespace(NamespaceCommand::ForgetBucketId { bucket });
         self.propose(forget).await.map(drop)
     }

@@ -52,11 +52,8 @@ impl MetadataServer {
         request: SetBucketLock,
     ) -> Result<(), MetadataError> {
         self.require_level(feature_level::OBJECT_LOCK).await?;
-        let bucket = request.bucket;
         let command = NamespaceCommand::SetBucketLock(request);
-        let set = self.propose(Command::Namespace(command)).await;
-        lock(&self.buckets).remove(&bucket);
-        set.map(drop)
+        self.propose(Command::Namespace(command)).await.map(drop)
     }
 
     pub(crate) async fn set_object_lock(
@@ -120,15 +117,13 @@ impl MetadataServer {
     /// Refuses unless a bucket has an object lock. That also proves the feature level, because neither is ever lost:
     /// servers of earlier builds would ignore a lock in a command that they know.
     async fn require_lock(&self, bucket: BucketId) -> Result<(), MetadataError> {
-        let cached = lock(&self.buckets).get(&bucket).cloned();
-        if cached.is_some_and(|row| row.bucket.lock.is_some()) {
+        if self.bucket_row(bucket).await?.bucket.lock.is_some() {
             return Ok(());
         }
-        let row = self.read(move |store| BUCKETS.get(store, &bucket)).await?;
-        let row = row.ok_or(MetadataError::NoSuchBucket)?;
-        let has_lock = row.bucket.lock.is_some();
-        lock(&self.buckets).insert(bucket, row.into());
-        match has_lock {
+        // This server may not have applied the lock yet.
+        let row = self.read_few(move |store| BUCKETS.get(store, &bucket));
+        let row = row.await?.ok_or(MetadataError::NoSuchBucket)?;
+        match row.bucket.lock.is_some() {
             true => Ok(()),
             false => Err(MetadataError::BucketNotLockable),
         }

@@ -30,8 +30,9 @@ use types::wire::metadata::{
 
 impl MetadataServer {
     pub(crate) async fn lookup(&self, request: Lookup) -> Result<LocatedObject, MetadataError> {
+        let _under_way = self.load.begin(1);
         let (request, found) = self
-            .read(move |store| {
+            .read_few(move |store| {
                 let locate = || object_lookup::locate(store, &request);
                 let found = FenceCheck::new(store).before(&request, locate)?;
                 Ok((request, found))
@@ -49,8 +50,9 @@ impl MetadataServer {
             let text = format!("{} lookups; {MAX_LOOKUPS} are allowed", requests.len());
             return Err(MetadataError::Malformed(text));
         }
+        let _under_way = self.load.begin(requests.len());
         let found = self
-            .read(move |store| {
+            .read_objects(requests.len(), move |store| {
                 let mut fences = FenceCheck::new(store);
                 let locate = |request: Lookup| {
                     let found =
@@ -195,6 +197,7 @@ impl MetadataServer {
             let text = format!("a page of {}; {MAX_ENTRIES} are allowed", request.limit);
             return Err(MetadataError::Malformed(text));
         }
+        let _under_way = self.load.begin(1);
         let (bucket, page) = self.object_page(request).await?;
         let mut keys: HashMap<u32, Arc<BucketKey>> = HashMap::new();
         let mut entries = Vec::with_capacity(page.entries.len());
@@ -237,7 +240,7 @@ impl MetadataServer {
         &self,
         name: BucketName,
     ) -> Result<Vec<Bucket>, MetadataError> {
-        self.read(move |store| buckets_named(store, &name.bytes()))
+        self.read_few(move |store| buckets_named(store, &name.bytes()))
             .await
     }
 

@@ -52,7 +52,6 @@ impl MetadataServer {
         };
         match self.propose(Command::Relabel(relabel)).await? {
             Reply::Done => {
-                self.forget_buckets();
                 tracing::warn!(operator = by, %bucket, "a bucket has another label");
                 Ok(Relabelled::Done)
             }

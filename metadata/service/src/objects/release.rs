@@ -13,7 +13,6 @@ impl MetadataServer {
         self.require_level(feature_level::CLOSINGS).await?;
         let release = NamespaceCommand::ReleaseBucket { bucket };
         self.propose(Command::Namespace(release)).await?;
-        self.forget_buckets();
         tracing::warn!(%bucket, "a bucket is released: its policy and access control lists count again");
         Ok(())
     }

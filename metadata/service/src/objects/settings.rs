@@ -19,9 +19,7 @@ impl MetadataServer {
             return Err(MetadataError::Malformed(text));
         }
         self.require_level(request.kind.feature_level()).await?;
-        let bucket = request.bucket;
-        let set = self.seal_and_set_setting(request).await;
-        self.forget_if_failed(bucket, set)
+        self.seal_and_set_setting(request).await
     }
 
     async fn seal_and_set_setting(&self, request: SetBucketSetting) -> Result<(), MetadataError> {
@@ -55,7 +53,7 @@ impl MetadataServer {
                 false => Err(MetadataError::NoSuchBucket),
             })
         };
-        let (bucket, sealed) = self.read(find).await??;
+        let (bucket, sealed) = self.read_few(find).await??;
         match sealed {
             Some(sealed) => self.open_setting(bucket, kind, &sealed).await.map(Some),
             None => Ok(None),

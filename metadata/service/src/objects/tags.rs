@@ -37,9 +37,7 @@ impl MetadataServer {
         version: Option<ObjectVersion>,
     ) -> Result<Option<ObjectVersion>, MetadataError> {
         bounded(&request.tags, MAX_TAGS)?;
-        let bucket = request.bucket;
-        let set = self.seal_and_set(request, version).await;
-        changed_version(&self.forget_if_failed(bucket, set)?)
+        changed_version(&self.seal_and_set(request, version).await?)
     }
 
     async fn seal_and_set(
@@ -92,7 +90,7 @@ impl MetadataServer {
             versioning,
             head,
             sealed,
-        } = self.read(find).await??;
+        } = self.read_few(find).await??;
         let tags = match sealed {
             None => Tags::default(),
             Some(sealed) => {
@@ -113,9 +111,7 @@ impl MetadataServer {
         if let Some(tags) = &request.tags {
             bounded(tags, MAX_BUCKET_TAG_BYTES)?;
         }
-        let bucket = request.bucket;
-        let set = self.seal_and_set_bucket(request).await;
-        self.forget_if_failed(bucket, set)
+        self.seal_and_set_bucket(request).await
     }
 
     async fn seal_and_set_bucket(&self, request: SetBucketTags) -> Result<(), MetadataError> {
@@ -139,7 +135,7 @@ impl MetadataServer {
             true => BUCKET_TAGS.get(store, &bucket).map(Ok),
             false => Ok(Err(MetadataError::NoSuchBucket)),
         };
-        let Some(sealed) = self.read(find).await?? else {
+        let Some(sealed) = self.read_few(find).await?? else {
             return Ok(None);
         };
         let opener = self.opener(bucket, &sealed).await?;

@@ -10,7 +10,7 @@ use super::write::{
 };
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::{PartFacts, UploadFacts};
-use crate::server::{MetadataServer, lock, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use bytes::Bytes;
 use metadata_state::command;
 use metadata_state::command::NamespaceCommand;
@@ -22,7 +22,7 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{PARTS, PartRow};
 use seal::wrap::{IssueContext, ReferenceContext};
 use types::attributes::Checksum;
-use types::id::{BucketId, VersionId};
+use types::id::VersionId;
 use types::size::ByteOffset;
 use types::wire::metadata::{
     AbortUpload, CommitPart, CompleteUpload, CreateUpload, MetadataError, SelectedPart, WallTime,
@@ -50,9 +50,7 @@ impl MetadataServer {
         self.require_checksum_level(asked.into_iter()).await?;
         self.check_encryption(request.bucket, &request.attributes)
             .await?;
-        let bucket = request.bucket;
-        let created = self.seal_and_create(request).await;
-        self.forget_if_failed(bucket, created)
+        self.seal_and_create(request).await
     }
 
     async fn seal_and_create(&self, request: CreateUpload) -> Result<WallTime, MetadataError> {
@@ -84,9 +82,7 @@ impl MetadataServer {
         bounded_place(&request.place)?;
         self.require_checksum_level(algorithms(&request.checksums))
             .await?;
-        let bucket = request.bucket;
-        let committed = self.seal_and_commit_part(request).await;
-        self.forget_if_failed(bucket, committed)
+        self.seal_and_commit_part(request).await
     }
 
     async fn seal_and_commit_part(&self, request: CommitPart) -> Result<WallTime, MetadataError> {
@@ -146,8 +142,7 @@ impl MetadataServer {
         }
         let bucket = request.bucket;
         self.check_encryption(bucket, &request.attributes).await?;
-        let completed = self.seal_and_complete(request).await;
-        self.forget_if_failed(bucket, completed)
+        self.seal_and_complete(request).await
     }
 
     async fn seal_and_complete(&self, request: CompleteUpload) -> Result<WallTime, MetadataError> {
@@ -218,18 +213,6 @@ impl MetadataServer {
             Reply::Committed { modified } => Ok(modified),
             _ => Err(unexpected_reply()),
         }
-    }
-
-    /// After a failure, forgets what was cached about the bucket, since that may be the reason.
-    pub(crate) fn forget_if_failed<T>(
-        &self,
-        bucket: BucketId,
-        result: Result<T, MetadataError>,
-    ) -> Result<T, MetadataError> {
-        if result.is_err() {
-            lock(&self.buckets).remove(&bucket);
-        }
-        result
     }
 }
 

@@ -4,7 +4,7 @@ use super::conditional_writes::WriteTarget;
 use super::fence::FenceCheck;
 use super::read::{ListedAttributes, open_attributes, sealed_under, stored_with};
 use crate::keyring::BucketKey;
-use crate::server::{MetadataServer, lock, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, DeleteVersion, NamespaceCommand};
 use metadata_state::feature_level;
@@ -41,9 +41,7 @@ impl MetadataServer {
         self.read(move |store| may_keep_versions(store, bucket))
             .await??;
         let command = NamespaceCommand::SetVersioning(request);
-        let set = self.propose(Command::Namespace(command)).await;
-        lock(&self.buckets).remove(&bucket);
-        set.map(drop)
+        self.propose(Command::Namespace(command)).await.map(drop)
     }
 
     pub(crate) async fn lookup_version(
@@ -60,7 +58,8 @@ impl MetadataServer {
             let found = FenceCheck::new(store).before(&request, locate)?;
             Ok((request, found))
         };
-        let (request, found) = self.read(locate).await?;
+        let _under_way = self.load.begin(1);
+        let (request, found) = self.read_few(locate).await?;
         let found = found?;
         let version = found.name();
         let object = self.located(&request, found).await?;
@@ -121,7 +120,7 @@ impl MetadataServer {
         {
             return Ok(true);
         }
-        let level = self.read(feature_level::of_namespace).await?;
+        let level = self.read_few(feature_level::of_namespace).await?;
         Ok(level >= feature_level::VERSIONS)
     }
 
@@ -138,6 +137,7 @@ impl MetadataServer {
             true => version_list::list_versions(store, &request).map(Ok),
             false => Ok(Err(MetadataError::NoSuchBucket)),
         };
+        let _under_way = self.load.begin(1);
         let page = self.read(list).await??;
         let last = match page.entries.last() {
             Some(RowEntry::Row(found)) => Some(found.version.id()),

@@ -74,7 +74,7 @@ impl MetadataServer {
         if let Some(gateway) = lock(&self.sessions).get(&session) {
             return Ok(Some(*gateway));
         }
-        let row = self.read(move |store| SESSIONS.get(store, &session));
+        let row = self.read_few(move |store| SESSIONS.get(store, &session));
         let gateway = row.await?.map(|row| row.gateway);
         if let Some(gateway) = gateway {
             let mut sessions = lock(&self.sessions);
@@ -114,7 +114,7 @@ impl MetadataServer {
             return Err(MetadataError::Malformed(text));
         }
         let (now_ms, version) = self
-            .read(move |store| issuable(store, session, bucket))
+            .read_few(move |store| issuable(store, session, bucket))
             .await??;
         let key = self.bucket_key(bucket, version).await?;
         let ids = self.take_blob_ids(count).await?;
@@ -172,7 +172,10 @@ impl MetadataServer {
         // A request that would be refused is refused before a key is made for nothing. A repeated one gets its stored
         // answer.
         let asked = request.clone();
-        if let Some(reply) = self.read(move |store| known_answer(store, &asked)).await? {
+        if let Some(reply) = self
+            .read_few(move |store| known_answer(store, &asked))
+            .await?
+        {
             return match reply {
                 Reply::Bucket(bucket) => Ok(bucket),
                 Reply::Refused(refusal) => Err(refusal.into()),
@@ -232,7 +235,6 @@ impl MetadataServer {
         let bucket = request.bucket;
         let command = NamespaceCommand::DeleteBucket(request);
         self.propose(namespace(command)).await?;
-        lock(&self.buckets).remove(&bucket);
         self.destroy_keys(bucket).await;
         Ok(())
     }
@@ -264,13 +266,7 @@ impl MetadataServer {
             .await?;
         self.check_encryption(request.bucket, &request.attributes)
             .await?;
-        let bucket = request.bucket;
-        let committed = self.seal_and_commit(request).await;
-        if committed.is_err() {
-            // Cached facts about the bucket may be the reason.
-            lock(&self.buckets).remove(&bucket);
-        }
-        committed
+        self.seal_and_commit(request).await
     }
 
     async fn seal_and_commit(&self, request: CommitObject) -> Result<WallTime, MetadataError> {

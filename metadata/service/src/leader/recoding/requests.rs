@@ -151,7 +151,6 @@ impl MetadataServer {
             self.propose_recode(RecodeCommand::Start { buckets, goal })
                 .await?;
         }
-        self.forget_buckets();
         self.recoding.changed.notify_one();
         Ok(())
     }
