@@ -75,7 +75,7 @@ pub struct RaftNode {
     pub(crate) election: Duration,
     auditor: Arc<Auditor>,
     network: Network,
-    store: Arc<Store>,
+    pub(crate) store: Arc<Store>,
     gate: Arc<ApplyLock>,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) room: Arc<DiskSpace>,

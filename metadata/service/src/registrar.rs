@@ -22,6 +22,7 @@ mod event_calls;
 mod kept_backups;
 mod label_names;
 mod member_removal;
+mod readers;
 mod readmission;
 mod recoding_calls;
 mod recovery;

@@ -50,6 +50,7 @@
 //!         stored blobs may get another profile
 //!         disks may be spinning; objects may have a storage class; data set versions may be staged on flash
 //!         the rotation of a bucket's key records how far it has come
+//!         gateways spread their reads over all metadata servers; some of those may only read
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -163,6 +164,8 @@ pub const LAYERED_SNAPSHOTS: u32 = 8;
 pub const SERVER_NAMES: u32 = 8;
 /// There is a log of events, and the content of each disk is noted.
 pub const EVENTS: u32 = 8;
+/// Gateways spread their reads over all metadata servers, and some of those may only read.
+pub const READERS: u32 = 8;
 /// Stored blobs may get another profile.
 pub const RECODING: u32 = types::wire::recoding::FEATURE_LEVEL;
 /// Disks may be spinning, and objects may have a storage class.

@@ -5,6 +5,7 @@
 //! new server   enrol(request)     -> certificate, id    with the certificate in the token; a metadata server also
 //!                                                       gets the cluster's keys
 //! operator     add_member(id)     learner -> voter      when the new metadata server runs
+//!              or add_reader(id)  a learner for good
 //! ```
 
 use super::accounts::AccessKeyInfo;
@@ -46,6 +47,9 @@ pub struct MetadataMember {
     pub address: String,
     /// Whether it is a voter. Otherwise it is a learner.
     pub voter: bool,
+    /// Whether it is a learner that only answers reads, and never gets a vote.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reader: bool,
     /// Whether it leads.
     pub leader: bool,
     /// How many log entries it does not have yet.
@@ -82,6 +86,8 @@ pub enum AddMemberProgress {
     },
     /// It votes.
     Voter,
+    /// It has caught up, and only answers reads.
+    Reader,
 }
 
 /// The text of a token, which is secret. It is wiped when dropped, and never printed.
@@ -376,6 +382,10 @@ service! {
         /// voter.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn add_member(node: NodeId) -> AddMemberProgress;
+        /// Makes a joined server a member that only answers reads, for good. To be called until it has caught up. Needs
+        /// feature level 8.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn add_reader(node: NodeId) -> AddMemberProgress;
         /// Removes a server from the metadata servers. If it leads, it first transfers leadership; then the call has to
         /// be repeated at the next leader. Its audit trail is handed over before, which may take several calls as well.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]

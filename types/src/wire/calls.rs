@@ -15,6 +15,7 @@ use super::metadata::{CallRepetition, MetadataError, MetadataFuture};
 use super::origin::RequestOrigin;
 use crate::codec::{self, DecodeError};
 use crate::id::NodeId;
+use crate::name::ObjectKey;
 use futures::future::BoxFuture;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,27 @@ pub struct ClusterView {
     /// The version of the answer at [`CERTIFICATES_PATH`]. 0: every genuine certificate is admitted.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub certificates: u64,
+    /// `None`: reads are not spread over this server. So it is below feature level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reads: Option<ReadOffer>,
+}
+
+/// How a metadata server answers lookups and listings.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadOffer {
+    /// Whether it has so many that others should take a share. Only the leader's word counts.
+    pub busy: bool,
+    /// Whether it records them in its audit trail.
+    pub audited: bool,
+    /// The reclaim delay, from which it computes how long the answer to a lookup may be used.
+    pub reclaim_after_ms: u64,
+}
+
+impl ReadOffer {
+    /// Whether a read here keeps the promises that it has at the leader. The servers' files may have other settings.
+    pub fn stands_in_for(&self, leader: &Self) -> bool {
+        (self.audited || !leader.audited) && self.reclaim_after_ms <= leader.reclaim_after_ms
+    }
 }
 
 /// The certificates that are admitted.
@@ -110,6 +132,11 @@ pub trait Transport: Send + Sync + 'static {
     fn repeats_calls(&self) -> bool {
         false
     }
+
+    /// As [`CallRepetition::replica_for`].
+    fn replica_for(&self, _key: &ObjectKey) -> Option<NodeId> {
+        None
+    }
 }
 
 /// For whom a call was made, as its body says beside the arguments. Earlier builds do not say it.
@@ -127,6 +154,10 @@ pub struct RemoteServices<C>(pub C);
 impl<C: Transport> CallRepetition for RemoteServices<C> {
     fn repeats_calls(&self) -> bool {
         self.0.repeats_calls()
+    }
+
+    fn replica_for(&self, key: &ObjectKey) -> Option<NodeId> {
+        self.0.replica_for(key)
     }
 }
 

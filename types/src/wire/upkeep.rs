@@ -170,7 +170,7 @@ pub struct ClusterHealth {
     /// Each disk that the caller has named as unavailable. Empty from earlier builds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub away: Vec<DiskLoss>,
-    /// Voting metadata servers that do not answer the leader.
+    /// Voters and readers among the metadata servers that do not answer the leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent_members: Vec<NodeId>,
     /// Metadata servers whose rows have outgrown their engine, or are not verified yet.

@@ -252,6 +252,7 @@ fn upkeep_calls(line: &Line) {
 fn member_calls(line: &Line) {
     send(line.members());
     send(line.add_member(NODE));
+    send(line.add_reader(NODE));
     send(line.remove_member(NODE));
     send(line.transfer(NODE, Some(NodeId::new(3))));
     send(line.servers());

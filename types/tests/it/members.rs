@@ -10,7 +10,7 @@ use types::wire::admin::{
     TokenInfo, TokenText, UnreadableObject, UnreadablePage,
 };
 use types::wire::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
-use types::wire::calls::{ClusterView, VersionedAllowlist};
+use types::wire::calls::{ClusterView, ReadOffer, VersionedAllowlist};
 use types::wire::certificates::{
     AllowedHolder, CertificateAllowlist, CertificateInfo, CertificateRole, KeyDigest,
 };
@@ -38,6 +38,7 @@ fn messages_stay_the_same() {
         storage: BTreeMap::from([(4, "10.0.0.4:9100".to_owned())]),
         removed: vec![NodeId::new(7)],
         certificates: 0,
+        reads: None,
     };
     golden("told", &told);
     let certificates = 12;
@@ -48,10 +49,21 @@ fn messages_stay_the_same() {
             ..told
         },
     );
+    let reads = Some(ReadOffer {
+        busy: true,
+        audited: true,
+        reclaim_after_ms: 600_000,
+    });
+    let offering = ClusterView {
+        reads,
+        ..ClusterView::default()
+    };
+    golden("told-with-reads", &offering);
     let member = MetadataMember {
         node: NODE,
         address: "10.0.0.2:9011".into(),
         voter: true,
+        reader: false,
         leader: false,
         behind: 12,
         silent_ms: Some(80),
@@ -69,6 +81,12 @@ fn messages_stay_the_same() {
         ..member.clone()
     };
     golden("members-with-row-caches", &RowEngine::ALL.map(with_cache));
+    let reader = MetadataMember {
+        voter: false,
+        reader: true,
+        ..member.clone()
+    };
+    golden("members-reader", &(vec![reader], AddMemberProgress::Reader));
     let unwell = MetadataMember {
         full: true,
         clock_ahead_ms: -14_000,

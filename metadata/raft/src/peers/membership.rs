@@ -3,6 +3,7 @@
 //! ```text
 //! joined --add--> learner: gets log and snapshot, does not vote
 //!                    `--add again, once it has caught up--> voter
+//!                    `--if its row says so, it stays a learner: a reader
 //! voter  --remove--> gone; a leader hands over first
 //! ```
 //!
@@ -16,6 +17,8 @@ use crate::peers::members::{
 use crate::time::millis;
 use crate::type_config::TypeConfig;
 use futures::future::BoxFuture;
+use metadata_state::store::StoreError;
+use metadata_state::tables::NODES;
 use openraft::async_runtime::instant::Instant;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -62,6 +65,7 @@ impl RaftNode {
                 node: NodeId::new(id),
                 address,
                 voter: voters.contains(&id),
+                reader: !voters.contains(&id) && self.is_reader(id).unwrap_or(false),
                 leader: metrics.current_leader == Some(id),
                 behind: if own { 0 } else { entries_behind(&metrics, id) },
                 silent_ms: if own {
@@ -80,7 +84,7 @@ impl RaftNode {
         addresses(membership).into_iter().map(member).collect()
     }
 
-    /// Adds a server as a learner. Makes a learner that has caught up a voter.
+    /// Adds a server as a learner. Makes a learner that has caught up a voter, unless it is a reader.
     ///
     /// # Errors
     /// When this server does not lead, or another change is under way.
@@ -91,15 +95,10 @@ impl RaftNode {
     ) -> BoxFuture<'a, Result<AddMemberProgress, MembershipError>> {
         Box::pin(async move {
             let id = node.get();
-            let (members, voters) = current_members(&self.raft);
-            if voters.contains(&id) {
+            if current_members(&self.raft).1.contains(&id) {
                 return Ok(AddMemberProgress::Voter);
             }
-            if !members.contains_key(&id) {
-                let learner = BasicNode::new(address);
-                let added = self.raft.add_learner(id, learner, false).await;
-                added.map_err(failed)?;
-            }
+            self.add_learner(node, address).await?;
             let behind = {
                 let metrics = self.raft.metrics();
                 let metrics = metrics.borrow_watched();
@@ -109,11 +108,40 @@ impl RaftNode {
                 }
                 behind
             };
+            let is_reader = self.is_reader(id);
+            if is_reader.map_err(|error| MembershipError::Unavailable(error.to_string()))? {
+                return Ok(AddMemberProgress::Reader);
+            }
             tracing::info!(%node, behind, "the metadata server has caught up, and votes from now on");
             let voter = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
             self.change(voter, true).await?;
             Ok(AddMemberProgress::Voter)
         })
+    }
+
+    /// Has a server get log and snapshot, unless it is a member already.
+    ///
+    /// # Errors
+    /// When this server does not lead, or another change is under way.
+    pub fn add_learner<'a>(
+        &'a self,
+        node: NodeId,
+        address: &'a str,
+    ) -> BoxFuture<'a, Result<(), MembershipError>> {
+        Box::pin(async move {
+            if !current_members(&self.raft).0.contains_key(&node.get()) {
+                let learner = BasicNode::new(address);
+                let added = self.raft.add_learner(node.get(), learner, false).await;
+                added.map_err(failed)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Whether the applied rows say that a server only reads.
+    fn is_reader(&self, id: u64) -> Result<bool, StoreError> {
+        let row = NODES.get(&*self.store, &NodeId::new(id))?;
+        Ok(row.is_some_and(|row| row.reader))
     }
 
     /// Removes a server. A leader cannot remove itself: it hands over, and the caller asks its successor.

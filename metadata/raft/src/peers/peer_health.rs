@@ -310,10 +310,11 @@ impl PeerMonitor {
         true
     }
 
-    /// Whether the others' wall clocks confirm this server's: at least one agrees, and no more disagree than agree.
-    /// Without other servers it counts as confirmed.
+    /// Whether the other voters' wall clocks confirm this server's: at least one agrees, and no more disagree than
+    /// agree. Without other voters it counts as confirmed.
     pub(crate) async fn wall_is_confirmed(&self) -> bool {
-        let (members, _) = current_members(&self.raft);
+        let (mut members, voters) = current_members(&self.raft);
+        members.retain(|id, _| voters.contains(id));
         if members.keys().all(|id| *id == self.id) {
             return true;
         }

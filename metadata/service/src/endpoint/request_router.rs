@@ -216,6 +216,7 @@ async fn serve(
             storage: registrar.storage(),
             removed: trust.removed().into_iter().collect(),
             certificates: trust.version(),
+            reads: registrar.read_offer(),
         };
         return make_response(StatusCode::OK, codec::encode(&told));
     }

@@ -244,7 +244,7 @@ impl Watch {
                 Some(_) => Presence::Well,
                 None => unheard(now - known_since),
             };
-            if presence == Presence::Silent && member.voter {
+            if presence == Presence::Silent && (member.voter || member.reader) {
                 sightings.silent_members.push(member.node);
             }
             scene.members.push((member, presence));

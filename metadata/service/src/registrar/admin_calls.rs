@@ -9,8 +9,8 @@ use metadata_state::tables::{DELETION_HOLD, DeletionHoldRow};
 use types::profile::DiskClass;
 use types::wire::accounts::AccessKeyInfo;
 use types::wire::admin::{
-    AddMemberProgress, AuditReport, DeletionHold, FeatureLevels, MetadataMember, NewToken,
-    ServerInfo, ServerRole, SlotDistribution, UnreadablePage,
+    AuditReport, DeletionHold, FeatureLevels, MetadataMember, NewToken, ServerInfo, ServerRole,
+    SlotDistribution, UnreadablePage,
 };
 use types::wire::certificates::CertificateInfo;
 use types::wire::healing::{HealingStatus, MaintenanceScope};
@@ -131,18 +131,6 @@ impl Registrar {
 
     async fn operators(&self) -> Result<Vec<CertificateInfo>, MetadataError> {
         self.server.read(certificates::read_operators).await
-    }
-
-    async fn add_member(&self, node: NodeId) -> Result<AddMemberProgress, MetadataError> {
-        let row = self.row(node).await?;
-        let (Some(ServerRole::Metadata), Some(address)) = (row.role, row.address) else {
-            let text = format!("{node} did not join as a metadata server");
-            return Err(MetadataError::MembersUnchanged(text));
-        };
-        self.node()
-            .add_member(node, &address)
-            .await
-            .map_err(membership_error)
     }
 
     async fn remove_member(&self, node: NodeId) -> Result<(), MetadataError> {

@@ -100,6 +100,7 @@ mod tests {
                 held,
                 label: None,
                 rack: None,
+                reader: false,
             };
             NODES.put(&mut txn, &NodeId::new(node), &row);
         }

@@ -45,6 +45,7 @@ fn events_and_names_wait_for_their_level() {
     for refused in [
         record(&older, [1]),
         older.cluster(ClusterCommand::NameServer { node, name }),
+        older.cluster(ClusterCommand::MakeReader { node }),
         older.cluster(ClusterCommand::NoteDiskContents {
             contents: Vec::new(),
         }),

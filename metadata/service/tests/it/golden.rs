@@ -782,6 +782,7 @@ fn rows_are_readable_for_ever() {
         held: false,
         label: None,
         rack: None,
+        reader: false,
     };
     g.check_row("node", &NODES, &NodeId::new(1), &node);
     g.check_row("disk", &DISKS, &DiskId::new(4), &disk());

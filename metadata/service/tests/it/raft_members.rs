@@ -176,3 +176,32 @@ async fn a_server_that_was_alone_needs_its_new_peer_to_read() {
     assert!(kept(&nodes[0], 49).await.is_err());
     stop(nodes).await;
 }
+
+/// A learner counts for no quorum: the only voter writes, reads and trusts its clock without it, and it reads nothing
+/// without the voter.
+#[tokio::test(start_paused = true)]
+async fn a_learner_counts_for_no_quorum() {
+    for voter_stays in [true, false] {
+        let servers = servers(2);
+        let voter = grown(&servers[..1]).await.remove(0);
+        let learner = servers[1].start().await.unwrap();
+        voter.add_learner(learner.id(), "here").await.unwrap();
+        eventually("it knows the leader", || {
+            learner.leadership().leader.is_some()
+        })
+        .await;
+        assert!(kept(&learner, 49).await.unwrap());
+        if voter_stays {
+            learner.shutdown().await;
+            voter.propose(keep(50)).await.unwrap();
+            assert!(kept(&voter, 50).await.unwrap());
+            assert!(voter.wall_is_confirmed().await);
+        } else {
+            voter.shutdown().await;
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            assert!(kept(&learner, 49).await.is_err());
+            assert!(learner.propose(keep(50)).await.is_err());
+        }
+        stop(vec![voter, learner]).await;
+    }
+}

@@ -40,7 +40,7 @@ use types::id::{BucketId, DiskId, NodeId};
 use types::placement::{Disk, Epoch, Group, GroupState};
 use types::profile::Profile;
 use types::wire::accounts::{AccessKeyInfo, AccessKeyState};
-use types::wire::admin::is_rack_name;
+use types::wire::admin::{ServerRole, is_rack_name};
 use types::wire::metadata::WallTime;
 
 /// Most groups that one command creates.
@@ -58,6 +58,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
                 held: false,
                 label: None,
                 rack: None,
+                reader: false,
             };
             NODES.put(txn, &node, &row);
             Ok(Reply::Node(node))
@@ -141,6 +142,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         }
         ClusterCommand::LetIn { nodes } => server_removal::let_in(txn, nodes),
         ClusterCommand::SetRack { node, rack } => set_rack(txn, *node, rack.as_ref()),
+        ClusterCommand::MakeReader { node } => make_reader(txn, *node),
         ClusterCommand::AdoptDisk { disk, node } => server_removal::adopt_disk(txn, *disk, *node),
         ClusterCommand::Certificate(command) => certificates::apply(txn, wall, command),
         ClusterCommand::Ring(command) => ring_key::apply(txn, *command),
@@ -183,6 +185,16 @@ fn set_rack(txn: &mut Txn<'_>, node: NodeId, rack: Option<&String>) -> ApplyResu
     let row = row.ok_or(Refusal::NoSuchServer)?;
     let rack = rack.cloned();
     NODES.put(txn, &node, &NodeRow { rack, ..row });
+    Ok(Reply::Done)
+}
+
+fn make_reader(txn: &mut Txn<'_>, node: NodeId) -> ApplyResult {
+    level_checks::require_cluster_level(txn, feature_level::READERS)?;
+    let row = NODES.get(txn, &node)?.filter(|row| row.removed.is_none());
+    let row = row.filter(|row| row.role == Some(ServerRole::Metadata));
+    let mut row = row.ok_or(Refusal::NoSuchServer)?;
+    row.reader = true;
+    NODES.put(txn, &node, &row);
     Ok(Reply::Done)
 }
 

@@ -192,6 +192,8 @@ pub enum ClusterCommand {
         /// The rack. `None`: it is not known.
         rack: Option<String>,
     },
+    /// Notes that a metadata server only answers reads, and never gets a vote. Needs level 8.
+    MakeReader { node: NodeId },
     /// Assigns a disk of a removed server to another server. Needs level 7.
     AdoptDisk {
         disk: DiskId,

@@ -124,6 +124,7 @@ fn admit(txn: &mut Txn<'_>, wall: WallTime, noted: &ArchivedGroupTable) -> Resul
                 held: false,
                 label: None,
                 rack: None,
+                reader: false,
             };
             NODES.put(txn, &disk.node, &joined);
         }

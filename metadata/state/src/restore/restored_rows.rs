@@ -210,6 +210,7 @@ fn replace_servers(
         held: false,
         label: None,
         rack: None,
+        reader: false,
     };
     NODES.put(txn, &own, &row);
     Ok(own)

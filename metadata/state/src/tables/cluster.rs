@@ -41,6 +41,9 @@ pub struct NodeRow {
     /// The rack that it stands in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
+    /// Only for metadata servers: it answers reads, and never gets a vote.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub reader: bool,
 }
 
 /// The end of a metadata server's audit trail.

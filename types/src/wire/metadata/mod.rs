@@ -70,10 +70,16 @@ pub struct WallTime(pub u64);
 /// The answer of a metadata server.
 pub type MetadataFuture<'a, T> = BoxFuture<'a, Result<T, MetadataError>>;
 
-/// Says who repeats calls while no server answers them.
+/// Says who repeats calls while no server answers them, and which server is asked first.
 pub trait CallRepetition {
     /// Whether the service does that itself. Its `Unavailable` is then final. Otherwise the caller repeats calls.
     fn repeats_calls(&self) -> bool;
+
+    /// The server that gets the lookups of this key now. A call with several lookups goes where its first one does.
+    /// `None`: one server gets all.
+    fn replica_for(&self, _key: &ObjectKey) -> Option<NodeId> {
+        None
+    }
 }
 
 service! {

@@ -72,6 +72,7 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
                 rack: Some("a".to_owned()),
             },
         ),
+        ("make reader", ClusterCommand::MakeReader { node: NODE }),
         (
             "adopt disk",
             ClusterCommand::AdoptDisk {
@@ -152,6 +153,7 @@ pub(super) fn rows(g: &mut Samples) {
         held: false,
         label: None,
         rack: None,
+        reader: false,
     };
     g.check_row("node that joined", &NODES, &NODE, &joined);
     let held = NodeRow {
@@ -166,6 +168,11 @@ pub(super) fn rows(g: &mut Samples) {
         ..joined.clone()
     };
     g.check_row("node in a rack", &NODES, &NODE, &standing);
+    let reader = NodeRow {
+        reader: true,
+        ..joined.clone()
+    };
+    g.check_row("node that only reads", &NODES, &NODE, &reader);
     let bound = NodeRow { label, ..joined };
     g.check_row("node of a label", &NODES, &NODE, &bound);
     g.check_row("let in", &READMISSION, &(), &NodeId::new(1 << 56));

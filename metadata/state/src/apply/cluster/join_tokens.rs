@@ -91,6 +91,7 @@ pub(in crate::apply) fn use_token(
                 held: false,
                 label: label.clone(),
                 rack: None,
+                reader: false,
             };
             NODES.put(txn, &node, &joined);
             certificates::record_join(txn, wall, (role, node), *key)?;

@@ -1,0 +1,70 @@
+//! Members that only answer reads, and what a server tells gateways about its reads.
+
+use super::Registrar;
+use super::admin_calls::membership_error;
+use metadata_state::command::ClusterCommand;
+use metadata_state::feature_level;
+use metadata_state::tables::NodeRow;
+use types::NodeId;
+use types::cluster_settings::Setting;
+use types::wire::admin::{AddMemberProgress, ServerRole};
+use types::wire::calls::ReadOffer;
+use types::wire::metadata::MetadataError;
+
+impl Registrar {
+    pub(super) async fn add_member(
+        &self,
+        node: NodeId,
+    ) -> Result<AddMemberProgress, MetadataError> {
+        let row = self.row(node).await?;
+        if row.reader {
+            return Err(MetadataError::MembersUnchanged(format!(
+                "{node} was added as a reader, and never gets a vote. Give --reader, or have its machine join as a new server"
+            )));
+        }
+        let address = member_address(node, row)?;
+        let added = self.node().add_member(node, &address).await;
+        added.map_err(membership_error)
+    }
+
+    pub(super) async fn add_reader(
+        &self,
+        node: NodeId,
+    ) -> Result<AddMemberProgress, MetadataError> {
+        self.server.require_level(feature_level::READERS).await?;
+        let row = self.row(node).await?;
+        let (is_noted, address) = (row.reader, member_address(node, row)?);
+        let members = self.node().members();
+        if members.iter().any(|it| it.node == node && it.voter) {
+            return Err(MetadataError::MembersUnchanged(format!(
+                "{node} is a voter. To get a reader, remove it, and have its machine join as a new server"
+            )));
+        }
+        if !is_noted {
+            // This comes first, so that no leader ever takes it for a learner that waits for its vote.
+            self.propose(ClusterCommand::MakeReader { node }).await?;
+        }
+        let added = self.node().add_member(node, &address).await;
+        added.map_err(membership_error)
+    }
+
+    /// `None` while servers of earlier builds may be members. Their caches lag behind their rows.
+    pub(crate) fn read_offer(&self) -> Option<ReadOffer> {
+        let level = self.applied(feature_level::of_cluster).ok()?;
+        let server = &self.server;
+        (level >= feature_level::READERS).then(|| ReadOffer {
+            busy: server.load.is_busy(),
+            audited: server.is_audited() && server.audit.get().is_some(),
+            reclaim_after_ms: server.settings.millis(Setting::RECLAIM_AFTER),
+        })
+    }
+}
+
+fn member_address(node: NodeId, row: NodeRow) -> Result<String, MetadataError> {
+    let address = row
+        .address
+        .filter(|_| row.role == Some(ServerRole::Metadata));
+    address.ok_or_else(|| {
+        MetadataError::MembersUnchanged(format!("{node} did not join as a metadata server"))
+    })
+}
