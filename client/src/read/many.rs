@@ -24,6 +24,7 @@ use crate::read::plan::ShardRead;
 use crate::{Client, KnownBucket};
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -213,15 +214,30 @@ impl LocatedRange {
 }
 
 impl ClientContext {
-    /// Looks current versions up in one call. There is an answer to each lookup, in order.
+    /// Looks current versions up, in one call for each server whose share they are. There is an answer to each lookup,
+    /// in order.
     async fn look_up_several(
         &self,
         lookups: Vec<Lookup>,
     ) -> Vec<Result<LocatedObject, MetadataError>> {
-        let count = lookups.len();
-        if count == 0 {
-            return Vec::new();
+        let mut shares: BTreeMap<_, (Vec<usize>, Vec<Lookup>)> = BTreeMap::new();
+        for (place, lookup) in lookups.into_iter().enumerate() {
+            let replica = self.metadata.replica_for(&lookup.key);
+            shares.entry(replica).or_default().extend([(place, lookup)]);
         }
+        let calls = shares.into_values().map(async |(places, lookups)| {
+            places.into_iter().zip(self.look_up_together(lookups).await)
+        });
+        let mut answers: Vec<_> = join_all(calls).await.into_iter().flatten().collect();
+        answers.sort_unstable_by_key(|(place, _)| *place);
+        answers.into_iter().map(|(_, answer)| answer).collect()
+    }
+
+    async fn look_up_together(
+        &self,
+        lookups: Vec<Lookup>,
+    ) -> Vec<Result<LocatedObject, MetadataError>> {
+        let count = lookups.len();
         let ask = || self.metadata.lookups(lookups.clone());
         match self.metadata.call(ask).await {
             Ok(answers) if answers.len() == count => answers,

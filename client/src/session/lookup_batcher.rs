@@ -1,6 +1,6 @@
 //! Lookups that share calls.
 //!
-//! A call over HTTP/2 and TLS costs more than the lookup in it. So at most [`MAX_CALLS`] are in flight:
+//! A call over HTTP/2 and TLS costs more than the lookup in it. So at most [`MAX_CALLS`] are in flight to each server:
 //!
 //! ```text
 //! lookup --fewer in flight--> a call of its own, at once
@@ -12,18 +12,19 @@
 //! calls are in flight, and each of these ends by itself. No more lookups wait than the gateway has admitted requests.
 
 use crate::lock::lock;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use types::NodeId;
 use types::wire::MetadataService;
 use types::wire::metadata::{LocatedObject, Lookup, MAX_LOOKUPS, MetadataError};
 use types::wire::origin::Origins;
 
-/// Calls in flight at a time.
+/// Calls in flight to one server at a time.
 const MAX_CALLS: usize = 4;
 /// After a server did not know calls for several lookups, they are tried again only after this time. The server may run
 /// a newer build by then.
@@ -55,10 +56,19 @@ struct SharedQueue {
 
 #[derive(Default)]
 struct QueueState {
-    in_flight: usize,
-    waiting: VecDeque<QueuedLookup>,
+    /// An entry for each server that ever got lookups.
+    lanes: BTreeMap<Replica, Lane>,
     /// Until then each lookup is sent by itself.
     unbatched_until: Option<Instant>,
+}
+
+/// The server whose share a lookup is. `None`: one server gets all.
+type Replica = Option<NodeId>;
+
+#[derive(Default)]
+struct Lane {
+    in_flight: usize,
+    waiting: VecDeque<QueuedLookup>,
 }
 
 /// How a lookup is sent.
@@ -72,6 +82,10 @@ enum LookupRoute {
 }
 
 impl QueueState {
+    fn lane(&mut self, replica: Replica) -> &mut Lane {
+        self.lanes.entry(replica).or_default()
+    }
+
     fn is_batching_off(&self) -> bool {
         self.unbatched_until
             .is_some_and(|until| Instant::now() < until)
@@ -79,19 +93,23 @@ impl QueueState {
 }
 
 /// A call in flight. However it ends, the waiting lookups are sent next.
-struct CallInFlight<'l>(&'l LookupBatcher);
+struct CallInFlight<'l>(&'l LookupBatcher, Replica);
 
 impl Drop for CallInFlight<'_> {
     fn drop(&mut self) {
         let mut state = lock(&self.0.shared.state);
-        if state.waiting.is_empty() {
-            state.in_flight -= 1;
+        let lane = state.lane(self.1);
+        if lane.waiting.is_empty() {
+            lane.in_flight -= 1;
             return;
         }
         drop(state);
         let mut senders = lock(&self.0.senders);
         while senders.try_join_next().is_some() {}
-        senders.spawn_on(send_batches(Arc::clone(&self.0.shared)), &self.0.runtime);
+        senders.spawn_on(
+            send_batches(Arc::clone(&self.0.shared), self.1),
+            &self.0.runtime,
+        );
     }
 }
 
@@ -109,10 +127,11 @@ impl LookupBatcher {
     /// Looks an object up.
     pub(crate) async fn look_up(&self, lookup: Lookup) -> LookupResult {
         let metadata = &self.shared.metadata;
-        match self.shared.route(&lookup) {
+        let replica = metadata.replica_for(&lookup.key);
+        match self.shared.route(&lookup, replica) {
             LookupRoute::Unbatched => metadata.lookup(lookup).await,
             LookupRoute::OwnCall => {
-                let _in_flight = CallInFlight(self);
+                let _in_flight = CallInFlight(self, replica);
                 metadata.lookup(lookup).await
             }
             LookupRoute::Batched(answer) => match answer.await {
@@ -125,23 +144,24 @@ impl LookupBatcher {
 }
 
 /// Sends calls for the waiting lookups, one call after the other, until none waits.
-async fn send_batches(shared: Arc<SharedQueue>) {
+async fn send_batches(shared: Arc<SharedQueue>, replica: Replica) {
     loop {
         let queued: Vec<QueuedLookup> = {
             let mut state = lock(&shared.state);
-            // Lookups that were given up meanwhile are not sent.
-            state.waiting.retain(|queued| !queued.caller.is_closed());
             let most = if state.is_batching_off() {
                 1
             } else {
                 MAX_LOOKUPS
             };
-            let count = state.waiting.len().min(most);
+            let lane = state.lane(replica);
+            // Lookups that were given up meanwhile are not sent.
+            lane.waiting.retain(|queued| !queued.caller.is_closed());
+            let count = lane.waiting.len().min(most);
             if count == 0 {
-                state.in_flight -= 1;
+                lane.in_flight -= 1;
                 return;
             }
-            state.waiting.drain(..count).collect()
+            lane.waiting.drain(..count).collect()
         };
         let (mut lookups, mut origins, mut callers) = (Vec::new(), Vec::new(), Vec::new());
         for QueuedLookup {
@@ -162,17 +182,18 @@ async fn send_batches(shared: Arc<SharedQueue>) {
 }
 
 impl SharedQueue {
-    fn route(&self, lookup: &Lookup) -> LookupRoute {
+    fn route(&self, lookup: &Lookup, replica: Replica) -> LookupRoute {
         let mut state = lock(&self.state);
         if state.is_batching_off() {
             return LookupRoute::Unbatched;
         }
-        if state.in_flight < MAX_CALLS {
-            state.in_flight += 1;
+        let lane = state.lane(replica);
+        if lane.in_flight < MAX_CALLS {
+            lane.in_flight += 1;
             return LookupRoute::OwnCall;
         }
         let (caller, answer) = oneshot::channel();
-        state.waiting.push_back(QueuedLookup {
+        lane.waiting.push_back(QueuedLookup {
             lookup: lookup.clone(),
             origin: Origins::current(),
             caller,

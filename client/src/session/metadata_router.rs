@@ -9,23 +9,29 @@
 //! `retry.rs` decides what follows an attempt. While the leader is not connected, calls that only read go to another
 //! server, which asks the leader how recent its rows must be.
 //!
+//! While the leader is busy, reads of objects are spread over all servers (`read_spread.rs`). If the chosen one fails or is
+//! overdue, the leader is asked as well, and the first answer counts.
+//!
 //! A leader that is frozen or cut off neither answers nor closes the connection. The other servers then elect a new
 //! one, and that ends the attempt, so that no call waits for a timeout of its own. What always holds: an answer comes
 //! from a leader, or from rows that are as recent; after [`CALL_TIMEOUT`] the answer is `Unavailable`.
 
 use crate::retry::{AttemptError, RetryPolicy, retry};
-use crate::session::server_directory::ServerDirectory;
+use crate::session::read_spread::KeyHash;
+use crate::session::server_directory::{ChosenReplica, ServerDirectory};
 use bytes::Bytes;
 use ca::Credentials;
 use futures::future::BoxFuture;
-use rpc::{AddressBook, AddressResolver, CallError, StatusCode};
+use rpc::{AddressBook, AddressResolver, CallError, Channel, StatusCode};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use types::wire::calls::{Call, RemoteServices, RetrySafety, Transport, response_error};
 use types::wire::metadata::MetadataError;
-use types::{ClusterId, HostAddress, NodeId};
+use types::{ClusterId, HostAddress, NodeId, ObjectKey};
 
 /// All attempts at a call together. An election takes a fifth of it.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,6 +43,8 @@ pub const ROLE_REFUSED: &str = "your certificate's role does not allow this call
 
 /// The metadata service of servers that are reached over the wire.
 pub type RemoteMetadata = RemoteServices<MetadataRouter>;
+
+type Attempt = Result<Result<Vec<u8>, MetadataError>, AttemptError>;
 
 /// The way to the metadata servers of a cluster.
 pub struct MetadataRouter {
@@ -93,12 +101,47 @@ impl MetadataRouter {
         self.servers.storage_addresses.clone()
     }
 
+    /// Sends a read to the server whose share it is, and to the leader if that one does not answer in time.
+    async fn spread(&self, call: &Call, chosen: ChosenReplica) -> Attempt {
+        let sent = Instant::now();
+        let Some((channel, patience)) = &chosen.other else {
+            let answer = self.attempt(call, 0).await;
+            if let Ok(Ok(_)) = answer {
+                self.servers.note_answered(&chosen, sent.elapsed());
+            }
+            return answer;
+        };
+        let mut first = pin!(async {
+            let answered = channel.call(call.path, rpc::full_body(call.body.clone()));
+            let (status, answer) = answered.await.ok()?;
+            interpret(call, channel, status, answer).ok()?.ok()
+        });
+        match tokio::time::timeout(*patience, &mut first).await {
+            Ok(Some(answer)) => {
+                self.servers.note_answered(&chosen, sent.elapsed());
+                Ok(Ok(answer))
+            }
+            Ok(None) => {
+                self.servers.rest(chosen.node, "a read has failed");
+                self.attempt(call, 0).await
+            }
+            Err(_) => {
+                self.servers.rest(chosen.node, "a read is overdue");
+                tokio::select! {
+                    Some(answer) = first => Ok(Ok(answer)),
+                    answer = self.attempt(call, 0) => answer,
+                }
+            }
+        }
+    }
+
+    /// Servers in this process share its processors, so nothing is gained by spreading reads over them.
+    fn spreads_reads(&self) -> bool {
+        self.local.get().is_none()
+    }
+
     /// Calls the leader once, or for a call that only reads another server. Gives up when a later leader is known.
-    async fn attempt(
-        &self,
-        call: &Call,
-        earlier_attempts: usize,
-    ) -> Result<Result<Vec<u8>, MetadataError>, AttemptError> {
+    async fn attempt(&self, call: &Call, earlier_attempts: usize) -> Attempt {
         let follower = match call.repeat {
             RetrySafety::ReadOnly => self.servers.connected_follower(earlier_attempts),
             _ => None,
@@ -128,32 +171,34 @@ impl MetadataRouter {
                 return Err(AttemptError::OutcomeUnknown(text));
             }
         };
-        match status.as_u16() {
-            200 => Ok(match response_error(&answer) {
-                // `retry` has to know of these. All other answers are for the caller to decode.
-                Some(error @ MetadataError::BucketChanged)
-                    if call.repeat != RetrySafety::ReadOnly =>
-                {
-                    Err(error)
-                }
-                Some(error @ (MetadataError::Unavailable(_) | MetadataError::SessionExpired)) => {
-                    Err(error)
-                }
-                _ => Ok(answer.into()),
-            }),
-            403 if answer == ROLE_REFUSED => {
-                Ok(Err(MetadataError::NotApproved(ROLE_REFUSED.to_owned())))
+        interpret(call, &channel, status, answer)
+    }
+}
+
+fn interpret(call: &Call, channel: &Channel, status: StatusCode, answer: Bytes) -> Attempt {
+    match status.as_u16() {
+        200 => Ok(match response_error(&answer) {
+            // `retry` has to know of these. All other answers are for the caller to decode.
+            Some(error @ MetadataError::BucketChanged) if call.repeat != RetrySafety::ReadOnly => {
+                Err(error)
             }
-            404 => Ok(Err(MetadataError::NoSuchCall)),
-            421 => {
-                let text = format!("{} does not lead", channel.peer());
-                Err(AttemptError::NotExecuted(text))
+            Some(error @ (MetadataError::Unavailable(_) | MetadataError::SessionExpired)) => {
+                Err(error)
             }
-            status => {
-                let text = String::from_utf8_lossy(&answer);
-                let text = format!("{} answered {status}: {text}", channel.peer());
-                Err(AttemptError::OutcomeUnknown(text))
-            }
+            _ => Ok(answer.into()),
+        }),
+        403 if answer == ROLE_REFUSED => {
+            Ok(Err(MetadataError::NotApproved(ROLE_REFUSED.to_owned())))
+        }
+        404 => Ok(Err(MetadataError::NoSuchCall)),
+        421 => {
+            let text = format!("{} does not lead", channel.peer());
+            Err(AttemptError::NotExecuted(text))
+        }
+        status => {
+            let text = String::from_utf8_lossy(&answer);
+            let text = format!("{} answered {status}: {text}", channel.peer());
+            Err(AttemptError::OutcomeUnknown(text))
         }
     }
 }
@@ -175,13 +220,28 @@ impl Transport for MetadataRouter {
                 safety: call.repeat,
             };
             let no_answer = || self.servers.leader_errors.explain();
-            let attempt = |earlier_attempts| self.attempt(&call, earlier_attempts);
+            let call = &call;
+            let attempt = |earlier_attempts| async move {
+                let spreads = call.repeat == RetrySafety::ReadOnly && self.spreads_reads();
+                let chosen =
+                    (spreads && earlier_attempts == 0).then(|| self.servers.choose_replica(call));
+                match chosen.flatten() {
+                    // Boxed, so that other calls do not carry its size.
+                    Some(chosen) => Box::pin(self.spread(call, chosen)).await,
+                    None => self.attempt(call, earlier_attempts).await,
+                }
+            };
             retry(policy, no_answer, attempt).await.certain()
         })
     }
 
     fn repeats_calls(&self) -> bool {
         true
+    }
+
+    fn replica_for(&self, key: &ObjectKey) -> Option<NodeId> {
+        let replica = || self.servers.replica_of(|| KeyHash::of(key));
+        self.spreads_reads().then(replica).flatten()
     }
 }
 

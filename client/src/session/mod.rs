@@ -10,6 +10,7 @@ pub(crate) mod lease;
 pub(crate) mod lookup_batcher;
 pub(crate) mod metadata_router;
 pub(crate) mod named_keys;
+mod read_spread;
 pub(crate) mod recalled_buckets;
 mod restock;
 mod server_directory;

@@ -8,9 +8,14 @@
 //! is reported not to be a member is still asked from time to time: the server that reported the members may have been
 //! wrong, or cut off.
 
+mod replicas;
+
+pub(super) use replicas::ChosenReplica;
+
 use crate::lock::lock;
 use crate::session::leader_errors::LeaderErrors;
-use ca::{Credentials, Identity, Role, TrustList};
+use crate::session::read_spread::ReplicaReads;
+use ca::{Credentials, Identity, PeerCertificate, Role, TrustList};
 use futures::future::BoxFuture;
 use rpc::{AddressBook, AddressResolver, Channel, FallbackAddresses};
 use std::collections::BTreeMap;
@@ -48,6 +53,8 @@ pub(super) struct ServerDirectory {
     /// The members and their addresses, as last reported.
     pub(super) members: watch::Sender<BTreeMap<NodeId, HostAddress>>,
     pub(super) leader_errors: LeaderErrors,
+    /// Only gateways read objects.
+    spreads_reads: bool,
     watched: Mutex<WatchedServers>,
 }
 
@@ -63,6 +70,7 @@ struct WatchedServer {
     channel: Arc<Channel>,
     watcher: JoinHandle<()>,
     origin: ServerOrigin,
+    reads: ReplicaReads,
 }
 
 /// Why a server is asked.
@@ -88,6 +96,7 @@ impl ServerDirectory {
         credentials.client()?;
         let reported_addresses = AddressBook::written_in(CLUSTERS_LIST);
         let addresses = FallbackAddresses::new(Arc::clone(addresses), reported_addresses.clone());
+        let own = PeerCertificate::parse(&credentials.certificate());
         let directory = Arc::new(Self {
             credentials: credentials.clone(),
             cluster,
@@ -97,6 +106,7 @@ impl ServerDirectory {
             leadership: watch::Sender::default(),
             members: watch::Sender::default(),
             leader_errors: LeaderErrors::default(),
+            spreads_reads: own.is_ok_and(|own| own.identity.role == Role::Gateway),
             watched: Mutex::default(),
         });
         let mut watched = directory.watched();
@@ -172,6 +182,7 @@ impl ServerDirectory {
             channel,
             watcher: tokio::spawn(watcher),
             origin,
+            reads: ReplicaReads::default(),
         };
         if let Some(before) = watched.by_id.insert(node, server) {
             before.watcher.abort();
@@ -295,11 +306,19 @@ async fn watch_server(node: NodeId, channel: Arc<Channel>, directory: Weak<Serve
                 known = view.leadership();
                 directory.apply_view(&view);
                 update_trust(&channel, &view, directory.credentials.trust()).await;
+                if let Some(limit) = directory.note_offer(node, view.reads)
+                    && replicas::probe(&channel, limit).await
+                {
+                    directory.note_probe_answered(node);
+                }
             }
             None => {
                 // The next answer may come from another process, which knows less.
                 known = Leadership::default();
-                let Some(pause) = directory.upgrade().map(|all| all.retry_pause(node)) else {
+                let Some(pause) = directory.upgrade().map(|all| {
+                    all.note_offer(node, None);
+                    all.retry_pause(node)
+                }) else {
                     return;
                 };
                 tokio::time::sleep(pause).await;
