@@ -72,7 +72,7 @@ fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
                 format!("has not answered for {} s", silent / 1000)
             }
             Some(_) if member.behind > MAX_BEHIND => format!("is {} entries behind", member.behind),
-            Some(_) if !member.voter => "does not vote yet".to_owned(),
+            Some(_) if !member.voter && !member.reader => "does not vote yet".to_owned(),
             Some(_) if member.full => "has an almost full disk".to_owned(),
             Some(_) => return None,
         };
@@ -114,13 +114,14 @@ mod tests {
     use super::*;
     use types::NodeId;
 
-    /// A metadata server that is away, behind or no voter is a reason to wait.
+    /// A metadata server that is away, behind or waiting for its vote is a reason to wait.
     #[test]
     fn metadata_servers_are_doubted() {
         let well = |node| MetadataMember {
             node: NodeId::new(node),
             address: "a:9011".into(),
             voter: true,
+            reader: false,
             leader: node == 1,
             behind: 3,
             silent_ms: Some(20),
@@ -128,7 +129,12 @@ mod tests {
             clock_ahead_ms: 0,
             row_cache: None,
         };
-        assert_eq!(doubt_of_members(&[well(1), well(2)]), None);
+        let reader = MetadataMember {
+            voter: false,
+            reader: true,
+            ..well(3)
+        };
+        assert_eq!(doubt_of_members(&[well(1), well(2), reader]), None);
         assert!(doubt_of_members(&[well(2)]).unwrap().contains("no leader"));
         type Change = fn(&mut MetadataMember);
         let changes: [(Change, &str); 4] = [

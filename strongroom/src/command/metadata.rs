@@ -44,6 +44,9 @@ enum Action {
     Add {
         /// The server, as `strongroom join` printed it
         node: ServerArg,
+        /// It only answers reads, and never gets a vote
+        #[arg(long)]
+        reader: bool,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -109,7 +112,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
     match options.action {
         None => role::metadata::run(options.serve),
         Some(Action::Status { cluster }) => status(&cluster),
-        Some(Action::Add { node, cluster }) => add(member(node, &cluster)?, &cluster),
+        Some(Action::Add {
+            node,
+            reader,
+            cluster,
+        }) => add(member(node, &cluster)?, reader, &cluster),
         Some(Action::Remove { node, cluster }) => {
             let node = member(node, &cluster)?;
             cluster.ask(async |servers: &RemoteMetadata| {
@@ -316,6 +323,7 @@ fn row(member: &MetadataMember) -> Vec<String> {
     let role = match (member.leader, member.voter) {
         (true, _) => "leader",
         (false, true) => "voter",
+        (false, false) if member.reader => "reader",
         (false, false) => "learner",
     };
     let answered = match member.silent_ms {
@@ -350,15 +358,22 @@ fn trouble_text(member: &MetadataMember) -> String {
     trouble.join(", ")
 }
 
-/// Waits until the server votes. Gives up if it makes no progress.
-fn add(node: NodeId, cluster: &Cluster) -> Result<()> {
-    cluster.ask(async |servers: &RemoteMetadata| {
+/// Waits until the server votes, or answers reads. Gives up if it makes no progress.
+fn add(node: NodeId, as_reader: bool, cluster: &Cluster) -> Result<()> {
+    let what = cluster.ask(async |servers: &RemoteMetadata| {
         let mut least = u64::MAX;
         let mut last_progress = Instant::now();
         loop {
-            let added = AdminService::add_member(servers, node).await;
+            let added = match as_reader {
+                true => servers.add_reader(node).await,
+                false => AdminService::add_member(servers, node).await,
+            };
+            if added == Err(MetadataError::NoSuchCall) {
+                bail!("the leader runs an earlier build, which knows no readers: upgrade the cluster, and raise its feature level");
+            }
             match added.with_context(|| format!("adding {node}"))? {
-                AddMemberProgress::Voter => return Ok(()),
+                AddMemberProgress::Voter => return Ok("is a voter"),
+                AddMemberProgress::Reader => return Ok("is a reader"),
                 AddMemberProgress::Learning { behind } if behind < least => {
                     (least, last_progress) = (behind, Instant::now());
                     tracing::info!(%node, behind, "catching up");
@@ -376,7 +391,7 @@ fn add(node: NodeId, cluster: &Cluster) -> Result<()> {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     })?;
-    report_change(cluster, node, "is a voter")
+    report_change(cluster, node, what)
 }
 
 #[cfg(test)]
@@ -390,6 +405,7 @@ mod tests {
             node: NodeId::new(2),
             address: "10.0.0.2:9011".into(),
             voter: true,
+            reader: false,
             leader: false,
             behind: 0,
             silent_ms: Some(20),

@@ -45,6 +45,8 @@ pub(in crate::command) struct Machine {
     /// The IP address to listen on.
     pub(in crate::command) listen: IpAddr,
     pub(in crate::command) roles: BTreeSet<ServerRole>,
+    /// Whether its metadata server only answers reads.
+    pub(in crate::command) metadata_reader: bool,
     pub(in crate::command) rack: Option<String>,
     /// The folders of both classes.
     pub(in crate::command) disks: Vec<String>,
@@ -214,6 +216,13 @@ impl ClusterDescription {
         machines.sort_by_key(|machine| machine.line);
         check_together(&mut reader, &machines);
         let machines: Vec<Machine> = machines.into_iter().map(|machine| machine.value).collect();
+        let metadata = with_role(&machines, ServerRole::Metadata).count();
+        if metadata > 0 && voters(&machines).count() == 0 {
+            reader.mistake(
+                1,
+                "every metadata server has metadata_reader; at least one has to vote",
+            );
+        }
         let mistakes = reader.into_mistakes();
         match profile {
             Some(profile) if mistakes.is_empty() => Ok(Self {
@@ -231,6 +240,15 @@ impl ClusterDescription {
     pub(in crate::command) fn with_role(&self, role: ServerRole) -> impl Iterator<Item = &Machine> {
         with_role(&self.machines, role)
     }
+
+    /// The machines that stay, and have a metadata server with a vote.
+    pub(super) fn voters(&self) -> impl Iterator<Item = &Machine> {
+        voters(&self.machines)
+    }
+}
+
+fn voters(machines: &[Machine]) -> impl Iterator<Item = &Machine> {
+    with_role(machines, ServerRole::Metadata).filter(|machine| !machine.metadata_reader)
 }
 
 fn with_role(machines: &[Machine], role: ServerRole) -> impl Iterator<Item = &Machine> {
@@ -289,6 +307,7 @@ fn read_machine(
         "host",
         "listen",
         "roles",
+        "metadata_reader",
         "rack",
         "disks",
         "spinning_disks",
@@ -318,6 +337,11 @@ fn read_machine(
         }
     };
     let roles = read_roles(reader, line, name, table);
+    let metadata_reader = reader.flag(table, "metadata_reader");
+    if metadata_reader && !roles.contains(&ServerRole::Metadata) {
+        let text = format!("{name} has metadata_reader, but not the role metadata");
+        reader.mistake(line, text);
+    }
     let mut disks = disk_folders::read(reader, table, "disks");
     let flash = disks.len();
     disks.extend(disk_folders::read(reader, table, "spinning_disks"));
@@ -344,6 +368,7 @@ fn read_machine(
         host: host.value,
         listen,
         roles,
+        metadata_reader,
         rack: rack.map(|rack| rack.value),
         disks: values(disks),
         spinning,
@@ -474,7 +499,7 @@ fn check_together(reader: &mut TomlReader<'_>, machines: &[Lined<Machine>]) {
 
 fn warnings(profile: Profile, settings: &SettingValues, machines: &[Machine]) -> Vec<String> {
     let mut warnings = Vec::new();
-    let metadata = with_role(machines, ServerRole::Metadata).count();
+    let metadata = voters(machines).count();
     match metadata {
         1 => warnings.push(
             "there is one metadata server: while it is away, nothing is served. Three bear the loss of one".to_owned(),
@@ -504,7 +529,7 @@ fn warnings(profile: Profile, settings: &SettingValues, machines: &[Machine]) ->
         }
     }
     let mut racks: BTreeMap<&str, usize> = BTreeMap::new();
-    for machine in with_role(machines, ServerRole::Metadata) {
+    for machine in voters(machines) {
         if let Some(rack) = &machine.rack {
             *racks.entry(rack).or_default() += 1;
         }
@@ -580,6 +605,25 @@ leaving = \"no\"
             let lines: Vec<usize> = mistakes.iter().map(|mistake| mistake.line).collect();
             let expected = [1, 1, 2, 4, 5, 6, 7, 8, 8, 10, 10, 10, 12, 13, 14];
             assert_eq!(lines, expected, "{mistakes:#?}");
+        }
+    }
+
+    /// A reader has to be a metadata server beside one that votes, and does not count as a second one.
+    #[test]
+    fn readers_are_no_voters() {
+        let read = |text: &str| ClusterDescription::parse(text, Path::new("."));
+        let reader = "[servers.three]\nroles = ['metadata']\nmetadata_reader = true\n";
+        let with_reader = read(&format!("{WELL}{reader}")).unwrap();
+        assert_eq!(with_reader.warnings, read(WELL).unwrap().warnings);
+        for (text, expected) in [
+            (format!("{WELL}metadata_reader = true\n"), "not the role"),
+            (
+                WELL.replace("rack = \"a\"", "metadata_reader = true"),
+                "has to vote",
+            ),
+        ] {
+            let mistakes = read(&text).unwrap_err();
+            assert!(mistakes[0].text.contains(expected), "{mistakes:?}");
         }
     }
 

@@ -41,7 +41,7 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
     let none = ClusterState::default();
     let first = match state {
         Some(_) => None,
-        None => wanted.with_role(ServerRole::Metadata).next(),
+        None => wanted.voters().next(),
     };
     if let Some(first) = first {
         planner.make_cluster(first, wanted);
@@ -232,8 +232,15 @@ impl Planner<'_> {
         let start = self.commands.start.clone();
         self.service("starts", &start, (machine, role));
         if role == ServerRole::Metadata {
-            let about = format!("{}: becomes a member, once it has caught up", machine.name);
-            self.here(about, &["metadata", "add", number]);
+            let mut words = vec!["metadata", "add", number];
+            words.extend(machine.metadata_reader.then_some("--reader"));
+            let what = if machine.metadata_reader {
+                "reader"
+            } else {
+                "member"
+            };
+            let about = format!("{}: becomes a {what}, once it has caught up", machine.name);
+            self.here(about, &words);
         }
     }
 
@@ -259,6 +266,16 @@ impl Planner<'_> {
             ServerRole::Metadata => {
                 if !state.members.contains(&known.node) {
                     self.start(machine, known.role, &known.node.number());
+                } else if machine.metadata_reader != state.readers.contains(&known.node) {
+                    let is = if machine.metadata_reader {
+                        "is no reader"
+                    } else {
+                        "is a reader"
+                    };
+                    self.plan.notes.push(format!(
+                        "{}: {} {is}, unlike in the file, and stays as it is. To change that, let it leave and join anew",
+                        machine.name, known.node
+                    ));
                 }
                 false
             }
@@ -653,6 +670,34 @@ mod tests {
         state.spinning = [3, 4].map(DiskId::new).into();
         let done = plan(&mixed, Some(&state));
         assert!(done.steps.is_empty() && done.notes.is_empty(), "{done:?}");
+    }
+
+    /// A reader is added as one, never makes the cluster, and leaves like other members.
+    #[test]
+    fn readers_come_and_go() {
+        let reader = "[servers.a]\nroles = ['metadata']\nmetadata_reader = true\n";
+        let mut reader_first = wanted(reader);
+        reader_first.machines.rotate_right(1);
+        let made = commands(&plan(&reader_first, None));
+        assert!(made[0].starts_with("one: ") && made[0].contains(" init "));
+        assert_eq!(made[5], "metadata add NUMBER --reader");
+
+        let (mut state, node) = (present(), NodeId::new(9));
+        state.servers.push(KnownServer {
+            node,
+            role: ServerRole::Metadata,
+            address: Some("a:9011".to_owned()),
+            rack: None,
+        });
+        state.members.insert(node);
+        let votes = plan(&wanted(reader), Some(&state));
+        assert!(votes.steps.is_empty() && votes.notes[0].contains("is no reader"));
+        state.readers.insert(node);
+        let done = plan(&wanted(reader), Some(&state));
+        assert!(done.steps.is_empty() && done.notes.is_empty(), "{done:?}");
+        let leaving = wanted(&format!("{reader}leaving = true\n"));
+        let steps = commands(&plan(&leaving, Some(&state)));
+        assert_eq!(steps[..2], ["metadata remove 9", "server rm 9"]);
     }
 
     /// A server that the file does not name stays, and is reported.

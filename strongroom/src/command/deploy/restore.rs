@@ -85,8 +85,8 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Clust
     } else {
         let first = staying
             .clone()
-            .next()
-            .context("no machine for a metadata server can be reached")?;
+            .find(|server| !server.machine.metadata_reader)
+            .context("no machine for a metadata server with a vote can be reached")?;
         source.ensure_unambiguous()?;
         let kept = block_on(options.kept.read_required())?;
         let keys = block_on(source.keys(&kept))?;

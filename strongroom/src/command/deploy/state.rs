@@ -29,6 +29,8 @@ pub(super) struct ClusterState {
     pub(super) servers: Vec<KnownServer>,
     /// The metadata servers that are members.
     pub(super) members: BTreeSet<NodeId>,
+    /// Those of `members` that only answer reads.
+    pub(super) readers: BTreeSet<NodeId>,
     pub(super) disks: Vec<KnownDisk>,
     /// Those of `disks` that were admitted as spinning.
     pub(super) spinning: BTreeSet<DiskId>,
@@ -135,9 +137,11 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
     let has_groups = slots.disks.iter().any(|disk| disk.slots > 0);
     let classes = status.iter().flat_map(|status| &status.classes);
     let spinning = classes.filter(|of| of.class == DiskClass::Spinning);
+    let readers = members.iter().filter(|member| member.reader);
     let mut state = ClusterState {
         spinning: spinning.flat_map(|of| &of.disks).copied().collect(),
         members: members.iter().map(|member| member.node).collect(),
+        readers: readers.map(|member| member.node).collect(),
         admin: target.connection_file()?.admin,
         settings: Some(settings),
         space: space.collect(),

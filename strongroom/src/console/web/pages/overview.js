@@ -150,7 +150,7 @@ function upkeep({ status, slots, scrubs, servers, operators, members }) {
     line(
       silent || voters < 3 ? 'warn' : 'good',
       'Metadata',
-      silent ? `${silent} of ${voters} servers do not answer` : agreed,
+      silent ? `${silent} of ${members.value.length} servers do not answer` : agreed,
       'servers',
     )
   }

@@ -8,7 +8,8 @@ import { heading, problem, section, state, table } from '../ui.js'
 function metadata(members, level) {
   if (!members.value) return problem(members, 'The metadata servers are not known')
   const silent = (member) => member.silent_ms === null || member.silent_ms > 10_000
-  const role = (member) => (member.leader ? 'leads' : member.voter ? 'votes' : 'catches up')
+  const follows = (member) => (member.voter ? 'votes' : member.reader ? 'only reads' : 'catches up')
+  const role = (member) => (member.leader ? 'leads' : follows(member))
   const columns = [
     { title: 'Server', value: serverName },
     {
