@@ -28,7 +28,7 @@ pub struct Faults(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 
 impl Faults {
     /// All kinds of faults.
-    pub const KINDS: [&'static str; 40] = [
+    pub const KINDS: [&'static str; 41] = [
         "power of a disk",
         "power of a metadata server",
         "full disk of a metadata server",
@@ -56,6 +56,7 @@ impl Faults {
         "storage server stands still",
         "lost cache of a metadata server",
         "damaged log of a metadata server",
+        "object read on a learner",
         "lying storage server",
         "copied object",
         "restored backup",
@@ -165,7 +166,7 @@ impl Nemesis {
     async fn cut_metadata(&self, dice: &mut Dice) {
         let _one_at_a_time = self.metadata.lock().await;
         let fleet = &self.world.fleet;
-        let at = usize::try_from(dice.below(fleet.size() as u64)).expect("one of three");
+        let at = usize::try_from(dice.below(fleet.size() as u64)).expect("a few");
         fleet.cut(at, dice.next_word()).await;
         self.faults.note("power of a metadata server");
         if fleet.damage_log(at).await {
@@ -180,7 +181,7 @@ impl Nemesis {
     async fn fill_metadata(&self, dice: &mut Dice) {
         let _one_at_a_time = self.metadata.lock().await;
         let fleet = &self.world.fleet;
-        let at = usize::try_from(dice.below(fleet.size() as u64)).expect("one of three");
+        let at = usize::try_from(dice.below(fleet.size() as u64)).expect("a few");
         let disk = fleet.disk(at);
         let Ok(files) = disk.list().await else { return };
         let used: u64 = files.iter().map(|file| file.length.get()).sum();
@@ -195,7 +196,7 @@ impl Nemesis {
     async fn set_clock_wrong(&self, dice: &mut Dice) {
         let _one_at_a_time = self.clocks.lock().await;
         let fleet = &self.world.fleet;
-        let at = usize::try_from(dice.below(fleet.size() as u64)).expect("one of three");
+        let at = usize::try_from(dice.below(fleet.size() as u64)).expect("a few");
         let by = 1000 << dice.below(26);
         let by = *dice.pick(&[by, -by]);
         fleet.set_wrong_clock(at, Some(by));
@@ -221,7 +222,7 @@ impl Nemesis {
                 ["gateway cut off", "gateway stands still"],
             ),
             _ => {
-                let any = usize::try_from(dice.below(fleet.size() as u64)).expect("one of three");
+                let any = usize::try_from(dice.below(fleet.size() as u64)).expect("a few");
                 let leads = fleet.leads().filter(|_| dice.below(2) == 0);
                 let kinds = ["metadata server cut off", "metadata server stands still"];
                 (fleet.end(leads.unwrap_or(any)), kinds)

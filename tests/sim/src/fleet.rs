@@ -1,4 +1,5 @@
-//! One or three metadata servers on simulated disks, connected by unreliable wires, and the way to their leader.
+//! One or three metadata servers on simulated disks, connected by unreliable wires, and the way to their leader. Three
+//! sometimes have a fourth that only reads.
 
 use crate::backup::KeptBackups;
 use crate::bay::lock;
@@ -82,6 +83,9 @@ pub(crate) struct Fleet {
     pub(crate) plant: Option<Plant>,
 }
 
+/// Further servers only read.
+const VOTERS: usize = 3;
+
 /// Length of a log file.
 pub(crate) const LOG_FILE: ByteCount = ByteCount::new(64 << 10);
 
@@ -128,7 +132,7 @@ impl Fleet {
         clocks: Arc<Clocks>,
         plant: Option<Plant>,
     ) -> Arc<Self> {
-        let count = [1, 1, 3][usize::try_from(dice.below(3)).expect("one of three")];
+        let count = [1, 1, 3, 1, 1, 4][usize::try_from(dice.below(6)).expect("one of six")];
         let members = (1..=count).map(|id| {
             let disk = SimDisk::new(dice.next_word());
             Arc::new(Member::new(NodeId::new(id), disk, cache()))
@@ -155,7 +159,7 @@ impl Fleet {
             plant,
         };
         fleet.start().await;
-        let voters = fleet.ids().into_iter();
+        let voters = fleet.ids().into_iter().take(VOTERS);
         let voters: Vec<_> = voters.map(|id| (id, "here".to_owned())).collect();
         fleet.clocks.set_servers(voters.len());
         let first = fleet.member(0).server();
@@ -165,6 +169,11 @@ impl Fleet {
             .initialize(voters)
             .await
             .expect("a new cluster");
+        for reader in fleet.ids().into_iter().skip(VOTERS) {
+            let leader = fleet.leader().await;
+            let added = leader.raft().add_learner(reader, "here").await;
+            added.expect("nothing fails yet");
+        }
         Arc::new(fleet)
     }
 
@@ -330,7 +339,7 @@ impl Fleet {
     /// Whether a server with a lost log can get everything from others. This needs two others, and the real network
     /// stack.
     pub(crate) fn may_heal(&self) -> bool {
-        self.size() == 3 && matches!(self.lines, Lines::Pipes(..))
+        self.size() >= VOTERS && matches!(self.lines, Lines::Pipes(..))
     }
 
     /// Flips a bit in the log of a server that is down, by its index, or makes its disk unable to read there. Returns
@@ -467,6 +476,11 @@ impl Fleet {
         } else {
             leading.pop()
         }
+    }
+
+    /// Whether a server only reads.
+    pub(crate) fn is_reader(&self, server: NodeId) -> bool {
+        self.ids().into_iter().skip(VOTERS).any(|id| id == server)
     }
 
     /// The leader, or sometimes another running server.

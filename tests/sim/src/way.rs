@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use types::codec;
-use types::wire::calls::{Call, RetrySafety, Transport};
+use types::wire::calls::{Call, RetrySafety, Transport, response_error};
 use types::wire::metadata::MetadataError;
 use types::wire::{metadata_calls, upkeep_calls, usage_calls};
 
@@ -43,6 +43,8 @@ impl Way {
             "/metadata/commit_object" | "/metadata/delete_object" => LOST_CHANGE,
             _ => LOST,
         };
+        let is_lookup = call.path == metadata_calls::lookup::PATH;
+        let asks_reader = is_lookup && self.fleet.is_reader(server.raft().id());
         // A pending call must not keep a stopped server alive.
         let there = Arc::downgrade(&server);
         drop(server);
@@ -56,6 +58,9 @@ impl Way {
             tokio::time::sleep(Duration::from_millis(millis)).await;
             return Err(unavailable("no answer came"));
         };
+        if asks_reader && response_error(&answer).is_none() {
+            wires.faults.note("object read on a learner");
+        }
         Ok(answer)
     }
 }

@@ -91,6 +91,7 @@ impl World {
                 _ => kept,
             },
             wraps_last: Duration::from_millis(WRAPS_LAST),
+            busy_from: 0,
             ..ServerConfig::new("4+2".parse().expect("a profile"))
         };
         (config.other_settings).set(Setting::HEAL_AFTER, SettingValue::Number(HEAL_AFTER));

@@ -115,7 +115,11 @@ fn first_page(bucket: &Bucket, at: u16) -> BucketReport {
 }
 
 /// The rows that the owner gets with a key at a level, and the number of pages.
-async fn owners(remote: &RemoteMetadata, bucket: &Bucket, at: u16) -> (Vec<AuditRow>, usize) {
+pub(super) async fn owners(
+    remote: &RemoteMetadata,
+    bucket: &Bucket,
+    at: u16,
+) -> (Vec<AuditRow>, usize) {
     let (mut rows, mut pages, mut request) = (Vec::new(), 0, first_page(bucket, at));
     loop {
         let page = remote.bucket_report(request.clone()).await.unwrap();

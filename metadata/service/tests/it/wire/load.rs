@@ -23,6 +23,7 @@ const CURED_WITHIN: Duration = Duration::from_secs(30);
 
 pub(crate) struct Load {
     seen: Arc<Seen>,
+    registers: Registers,
     workers: Vec<JoinHandle<()>>,
     gateways: Vec<Arc<Client>>,
 }
@@ -51,7 +52,7 @@ pub(crate) struct Report {
 #[derive(Clone)]
 pub(crate) struct Registers {
     client: Arc<Client>,
-    bucket: Bucket,
+    pub(crate) bucket: Bucket,
 }
 
 impl Registers {
@@ -118,16 +119,17 @@ impl Registers {
     }
 }
 
-fn key(register: u64) -> ObjectKey {
+pub(crate) fn key(register: u64) -> ObjectKey {
     format!("register-{register}").try_into().unwrap()
 }
 
 impl Load {
     pub(crate) fn start(world: &World) -> Self {
-        let gateways: Vec<Arc<Client>> = [101, 102]
-            .map(|id| world.client(NodeId::new(id)))
-            .into_iter()
-            .collect();
+        let gateways = [101, 102].map(|id| world.client(NodeId::new(id)));
+        Self::start_on(world, gateways.into())
+    }
+
+    pub(crate) fn start_on(world: &World, gateways: Vec<Arc<Client>>) -> Self {
         let registers = Registers::make(world, &gateways[0], "registers");
         let seen = Arc::new(Seen {
             began: Instant::now(),
@@ -147,9 +149,25 @@ impl Load {
             .collect();
         Self {
             seen,
+            registers,
             workers,
             gateways,
         }
+    }
+
+    /// Adds a client that only reads, through another gateway. Its reads may fail.
+    pub(crate) fn add_reader(&mut self, world: &World, gateway: &Arc<Client>) {
+        let (seen, registers) = (Arc::clone(&self.seen), self.registers.through(gateway));
+        self.workers.push(world.outside.spawn(async move {
+            let turns = (0..REGISTERS).cycle();
+            for register in turns.take_while(|_| !seen.stop.load(Ordering::Relaxed)) {
+                let called = seen.now();
+                if let Ok(value) = registers.read(register).await {
+                    seen.note(register, Did::Read(value), called, Some(seen.now()));
+                }
+                tokio::time::sleep(PACE).await;
+            }
+        }));
     }
 
     /// Operations so far.

@@ -20,12 +20,14 @@ mod load;
 mod lost;
 mod own;
 mod proxy;
+mod readers;
 mod rings;
 mod snapshot;
+mod spread;
 mod unknown;
 
 use crate::fixture::profile;
-use ca::{Authority, Credentials, Identity, Role, TrustList};
+use ca::{Authority, Credentials, Identity, PeerCertificate, Role, TrustList};
 use client::{Client, ClientConfig, MetadataRouter, RemoteMetadata};
 use disk::{DiskIo, EngineChoice};
 use futures::FutureExt;
@@ -66,6 +68,7 @@ pub(crate) struct Host {
     pub(crate) storage: StorageKey,
     /// The certificates that it accepts.
     pub(crate) trust: TrustList,
+    pub(crate) certificate: PeerCertificate,
 }
 
 /// Where each server's log is stored.
@@ -116,6 +119,17 @@ impl World {
         tune: impl Fn(&mut NodeConfig),
         has_trails: bool,
     ) -> Self {
+        Self::start_hosts(&IDS, service, disks, tune, has_trails)
+    }
+
+    /// Servers beyond [`IDS`] run, and are no members.
+    pub(crate) fn start_hosts(
+        ids: &[NodeId],
+        service: ServerConfig,
+        disks: &LogDisk,
+        tune: impl Fn(&mut NodeConfig),
+        has_trails: bool,
+    ) -> Self {
         let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
         let folder = TempDir::new().unwrap();
         let outside = threads(2, "outside");
@@ -123,13 +137,14 @@ impl World {
         let proxies = Proxies::new(outside.handle().clone(), book.clone());
         let rings = vec![RingKey::random(1)];
         let mut hosts = Vec::new();
-        for id in IDS {
+        for id in ids.iter().copied() {
             let mut raft = NodeConfig::new(id);
             tune(&mut raft);
             let own = folder.path().join(format!("metadata-{}", id.get()));
             std::fs::create_dir_all(own.join("log")).unwrap();
             let credentials = credentials(&authority, Role::Metadata, id);
             let trust = credentials.trust().clone();
+            let certificate = PeerCertificate::parse(&credentials.certificate()).unwrap();
             let registrar_config = registrar_config(&authority, &rings, &own);
             let config = ReplicaConfig {
                 raft,
@@ -177,6 +192,7 @@ impl World {
                 registrar_config,
                 storage,
                 trust,
+                certificate,
             });
         }
         let first = hosts[0].supervised.running().unwrap();
@@ -193,6 +209,10 @@ impl World {
         drop(first);
         world.leader();
         world
+    }
+
+    pub(crate) fn ids(&self) -> Vec<NodeId> {
+        self.hosts.iter().map(|host| host.id).collect()
     }
 
     pub(crate) fn client(&self, gateway: NodeId) -> Arc<Client> {
@@ -245,12 +265,12 @@ impl World {
         });
     }
 
-    /// Waits until all three servers run, and have applied the same entries.
+    /// Waits until all servers run, and have applied the same entries.
     pub(crate) fn agree(&self) {
         eventually("all have applied the same", || {
             let statuses = self.statuses();
             let last = statuses.values().map(|status| status.last).max().flatten();
-            statuses.len() == 3
+            statuses.len() == self.hosts.len()
                 && statuses
                     .values()
                     .all(|status| (status.last, status.applied) == (last, last))
@@ -296,6 +316,11 @@ impl Host {
         });
         frozen.recv().unwrap();
         Frozen { _thaw: thaw }
+    }
+
+    /// How many lookups and listings it has been asked for.
+    pub(crate) fn reads(&self) -> u64 {
+        self.supervised.running().unwrap().server().reads_asked()
     }
 
     pub(crate) fn why_stopped(&self) -> Option<String> {
