@@ -270,6 +270,10 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "By how much a metadata server's clock is ahead of the leader's",
     ),
     (
+        "strongroom_metadata_reads_total",
+        "Lookups and listings that this metadata server was asked for",
+    ),
+    (
         "strongroom_metadata_rows_equal",
         "0 if the rows of this server differed from those of most servers in the last audit",
     ),
