@@ -135,6 +135,16 @@ impl StorageKey {
         ))
     }
 
+    /// The key of the compact files of this server's audit trail. Other servers may get it: it opens no log or snapshot.
+    #[must_use]
+    pub fn for_trail(&self) -> Self {
+        Self(*key_derivation::derive_key(
+            &self.0,
+            None,
+            KeyPurpose::Trail,
+        ))
+    }
+
     /// The key itself.
     pub fn expose(&self) -> &[u8; 32] {
         &self.0

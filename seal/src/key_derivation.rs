@@ -26,6 +26,8 @@ pub(crate) enum KeyPurpose {
     Account,
     /// Key of backups of the metadata.
     Backup,
+    /// Key of the compact files of a server's audit trail.
+    Trail,
     /// Key of the access list that storage servers keep.
     Access,
     /// Proof between two holders of a ring key on a connection.
@@ -53,6 +55,7 @@ impl KeyPurpose {
             Self::Frame => b"strongroom frame key v1",
             Self::Account => b"strongroom access key secrets v1",
             Self::Backup => b"strongroom metadata backup v1",
+            Self::Trail => b"strongroom audit trail v1",
             Self::Access => b"strongroom access list v1",
             Self::Peer => b"strongroom metadata peer v1",
             Self::Kept => b"strongroom kept key files v1",

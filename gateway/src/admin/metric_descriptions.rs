@@ -307,7 +307,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_audit_export_failing",
-        "1 while audit records cannot be sent to the syslog server or the archive",
+        "1 while audit records cannot be sent to the syslog server, the archive or audit_s3",
     ),
     (
         "strongroom_lifecycle_removed_total",

@@ -16,6 +16,7 @@ mod reseal;
 pub mod sealed_values;
 pub(crate) mod targets;
 mod token_keys;
+mod trail_keys;
 
 use bytes::Bytes;
 use metadata_state::feature_level;

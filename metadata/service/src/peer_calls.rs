@@ -10,6 +10,7 @@
 //! | `/raft/erased` | [`RingErasure`] | nothing, once it is in the log |
 //! | `/raft/backups` | nothing | the backups that the server has or finds off site, or why it cannot list them; from every server |
 
+use bytes::Bytes;
 use metadata_raft::PeerChannel;
 use seal::RingKey;
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,7 @@ use types::codec;
 use types::id::NodeId;
 use types::wire::certificates::KeyDigest;
 use types::wire::destruction::ErasedBy;
-use types::wire::trail::{TrailHead, TrailPage, TrailPosition};
+use types::wire::trail::{TrailHead, TrailPage, TrailPosition, TrailQuery};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 pub(crate) const RING_PATH: &str = "/raft/ring";
@@ -63,18 +64,24 @@ pub(crate) struct KeyDisclosure {
 }
 
 /// Where a server's audit trail ends, or where it begins from now on, which the leader puts into the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TrailEnd {
     pub(crate) node: NodeId,
     pub(crate) head: TrailHead,
+    /// The sealed key of the files that the server is about to move. If there is one, the log gets it in place of the end.
+    #[serde(default, skip_serializing_if = "Bytes::is_empty")]
+    pub(crate) key: Bytes,
 }
 
 /// Asks a server for a page of its audit trail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TrailPageRequest {
     pub(crate) from: Option<TrailPosition>,
     /// Whether it first stops to answer calls that need a record, or begins again. `None`: neither.
     pub(crate) close: Option<bool>,
+    /// `None`: all frames, which earlier builds send in any case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) query: Option<TrailQuery>,
 }
 
 /// A page of a server's audit trail.

@@ -51,6 +51,7 @@
 //!         disks may be spinning; objects may have a storage class; data set versions may be staged on flash
 //!         the rotation of a bucket's key records how far it has come
 //!         gateways spread their reads over all metadata servers; some of those may only read
+//!         finished files of audit trails are compressed, and have an index; the rows may have their keys
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -128,6 +129,8 @@ pub const DELETION_TARGETS: u32 = 7;
 pub const RACKS: u32 = 7;
 /// Certificates of auditors are registered.
 pub const AUDITORS: u32 = 8;
+/// Finished files of audit trails are compact, and the rows may have their keys.
+pub const COMPACT_TRAILS: u32 = 8;
 /// Buckets may get another label.
 pub const RELABELLING: u32 = 7;
 /// There may be a recovery key, and backups carry keys and settings.

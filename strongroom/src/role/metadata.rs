@@ -7,7 +7,7 @@
 //! The log says which servers are members. A server that has joined waits until an operator adds it. On shutdown it
 //! hands over leadership first. If its part in Raft stops for good, the process ends, so that systemd starts it again.
 
-use super::audit_sinks::{ArchiveConfig, ArchiveSink, SyslogConfig, SyslogSink};
+use super::audit_sinks::{ArchiveConfig, ArchiveSink, S3TrailStore, SyslogConfig, SyslogSink};
 use super::metadata_args::MetadataArgs;
 use super::metadata_settings::{MetadataSettings, server_config};
 use super::process_config::credentials;
@@ -108,6 +108,10 @@ impl RunningMetadataServer {
         }
         self.start_syslog(config.syslog)?;
         self.start_archive(config.archive)?;
+        if let Some(place) = &config.audit_s3 {
+            let store = Arc::new(S3TrailStore::new(place));
+            replica.server().move_audit_files(store);
+        }
         let reporting = operator_certificates::start_reporting(home, &self.credentials, replica);
         tasks.push(reporting?);
         self._tasks = tasks;

@@ -101,6 +101,10 @@ pub(crate) struct MetadataArgs {
     /// The user who owns that bucket. The archive gets the label of this user's access key
     #[arg(long, value_name = "NAME", env = "STRONGROOM_AUDIT_ARCHIVE_USER")]
     pub(crate) audit_archive_user: Option<String>,
+    /// Move finished files of the audit trail to this locked bucket of another store, such as `s3://trails/site-1`
+    /// [default: they stay]
+    #[arg(long, value_name = "URL", env = "STRONGROOM_AUDIT_S3")]
+    pub(crate) audit_s3: Option<String>,
 }
 
 impl MetadataArgs {
@@ -166,6 +170,7 @@ impl MetadataArgs {
             audit_syslog,
             audit_syslog_ca,
             audit_syslog_certificate,
+            audit_s3,
             audit_archive,
             audit_archive_user
         )

@@ -34,6 +34,7 @@ pub(crate) struct MetadataSettings {
     pub(crate) renew_before_days: u32,
     pub(super) syslog: Option<SyslogConfig>,
     pub(super) archive: Option<ArchiveConfig>,
+    pub(super) audit_s3: Option<S3Place>,
 }
 
 impl MetadataSettings {
@@ -71,6 +72,7 @@ impl MetadataSettings {
         );
         let shared = SharedSettings::of_server(&keys);
         let s3 = keys.backup_s3.as_deref().map(str::parse).transpose();
+        let audit_s3 = keys.audit_s3.as_deref().map(str::parse).transpose();
         let syslog = keys.audit_syslog.map(|address| {
             anyhow::Ok(SyslogConfig {
                 address,
@@ -101,6 +103,7 @@ impl MetadataSettings {
                 .unwrap_or(renewal::DEFAULT_RENEW_BEFORE_DAYS),
             syslog: syslog.transpose()?,
             archive: archive.transpose()?,
+            audit_s3: audit_s3.context("in audit_s3")?,
             home: ServerFolder::at(&required("data", keys.data)?)?,
             listen: required("listen", keys.listen)?,
             admin: required("admin", keys.admin)?,

@@ -523,7 +523,8 @@ async fn a_kept_checkpoint_finds_a_rewritten_trail() {
     });
 }
 
-/// Whoever owns a server's disk cannot change its trail, remove a part of it, or cut it off unnoticed.
+/// Whoever owns a server's disk cannot change its trail, remove a part of it, or cut it off unnoticed. Only an
+/// incremental verification does not read that file again.
 /// Method: change and remove the first file while the server runs, and put it back each time. Then stop the server, and
 /// remove the last file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -541,14 +542,29 @@ async fn tampering_with_the_trail_is_found() {
             files
         };
         // The next run begins another file. The stop has noted the end of this one in the log.
-        cluster.metadata[0].1.stop().unwrap();
-        cluster.metadata[0].1.start().unwrap();
+        for _ in 0..2 {
+            cluster.metadata[0].1.stop().unwrap();
+            cluster.metadata[0].1.start().unwrap();
+            assert_eq!(verify(&cluster).0, Some(0));
+        }
         let first = files()[0].clone();
         wait_until("the finished file is packed", SOON, || {
-            fs::read(&first).unwrap().starts_with(b"SRoomTrP")
+            fs::read(&first).unwrap().starts_with(b"SRoomTrC")
         });
         let whole = fs::read(&first).unwrap();
-        assert_eq!(verify(&cluster).0, Some(0));
+        let kept = cluster.folder("kept.json");
+        let verified = cluster.command(&["audit", "verify", "--json"]).unwrap();
+        fs::write(&kept, verified.stdout).unwrap();
+        let said = |arguments: &[&str]| {
+            let output = cluster.command(&[&["audit"], arguments].concat()).unwrap();
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        };
+        // A report reads the segment with the anchor in any case.
+        wait_until("a report skips the first file", SOON, || {
+            said(&["report", "--user", "nobody"]).contains("The servers' index says that")
+        });
+        let text = said(&["report", "--user", "nobody", "--full"]);
+        assert!(text.contains("checked: all "), "{text}");
 
         let mut changed = whole.clone();
         changed[4096 + 100] ^= 1;
@@ -557,6 +573,16 @@ async fn tampering_with_the_trail_is_found() {
         assert_eq!(code, Some(1), "{text}");
         assert!(
             text.contains("NOT WHOLE") && text.contains("server 1, record "),
+            "{text}"
+        );
+        let text = said(&[
+            "verify",
+            "--incremental",
+            "--earlier",
+            kept.to_str().unwrap(),
+        ]);
+        assert!(
+            text.contains("were verified earlier") && !text.contains("; 0 were"),
             "{text}"
         );
         fs::remove_file(&first).unwrap();

@@ -13,6 +13,7 @@ use serde_json::Value;
 use std::fs;
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
+use std::time::Instant;
 use strongroom_tests::wait_until;
 
 const HOSTS: [(&str, &str); 5] = [
@@ -26,8 +27,10 @@ const GATEWAY: &str = "127.1.0.5:9000";
 const OFF_SITE: &str = "127.1.0.9:9000";
 const COPIES: &str = "s3://far-away/site-1";
 /// What the operator sets on the first metadata server, and on no other.
-const SETTINGS: [&str; 3] = [
+const SETTINGS: [&str; 5] = [
     "audit = true",
+    "audit_s3 = \"s3://far-away/trails\"",
+    "log_file_mib = 1",
     "backup_keep = 2",
     "backup_s3 = \"s3://far-away/site-1\"",
 ];
@@ -98,7 +101,7 @@ fn client(address: &str, (id, secret): &(String, String)) -> Client {
 }
 
 /// Makes the bucket for copies, which keeps everything for a day.
-async fn make_locked_bucket(hall: &Hall) {
+async fn make_locked_bucket(hall: &Hall) -> Client {
     let text = fs::read_to_string(hall.folder.join("off-site/credentials")).unwrap();
     let value = |name: &str| {
         let line = text.lines().find(|line| line.starts_with(name)).unwrap();
@@ -129,6 +132,40 @@ async fn make_locked_bucket(hall: &Hall) {
         .send()
         .await
         .unwrap();
+    client
+}
+
+/// Reads an object until a file of a trail has moved that has such a read, and hides that file behind a delete marker.
+async fn read_until_moved(s3: &Client, off_site: &Client, key: &str) {
+    let moved = async || {
+        let listed = off_site
+            .list_objects_v2()
+            .bucket("far-away")
+            .prefix("trails/");
+        let listed = listed.send().await.unwrap().contents.unwrap_or_default();
+        // The first file of a server may have been finished earlier.
+        listed
+            .into_iter()
+            .filter_map(|file| file.key)
+            .find(|key| key.ends_with("00000002") && !key.contains("server-1/"))
+    };
+    let began = Instant::now();
+    let file = loop {
+        if let Some(file) = moved().await {
+            break file;
+        }
+        assert!(began.elapsed() < 2 * SOON, "no file of a trail has moved");
+        for _ in 0..100 {
+            s3.head_object()
+                .bucket(BUCKET)
+                .key(key)
+                .send()
+                .await
+                .unwrap();
+        }
+    };
+    let hide = off_site.delete_object().bucket("far-away").key(file);
+    hide.send().await.unwrap();
 }
 
 fn json(hall: &Hall, arguments: &[&str]) -> Value {
@@ -163,7 +200,8 @@ fn assert_settings(hall: &Hall, machines: &[&str]) {
 }
 
 /// A metadata server is replaced, the endpoint of the copies is away for a while, and then all metadata servers are lost.
-/// The off-site copy and the recovery key of the first day bring back every object, the settings, and who was shut out.
+/// The off-site copy and the recovery key of the first day bring back every object, the settings, who was shut out,
+/// and the records in the files that had moved out of the audit trails.
 /// Method: the commands of the manual. The servers' folders, their backups and the operator's own files are deleted,
 /// except that one machine still has a server without its keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -176,7 +214,7 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
     let (hall, folder) = (&*hall, hall.folder.display().to_string());
     hall.name_hosts(&HOSTS);
     let mut off_site = start_off_site(hall);
-    make_locked_bucket(hall).await;
+    let far_away = make_locked_bucket(hall).await;
 
     // The first day.
     hall.run(&["deploy", "apply", &describe(hall, &["a"], "")]);
@@ -226,6 +264,8 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
         json(hall, &["recovery", "status"])["keys"]["ring"] == 2
     });
     wait_for_copy(hall);
+    read_until_moved(&s3, &far_away, "700").await;
+    hall.run(&["audit", "verify"]);
 
     // The other site is away while the backup is made that has everything.
     off_site.kill().unwrap();
@@ -300,6 +340,10 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
         "the cluster is as the file says\n"
     );
     hall.run(&["audit", "verify"]);
+    let rows = json(hall, &["audit", "report", "--object", "corpus/700"]);
+    let rows = rows.as_array().unwrap().iter();
+    let heads = rows.filter(|row| row["operation"] == "HeadObject").count();
+    assert!(heads > 100, "{heads} reads from before the restore");
 
     // The same command again loses nothing that was written since.
     put(&[1234]).await;

@@ -342,6 +342,7 @@ fn member_calls(line: &Line) {
     send(line.confirm_key_files(super::recovery::proof()));
     send(line.release_restored_bucket(BUCKET));
     send(line.trail(Some(super::trail::position())));
+    send(line.search_trail(Some(super::trail::position()), super::trail::query()));
     send(line.trail_anchors());
     send(line.enrol(stored("enrol")));
     send(line.renew(vec![0x30, 0x82], vec!["10.0.0.2".into()]));

@@ -5,8 +5,8 @@ use types::wire::metadata::WallTime;
 use types::wire::origin::RequestOrigin;
 use types::wire::trail::{
     AuditFilter, AuditKind, AuditRecord, AuditRow, BucketReport, BucketReportPage, GapRow,
-    Handover, HandoverPart, RefusedRequest, TrailAnchor, TrailHead, TrailPage, TrailPiece,
-    TrailPosition,
+    Handover, HandoverPart, Landmark, RefusedRequest, TrailAnchor, TrailHead, TrailPage,
+    TrailPiece, TrailPosition, TrailQuery, TrailSpan, WantedRecords,
 };
 use types::{BucketId, NodeId, VersionId};
 
@@ -30,6 +30,49 @@ pub(super) fn bucket_report() -> BucketReport {
         },
         after: Some("token".into()),
     }
+}
+
+pub(super) fn query() -> TrailQuery {
+    TrailQuery {
+        wanted: WantedRecords::Matching {
+            filter: bucket_report().filter,
+            label: Some(label()),
+        },
+        ends: vec![(NodeId::new(2), 17)],
+        awaited: [(NodeId::new(2), 5)].into(),
+        former: Some(NodeId::new(2)),
+    }
+}
+
+#[test]
+fn searches() {
+    let verification = TrailQuery {
+        wanted: WantedRecords::After(17),
+        ..query()
+    };
+    golden("trail-verification", &verification);
+    let time = WallTime(1_800_000_000_000);
+    let lost = Handover {
+        server: NodeId::new(2),
+        part: HandoverPart::Lost,
+    };
+    let span = TrailSpan {
+        before: TrailHead::default(),
+        after: TrailHead {
+            records: 3,
+            hash: [0xAB; 32],
+        },
+        outline: vec![
+            Landmark::Switch {
+                time,
+                call: AuditRecord::AUDIT_ON.into(),
+                subject: "restart".into(),
+            },
+            Landmark::Calls(time, time),
+            Landmark::Handover(time, lost),
+        ],
+    };
+    golden("trail-span", &TrailPiece::Skipped(span));
 }
 
 #[test]
@@ -141,6 +184,7 @@ fn trails() {
         noted: WallTime(1_800_000_000_002),
         lost: None,
         begins: TrailHead::default(),
+        is_stored: false,
     };
     let cut = TrailAnchor {
         lost: Some(head),

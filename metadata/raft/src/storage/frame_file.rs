@@ -23,7 +23,7 @@ use types::{ByteCount, ByteOffset};
 /// The format version of all files but manifests.
 pub(crate) const FORMAT: u32 = 1;
 /// Bytes before the sealed part.
-const FRAME_HEAD: usize = 24;
+pub(crate) const FRAME_HEAD: usize = 24;
 const FRAME_MAGIC: &[u8; 4] = b"SRfr";
 const HEADER: usize = 72;
 /// Bytes that one read fetches when frames are read in order.
@@ -42,6 +42,8 @@ pub(crate) enum FrameFileKind {
     Trail,
     /// The same, packed.
     PackedTrail,
+    /// The same, compressed and with an index.
+    CompactTrail,
 }
 
 impl FrameFileKind {
@@ -59,6 +61,7 @@ impl FrameFileKind {
             Self::Rows => b"SRoomRow",
             Self::Trail => b"SRoomTrl",
             Self::PackedTrail => b"SRoomTrP",
+            Self::CompactTrail => b"SRoomTrC",
         }
     }
 }
@@ -137,7 +140,15 @@ impl FrameFile {
         kind: FrameFileKind,
         sealing: &FrameSealer,
     ) -> Result<Self, FrameError> {
-        let file = disk.open(name).await?;
+        Self::of(disk.open(name).await?, kind, sealing).await
+    }
+
+    /// Reads the header of an open file.
+    pub(crate) async fn of(
+        file: Arc<dyn File>,
+        kind: FrameFileKind,
+        sealing: &FrameSealer,
+    ) -> Result<Self, FrameError> {
         if file.length().await?.get() < BLOCK as u64 {
             return Err(FrameError::Header);
         }

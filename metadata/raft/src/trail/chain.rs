@@ -16,6 +16,9 @@
 use serde::{Deserialize, Serialize};
 use types::wire::trail::TrailHead;
 
+/// A trail is handed on at most so often. Whatever lies deeper is not read, and so becomes a gap.
+pub const MAX_HANDOVERS: usize = 100;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailFrame<'a> {
     /// The trail before it.
@@ -145,6 +148,12 @@ impl ChainCheck {
         }
     }
 
+    /// The numbers of records at which the trail is still to be compared with an end, or begins.
+    pub fn ends(&self) -> impl Iterator<Item = u64> {
+        let ends = self.known.iter().chain([&self.begins]);
+        ends.map(|end| end.records).filter(|records| *records > 0)
+    }
+
     /// The end of what was read.
     pub fn head(&self) -> TrailHead {
         self.head
@@ -161,11 +170,21 @@ impl ChainCheck {
         let Some(frame) = TrailFrame::parse(plain) else {
             return (None, Some(self.damage("it is malformed")));
         };
-        let (expected, found) = (self.head, frame.before);
-        if expected == self.begins && frame.after.records <= expected.records {
-            // It is left from before, and nothing vouches for it any more.
+        if self.is_removed(frame.after) {
             return (None, None);
         }
+        let broken = self.advance(frame.before, frame.after);
+        (Some(frame), broken)
+    }
+
+    /// Whether frames with this end are left from before the trail's beginning. Nothing vouches for them any more.
+    pub fn is_removed(&self, after: TrailHead) -> bool {
+        self.head == self.begins && after.records <= self.begins.records
+    }
+
+    /// Goes on over frames with these ends. Returns what is wrong, as [`Self::next`] does.
+    pub fn advance(&mut self, found: TrailHead, after: TrailHead) -> Option<ChainBreak> {
+        let expected = self.head;
         let resumed = std::mem::take(&mut self.resumes) && found.records >= expected.records;
         let mut broken = if resumed || found == expected {
             None
@@ -185,19 +204,19 @@ impl ChainCheck {
                 what: format!("it or one up to record {} was changed", expected.records),
             })
         };
-        (self.head, self.last_frame) = (frame.after, found.records);
+        (self.head, self.last_frame) = (after, found.records);
         let reached = self.known.iter();
-        let reached = reached.take_while(|known| known.records <= frame.after.records);
+        let reached = reached.take_while(|known| known.records <= after.records);
         let reached = reached.count();
         for known in self.known.drain(..reached) {
-            if known != frame.after && known.records > found.records && broken.is_none() {
+            if known != after && known.records > found.records && broken.is_none() {
                 broken = Some(ChainBreak {
                     record: found.records + 1,
                     what: format!("it or one up to record {} was changed", known.records),
                 });
             }
         }
-        (Some(frame), broken)
+        broken
     }
 
     /// Notes that something cannot be read where the next frame should be.

@@ -81,7 +81,7 @@ impl TrailFollower<'_> {
                     self.frames = (page.pieces.into_iter())
                         .filter_map(|piece| match piece {
                             TrailPiece::Frame(plain) => Some(plain),
-                            TrailPiece::Damage(_) => None,
+                            TrailPiece::Damage(_) | TrailPiece::Skipped(_) => None,
                         })
                         .collect();
                 }

@@ -8,32 +8,40 @@
 //! What always holds: [`AuditTrail::append`] returns `Ok` only once the records are durable. Records are numbered
 //! without gaps, and a frame contains the BLAKE3 of the one before it. So whoever knows a later hash finds any change to
 //! an earlier record ([`chain`]). A file is never continued after the server has stopped: the next run begins another
-//! one. Finished files are packed (`files.rs`).
+//! one. Finished files are packed (`packer.rs`), and get an index (`compact/`) by which readers skip frames (`pages.rs`).
+//! Then they may move to a store (`mover.rs`).
 //!
-//! This module neither knows what a record says nor removes one.
+//! This module never changes a record. Only the index depends on what a record says.
 
 pub mod chain;
+mod compact;
 mod files;
 mod follower;
+mod mover;
+mod packer;
+mod pages;
+mod search;
+mod store;
 mod writer;
 
 pub use follower::TrailFollower;
+pub use mover::{Retention, TrailMover};
+pub use store::{StoreFuture, StoredTrail, TrailStore};
 
-use crate::storage::frame_file::{FrameError, FrameSealer};
+use crate::storage::frame_file::{FrameFileKind, FrameSealer};
 use disk::DiskIo;
-use files::{TrailFile, file_name, file_numbers};
+use files::{TrailFile, TrailSealing, file_name, file_numbers};
+use packer::{Packer, PackingOrder};
 use seal::{Provider, StorageKey};
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
-use tokio::sync::{broadcast, mpsc, oneshot};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
-use types::ByteCount;
-use types::wire::trail::{TrailHead, TrailPage, TrailPiece, TrailPosition};
+use types::wire::trail::TrailHead;
+use types::{ByteCount, NodeId};
 
 /// Appends that can wait for the writer. Further ones wait for a place in the queue.
 const QUEUE: usize = 4096;
-/// After this many bytes, a page ends.
-const PAGE: usize = 16 << 20;
 
 /// Why records are not durable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -65,12 +73,18 @@ struct TrailState {
 /// The trail of this server.
 pub struct AuditTrail {
     disk: Arc<dyn DiskIo>,
-    sealing: FrameSealer,
+    sealing: TrailSealing,
+    /// Where compact files move to.
+    stored: OnceLock<StoredTrail>,
     state: Arc<Mutex<TrailState>>,
     queue: mpsc::Sender<Append>,
     /// Frames as they become durable.
     live: broadcast::Sender<Arc<Vec<u8>>>,
-    writer: Mutex<Option<JoinHandle<()>>>,
+    orders: watch::Sender<PackingOrder>,
+    /// As in [`Packer`].
+    names: Arc<tokio::sync::Mutex<()>>,
+    /// The writer and the packer.
+    tasks: [JoinHandle<()>; 2],
 }
 
 impl AuditTrail {
@@ -84,25 +98,36 @@ impl AuditTrail {
         storage: StorageKey,
         file_size: ByteCount,
     ) -> io::Result<Self> {
-        let sealing = FrameSealer::new(provider, storage);
+        let sealing = TrailSealing::new(provider, storage);
         let state = Arc::new(Mutex::default());
         let (queue, incoming) = mpsc::channel(QUEUE);
         let (live, _) = broadcast::channel(follower::LIVE_FRAMES);
+        let (orders, to_pack) = watch::channel(PackingOrder::default());
         let writer = writer::TrailWriter::open(
             Arc::clone(&disk),
             sealing.clone(),
             Arc::clone(&state),
             live.clone(),
+            orders.clone(),
             file_size,
         );
         let writer = tokio::spawn(writer.await?.run(incoming));
+        let names = Arc::default();
+        let packer = Packer {
+            disk: Arc::clone(&disk),
+            sealing: sealing.clone(),
+            names: Arc::clone(&names),
+        };
         Ok(Self {
             disk,
             sealing,
+            stored: OnceLock::new(),
             state,
             queue,
             live,
-            writer: Mutex::new(Some(writer)),
+            orders,
+            names,
+            tasks: [writer, tokio::spawn(packer.run(to_pack))],
         })
     }
 
@@ -131,79 +156,33 @@ impl AuditTrail {
         lock(&self.state).head
     }
 
-    /// Reads pieces from a position on, or from the beginning.
-    ///
-    /// # Errors
-    /// When the disk fails.
-    pub async fn read(&self, from: Option<TrailPosition>) -> io::Result<TrailPage> {
-        let from = from.unwrap_or_default();
-        let (head, open_file) = {
-            let state = lock(&self.state);
-            (state.head, state.open_file)
-        };
-        let mut page = TrailPage {
-            on: true,
-            head,
-            ..TrailPage::default()
-        };
-        let mut bytes = 0;
-        for number in file_numbers(self.disk.as_ref()).await? {
-            if number < from.file {
-                continue;
-            }
-            let is_open = open_file.is_some_and(|open| number >= open);
-            // The file may have been packed since the page before, so positions in it do not help.
-            let mut skips = number == from.file;
-            let name = file_name(number);
-            let file = match TrailFile::open(self.disk.as_ref(), number, &self.sealing).await {
-                Ok(file) => file,
-                Err(FrameError::Io(error)) => return Err(error),
-                Err(error) => {
-                    page.add_damage(&name, &error.to_string());
-                    continue;
-                }
-            };
-            let mut frames = file.file.frames().await?;
-            loop {
-                let damage = match frames.next().await {
-                    Ok(Some(frame)) => {
-                        for plain in file.unpack(frame.plain) {
-                            let before = chain::records_before(&plain);
-                            skips &= before.is_some_and(|before| before < from.records);
-                            if skips {
-                                continue;
-                            }
-                            if bytes >= PAGE {
-                                let records = before.unwrap_or_default();
-                                page.next = Some(TrailPosition {
-                                    file: number,
-                                    records,
-                                });
-                                return Ok(page);
-                            }
-                            bytes += plain.len();
-                            page.pieces.push(TrailPiece::Frame(plain));
-                        }
-                        continue;
-                    }
-                    // The writer may add frames at this very moment. The head says whether one is missing.
-                    Ok(None) if is_open => break,
-                    Ok(None) => match frames.has_later_frame().await? {
-                        true => format!("frame {} is damaged", frames.count()),
-                        false => break,
-                    },
-                    Err(FrameError::Io(error)) => return Err(error),
-                    Err(error) => error.to_string(),
-                };
-                if !skips {
-                    page.add_damage(&name, &damage);
-                }
-                if !frames.skip_damage().await? {
-                    break;
-                }
-            }
-        }
-        Ok(page)
+    /// From now on finished files become compact, also those of earlier runs. Earlier builds cannot read such files.
+    pub fn use_compact_files(&self) {
+        (self.orders).send_if_modified(|order| !std::mem::replace(&mut order.compacts, true));
+    }
+
+    /// The key of the compact files.
+    pub fn key(&self) -> &StorageKey {
+        &self.sealing.key
+    }
+
+    /// Names the store to which a [`TrailMover`] moves the files of this server, and from which they are read.
+    pub fn use_store(&self, store: Arc<dyn TrailStore>, server: NodeId) {
+        let sealing = self.sealing.of(FrameFileKind::CompactTrail);
+        self.stored.get_or_init(|| StoredTrail {
+            store,
+            server,
+            sealing,
+        });
+    }
+
+    /// The files that another server has moved to that store. `None`: there is no store.
+    pub fn stored_trail_of(&self, server: NodeId, key: StorageKey) -> Option<StoredTrail> {
+        Some(StoredTrail {
+            store: Arc::clone(&self.stored.get()?.store),
+            server,
+            sealing: FrameSealer::new(Arc::clone(&self.sealing.provider), key),
+        })
     }
 
     /// The first file that may be kept if records up to this number may go, and the end of the trail before it. `None`:
@@ -217,14 +196,7 @@ impl AuditTrail {
             let file = TrailFile::open(self.disk.as_ref(), number, &self.sealing).await;
             // A damaged file stays as evidence, and so do all after it.
             let Ok(file) = file else { break };
-            let Ok(Some(frame)) = file.file.frames().await?.next().await else {
-                break;
-            };
-            let frames = file.unpack(frame.plain);
-            let parsed = frames
-                .first()
-                .and_then(|plain| chain::TrailFrame::parse(plain));
-            let Some(before) = parsed.map(|frame| frame.before) else {
+            let Some(before) = file.begins().await? else {
                 break;
             };
             if before.records > records {
@@ -232,7 +204,7 @@ impl AuditTrail {
             }
             first = Some((number, before));
             // Something may be packing this file, or writing to it.
-            if !file.is_packed {
+            if !file.is_packed() {
                 break;
             }
         }
@@ -245,6 +217,7 @@ impl AuditTrail {
     /// # Errors
     /// When the disk fails.
     pub async fn remove_before(&self, number: u32) -> io::Result<()> {
+        let _names = self.names.lock().await;
         for old in file_numbers(self.disk.as_ref()).await? {
             if old < number {
                 self.disk.remove(&file_name(old)).await?;
@@ -255,13 +228,11 @@ impl AuditTrail {
 
     /// Writes what is in the queue, and ends.
     pub async fn close(self) {
-        let Self { queue, writer, .. } = self;
-        drop(queue);
-        let writer = lock(&writer).take();
-        if let Some(writer) = writer
-            && let Err(error) = writer.await
-        {
-            tracing::error!(%error, "the writer of the audit trail failed");
+        drop((self.queue, self.orders));
+        for task in self.tasks {
+            if let Err(error) = task.await {
+                tracing::error!(%error, "a task of the audit trail failed");
+            }
         }
     }
 }
@@ -270,5 +241,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+#[cfg(test)]
+mod samples;
 #[cfg(test)]
 mod tests;

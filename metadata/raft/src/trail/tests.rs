@@ -1,25 +1,13 @@
 //! The trail on a simulated disk.
 
 use super::chain::{ChainBreak, ChainCheck, TrailFrame};
+use super::samples::open_on;
 use super::*;
 use ::disk::BLOCK;
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use futures::future::join_all;
 use types::ByteOffset;
-
-/// Room for three frames of a block, after the header.
-const FILE: ByteCount = ByteCount::new(4 * BLOCK as u64);
-
-async fn open_on(disk: &SimDisk) -> io::Result<AuditTrail> {
-    let disk = Arc::new(disk.clone());
-    AuditTrail::open(
-        disk,
-        seal::provider::default(),
-        StorageKey::new([3; 32]),
-        FILE,
-    )
-    .await
-}
+use types::wire::trail::TrailPiece;
 
 fn record(number: u32) -> Vec<Vec<u8>> {
     vec![number.to_be_bytes().to_vec()]
@@ -27,28 +15,9 @@ fn record(number: u32) -> Vec<Vec<u8>> {
 
 /// All records of a trail, and the first break in it. `known` are earlier ends.
 async fn verify(trail: &AuditTrail, known: &[TrailHead]) -> (Vec<u32>, Option<ChainBreak>) {
-    let (mut records, mut broken, mut from) = (Vec::new(), None, None);
-    let mut check = ChainCheck::new(known.iter().copied());
-    loop {
-        let page = trail.read(from).await.unwrap();
-        for piece in &page.pieces {
-            let found = match piece {
-                TrailPiece::Damage(what) => Some(check.damage(what)),
-                TrailPiece::Frame(plain) => {
-                    let (frame, found) = check.next(plain);
-                    let numbers = frame.into_iter().flat_map(|frame| frame.records);
-                    records.extend(numbers.map(|it| u32::from_be_bytes(it.try_into().unwrap())));
-                    found
-                }
-            };
-            broken = broken.or(found);
-        }
-        from = page.next;
-        if from.is_none() {
-            let ended = check.finish();
-            return (records, broken.or(ended.err()));
-        }
-    }
+    let (records, broken) = samples::verify(trail, known).await;
+    let number = |record: Vec<u8>| u32::from_be_bytes(record.try_into().unwrap());
+    (records.into_iter().map(number).collect(), broken)
 }
 
 /// A reader gets every record once and in order, wherever it begins, also if it is slower than the writer.

@@ -9,15 +9,15 @@
 //! written again unchanged, because after a failed sync another one proves nothing. Only then does another frame name
 //! it.
 
-use crate::storage::frame_file::{self, FrameError, FrameFile, FrameFileKind, FrameSealer};
+use crate::storage::frame_file::{self, FrameError, FrameFile, FrameFileKind};
 use crate::trail::chain::TrailFrame;
-use crate::trail::files::{TrailFile, file_name, file_numbers, pack_before};
+use crate::trail::files::{TrailFile, TrailSealing, file_name, file_numbers};
+use crate::trail::packer::PackingOrder;
 use crate::trail::{Append, TrailError, TrailState, lock};
 use disk::{BLOCK, Buffer, DiskIo};
 use std::io;
 use std::sync::{Arc, Mutex};
-use tokio::sync::{broadcast, mpsc};
-use tokio::task::JoinHandle;
+use tokio::sync::{broadcast, mpsc, watch};
 use types::wire::trail::TrailHead;
 use types::{ByteCount, ByteOffset};
 
@@ -36,7 +36,7 @@ struct OpenTrailFile {
 
 pub(super) struct TrailWriter {
     disk: Arc<dyn DiskIo>,
-    sealing: FrameSealer,
+    sealing: TrailSealing,
     shared: Arc<Mutex<TrailState>>,
     live: broadcast::Sender<Arc<Vec<u8>>>,
     file_size: ByteCount,
@@ -45,16 +45,16 @@ pub(super) struct TrailWriter {
     file: Option<OpenTrailFile>,
     /// The last append has failed.
     fails: bool,
-    /// Packs finished files.
-    packing: Option<JoinHandle<()>>,
+    orders: watch::Sender<PackingOrder>,
 }
 
 impl TrailWriter {
     pub(super) async fn open(
         disk: Arc<dyn DiskIo>,
-        sealing: FrameSealer,
+        sealing: TrailSealing,
         shared: Arc<Mutex<TrailState>>,
         live: broadcast::Sender<Arc<Vec<u8>>>,
+        orders: watch::Sender<PackingOrder>,
         file_size: ByteCount,
     ) -> io::Result<Self> {
         let mut writer = Self {
@@ -66,7 +66,7 @@ impl TrailWriter {
             head: None,
             file: None,
             fails: false,
-            packing: None,
+            orders,
         };
         writer.recover().await?;
         Ok(writer)
@@ -95,24 +95,6 @@ impl TrailWriter {
         if let Some(open) = self.file.take() {
             self.trim(&open.file, open.at).await;
         }
-        if let Some(packing) = self.packing.take() {
-            // What it did not finish is packed in the next run.
-            drop(packing.await);
-        }
-    }
-
-    /// Starts to pack the files before this one, unless that is under way.
-    fn start_packing(&mut self, open: u32) {
-        let is_packing = |task: &JoinHandle<()>| !task.is_finished();
-        if self.packing.as_ref().is_some_and(is_packing) {
-            return;
-        }
-        let (disk, sealing) = (Arc::clone(&self.disk), self.sealing.clone());
-        self.packing = Some(tokio::spawn(async move {
-            if let Err(error) = pack_before(disk.as_ref(), &sealing, open).await {
-                tracing::warn!(%error, "finished files of the audit trail take more space than they need");
-            }
-        }));
     }
 
     /// Logs when the trail fails, and when it works again.
@@ -179,7 +161,8 @@ impl TrailWriter {
         let number = last.map_or(1, |last| last + 1);
         let name = file_name(number);
         let kind = FrameFileKind::Trail;
-        let created = FrameFile::create(disk, &name, kind, number, self.file_size, &self.sealing);
+        let sealing = self.sealing.of(kind);
+        let created = FrameFile::create(disk, &name, kind, number, self.file_size, &sealing);
         let file = match created.await {
             Ok(file) => file,
             Err(error) => {
@@ -192,7 +175,7 @@ impl TrailWriter {
         };
         disk.sync_folder().await?;
         lock(&self.shared).open_file = Some(number);
-        self.start_packing(number);
+        self.orders.send_modify(|order| order.open = number);
         Ok(OpenTrailFile {
             file,
             at: BLOCK as u64,
@@ -237,6 +220,10 @@ impl TrailWriter {
                 return Ok(None);
             }
         };
+        // Its segments may have moved.
+        if let Some(compact) = opened.compact().await? {
+            return Ok(compact.segments().last().map(|last| last.span.after));
+        }
         let file = &opened.file;
         let mut frames = file.frames().await?;
         let (mut head, mut last) = (None, 0);
@@ -244,7 +231,9 @@ impl TrailWriter {
             match frames.next().await {
                 Ok(Some(frame)) => {
                     last = u64::from(frame.block) * BLOCK as u64;
-                    let frames = opened.unpack(frame.plain);
+                    let Some(frames) = opened.unpack(frame.plain).await? else {
+                        break;
+                    };
                     let parsed = frames.last().and_then(|plain| TrailFrame::parse(plain));
                     head = parsed.map(|frame| frame.after);
                 }
@@ -259,7 +248,7 @@ impl TrailWriter {
             }
         }
         let end = frames.position();
-        if head.is_some() && !opened.is_packed {
+        if head.is_some() && !opened.is_packed() {
             // The header was synced before the first frame, but maybe by a sync that failed.
             let from = if last == BLOCK as u64 { 0 } else { last };
             let unsure = file

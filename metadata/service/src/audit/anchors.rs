@@ -6,6 +6,7 @@ use super::switch::follow_settings;
 use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
 use crate::registrar::CallingOperator;
 use crate::server::{MetadataServer, unavailable};
+use bytes::Bytes;
 use metadata_state::apply::DAY_MS;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
@@ -15,7 +16,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
-use types::wire::trail::{TrailAnchor, TrailCheckpoint, TrailHead, TrailPage, TrailPosition};
+use types::wire::trail::{
+    TrailAnchor, TrailCheckpoint, TrailHead, TrailPage, TrailPosition, TrailQuery,
+};
 use types::{NodeId, codec};
 
 /// How often the end of a trail is noted, if it has grown.
@@ -81,7 +84,8 @@ async fn anchor_regularly(
         if head == anchored {
             continue;
         }
-        let sent = server.report_trail_end(TRAIL_PATH, TrailEnd { node, head });
+        let key = Bytes::new();
+        let sent = server.report_trail_end(TRAIL_PATH, TrailEnd { node, head, key });
         match tokio::time::timeout(TIMEOUT, sent).await {
             Ok(Ok(())) => anchored = head,
             Ok(Err(error)) => tracing::debug!(%error, "the end of the audit trail was not noted"),
@@ -92,7 +96,11 @@ async fn anchor_regularly(
 
 impl MetadataServer {
     /// Has the leader put an end of this server's trail into the log. `path` says which end it is.
-    async fn report_trail_end(&self, path: &str, end: TrailEnd) -> Result<(), MetadataError> {
+    pub(super) async fn report_trail_end(
+        &self,
+        path: &str,
+        end: TrailEnd,
+    ) -> Result<(), MetadataError> {
         if self.log.leads() {
             return self.note_trail_end(path, end).await;
         }
@@ -104,10 +112,12 @@ impl MetadataServer {
     pub(crate) async fn note_trail_end(
         &self,
         path: &str,
-        TrailEnd { node, head }: TrailEnd,
+        TrailEnd { node, head, key }: TrailEnd,
     ) -> Result<(), MetadataError> {
         let command = if path == TRAIL_BEGINS_PATH {
             ClusterCommand::TrimTrail { node, begins: head }
+        } else if !key.is_empty() {
+            ClusterCommand::KeepTrailKey { node, key }
         } else if self.read(feature_level::of_cluster).await? >= feature_level::AUDIT_TRAILS {
             ClusterCommand::AnchorTrail { node, head }
         } else {
@@ -129,6 +139,7 @@ impl MetadataServer {
             noted: row.noted,
             lost: row.lost,
             begins: row.begins,
+            is_stored: !row.key.is_empty(),
         });
         Ok(anchors.collect())
     }
@@ -164,7 +175,11 @@ impl MetadataServer {
         let Some((file, begins)) = first.map_err(failed)? else {
             return Ok(());
         };
-        let end = TrailEnd { node, head: begins };
+        let end = TrailEnd {
+            node,
+            head: begins,
+            key: Bytes::new(),
+        };
         self.report_trail_end(TRAIL_BEGINS_PATH, end).await?;
         audit.trail.remove_before(file).await.map_err(failed)?;
         tracing::info!(
@@ -179,7 +194,27 @@ types::trail_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn trail(&self, from: Option<TrailPosition>) -> Result<TrailPage, MetadataError> {
-        let mut page = self.server().own_trail_page(from).await?;
+        self.signed_page(from, None).await
+    }
+
+    async fn search_trail(
+        &self,
+        from: Option<TrailPosition>,
+        query: TrailQuery,
+    ) -> Result<TrailPage, MetadataError> {
+        match query.former {
+            Some(former) => self.server().stored_trail_page(former, from, query).await,
+            None => self.signed_page(from, Some(query)).await,
+        }
+    }
+
+    /// The first page has a checkpoint.
+    async fn signed_page(
+        &self,
+        from: Option<TrailPosition>,
+        query: Option<TrailQuery>,
+    ) -> Result<TrailPage, MetadataError> {
+        let mut page = self.server().own_trail_page(from, query).await?;
         if from.is_none() && (page.on || page.head.records > 0) {
             let checkpoint = TrailCheckpoint {
                 audit_records: page.head.records,

@@ -1,11 +1,11 @@
 //! The report on one bucket, for its owner.
 //!
-//! The server that is asked reads the trails of all members, one after the other, and verifies them. Nothing leaves it
+//! The server that is asked reads the trails of all members, one after the other, by their indexes. Nothing leaves it
 //! whose reader or bucket has a label that the owner's key does not dominate. The position between two pages is sealed,
 //! because it counts the records of all labels.
 
 use super::handover::ask_peer;
-use super::reading::{MAX_HANDOVERS, TrailReading};
+use super::reading::{TrailReading, ends_of};
 use super::selection::RecordSelection;
 use crate::peer_calls::TrailPageRequest;
 use crate::registrar::read_servers;
@@ -13,7 +13,7 @@ use crate::server::{MetadataServer, unexpected_reply};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use metadata_raft::RaftNode;
-use metadata_raft::trail::chain::TrailFrame;
+use metadata_raft::trail::chain::{MAX_HANDOVERS, TrailFrame};
 use metadata_state::queries::datasets::shown_bucket;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ use types::codec::{self, DecodeError};
 use types::wire::metadata::MetadataError;
 use types::wire::trail::{
     AuditFilter, AuditRecord, BucketReport, BucketReportPage, GapRow, HandoverPart, TrailPage,
-    TrailPiece, TrailPosition,
+    TrailPiece, TrailPosition, TrailQuery, WantedRecords,
 };
 use types::{BucketId, Label, LabelCatalogue, NodeId};
 
@@ -41,11 +41,16 @@ static REPORTS: Semaphore = Semaphore::const_new(2);
 #[derive(Serialize, Deserialize)]
 struct ReportPosition {
     reading: TrailReading,
-    /// The members whose trails are not read to their end, the next one last.
+    /// The members whose trails are not read to their end, the next one last. Then the same for the store.
     members: Vec<NodeId>,
+    #[serde(default)]
+    reads_store: bool,
     page: Option<TrailPosition>,
     /// How many pieces of that page were read.
     pieces: usize,
+    /// How many records the trail had after them. If a file has become compact since, the page has other pieces.
+    #[serde(default)]
+    records: Option<u64>,
 }
 
 /// What the owner may see, and wants to.
@@ -115,8 +120,10 @@ impl MetadataServer {
         Ok(ReportPosition {
             reading: TrailReading::new(&members, &servers, &anchors, &BTreeMap::new()),
             members,
+            reads_store: false,
             page: None,
             pieces: 0,
+            records: None,
         })
     }
 
@@ -138,7 +145,8 @@ impl MetadataServer {
     ) -> Result<ReportScan, MetadataError> {
         let began = Instant::now();
         while let Some(&member) = scan.at.members.last() {
-            let Some(page) = self.page_of(raft, member, scan.at.page).await else {
+            let query = scan.query(member);
+            let Some(page) = self.page_of(raft, member, scan.at.page, query).await else {
                 scan.at.reading.give_up(member);
                 scan.at.next_member();
                 break;
@@ -150,7 +158,7 @@ impl MetadataServer {
             }
             if next.is_some()
                 && scan.found.lacks_outcomes()
-                && let Some(page) = self.page_of(raft, member, next).await
+                && let Some(page) = self.page_of(raft, member, next, scan.query(member)).await
             {
                 let find = move |scan: &mut ReportScan| scan.find_outcomes(member, &page.pieces, 0);
                 scan = blocking(scan, find).await?;
@@ -165,11 +173,16 @@ impl MetadataServer {
         raft: &RaftNode,
         member: NodeId,
         from: Option<TrailPosition>,
+        query: TrailQuery,
     ) -> Option<TrailPage> {
-        if member == raft.id() {
-            return self.own_trail_page(from).await.ok();
+        if let Some(former) = query.former {
+            return self.stored_trail_page(former, from, query).await.ok();
         }
-        let answer = ask_peer(raft, member, TrailPageRequest { from, close: None });
+        let (query, close) = (Some(query), None);
+        if member == raft.id() {
+            return self.own_trail_page(from, query).await.ok();
+        }
+        let answer = ask_peer(raft, member, TrailPageRequest { from, close, query });
         answer.await.ok().map(|answer| answer.page)
     }
 }
@@ -186,12 +199,34 @@ async fn blocking(
 }
 
 impl ReportScan {
+    fn query(&mut self, member: NodeId) -> TrailQuery {
+        let wanted = WantedRecords::Matching {
+            filter: self.view.filter.clone(),
+            label: Some(self.view.label.clone()),
+        };
+        let mut query = (self.at.reading).query(member, wanted, self.found.awaited());
+        // No span may reach across the place at which the report goes on.
+        query
+            .ends
+            .extend(self.at.records.map(|records| (member, records)));
+        query
+    }
+
     fn read(&mut self, member: NodeId, page: &TrailPage) -> Result<(), DecodeError> {
         if self.at.page.is_none() && self.at.pieces == 0 {
             self.at.reading.begin(member, page);
         }
+        if let Some(read) = self.at.records {
+            let is_new = |piece| ends_of(piece).is_some_and(|(_, after)| after.records > read);
+            let first = page.pieces.iter().position(is_new);
+            self.at.records.take_if(|_| first.is_some());
+            self.at.pieces = first.unwrap_or(page.pieces.len());
+        }
         while let Some(piece) = page.pieces.get(self.at.pieces) {
-            if self.found.count() >= PAGE_RECORDS {
+            if self.found.count() >= PAGE_RECORDS
+                && let Some((before, _)) = ends_of(piece)
+            {
+                self.at.records = Some(before.records);
                 return self.find_outcomes(member, &page.pieces[self.at.pieces..], 0);
             }
             let mut take =
@@ -219,7 +254,7 @@ impl ReportScan {
         }
         let frames = pieces.iter().filter_map(|piece| match piece {
             TrailPiece::Frame(plain) => TrailFrame::parse(plain),
-            TrailPiece::Damage(_) => None,
+            TrailPiece::Damage(_) | TrailPiece::Skipped(_) => None,
         });
         for record in frames.flat_map(|frame| frame.records) {
             let mut record: AuditRecord = codec::decode(record)?;
@@ -237,7 +272,10 @@ impl ReportScan {
 impl ReportPosition {
     fn next_member(&mut self) {
         self.members.pop();
-        (self.page, self.pieces) = (None, 0);
+        if self.members.is_empty() && !std::mem::replace(&mut self.reads_store, true) {
+            self.members = self.reading.stored_trails();
+        }
+        (self.page, self.pieces, self.records) = (None, 0, None);
     }
 }
 

@@ -9,10 +9,8 @@ use types::NodeId;
 use types::wire::metadata::WallTime;
 use types::wire::trail::{AuditGap, AuditRecord, GapCause};
 
-/// The call in the record of a start with the audit on, or of turning it on.
-pub(super) const AUDIT_ON: &str = "audit_on";
-/// The call in the record of a start with the audit off, or of turning it off.
-pub(super) const AUDIT_OFF: &str = "audit_off";
+pub(super) const AUDIT_ON: &str = AuditRecord::AUDIT_ON;
+pub(super) const AUDIT_OFF: &str = AuditRecord::AUDIT_OFF;
 /// The subject of a start without a log: the server has never answered anything.
 pub(super) const FIRST_START: &str = "first start";
 /// The subject of any other start. Earlier builds, which record no labels of readers, have none.
@@ -52,7 +50,7 @@ impl Coverage {
     /// Takes the next record.
     pub(super) fn add(&mut self, record: &AuditRecord) {
         let is_off = matches!(self.open, Some((_, GapCause::Off)));
-        let is_start = [AUDIT_ON, AUDIT_OFF].contains(&record.call.as_str());
+        let is_start = record.is_switch();
         if record.subject == FIRST_START && is_start && is_off && !self.has_records {
             self.open = None;
         }

@@ -104,7 +104,7 @@ async fn export_until_error(
 /// Whether a sink fails. Each cause of an outage is one line in the log, and so is its end.
 ///
 /// The first cause is often not the lasting one: a server that has just started knows no leader.
-struct Outage {
+pub(super) struct Outage {
     sink: &'static str,
     /// Those that were logged. Empty while the sink works.
     causes: Vec<String>,
@@ -114,14 +114,14 @@ impl Outage {
     /// Bounds the lines of an outage whose error reads differently each time.
     const MAX_CAUSES: usize = 16;
 
-    fn new(sink: &'static str) -> Self {
+    pub(super) fn new(sink: &'static str) -> Self {
         let causes = Vec::new();
         let outage = Self { sink, causes };
         outage.show();
         outage
     }
 
-    fn note(&mut self, error: &(dyn Error + 'static)) {
+    pub(super) fn note(&mut self, error: &(dyn Error + 'static)) {
         let cause = error.to_string();
         if self.causes.contains(&cause) || self.causes.len() == Self::MAX_CAUSES {
             return;
@@ -135,7 +135,7 @@ impl Outage {
         );
     }
 
-    fn end(&mut self) {
+    pub(super) fn end(&mut self) {
         if !self.causes.is_empty() {
             self.causes.clear();
             self.show();

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use types::wire::metadata::MetadataError;
 use types::wire::trail::{
     AuditKind, AuditRecord, HANDOVER_UNDER_WAY, Handover, HandoverPart, TrailPage, TrailPiece,
-    TrailPosition,
+    TrailPosition, TrailQuery,
 };
 use types::{NodeId, codec};
 
@@ -60,6 +60,7 @@ impl MetadataServer {
             let request = TrailPageRequest {
                 from: progress.page,
                 close: progress.caught_up.map(|_| true),
+                query: None,
             };
             let PeerPage { page, is_exported } = match ask_peer(raft, server, request).await {
                 Ok(page) => page,
@@ -97,8 +98,11 @@ impl MetadataServer {
 
     /// Lets a member answer again whose removal has failed. If it does not hear this, it does so by itself.
     pub(crate) async fn cancel_handover(&self, raft: &RaftNode, server: NodeId) {
-        let close = Some(false);
-        if let Err(why) = ask_peer(raft, server, TrailPageRequest { from: None, close }).await {
+        let request = TrailPageRequest {
+            close: Some(false),
+            ..TrailPageRequest::default()
+        };
+        if let Err(why) = ask_peer(raft, server, request).await {
             tracing::debug!(%server, why, "a server was not told that it stays");
         }
     }
@@ -134,7 +138,7 @@ impl MetadataServer {
         }
         let page = match request.close {
             Some(false) => TrailPage::default(),
-            _ => self.own_trail_page(request.from).await?,
+            _ => self.own_trail_page(request.from, request.query).await?,
         };
         Ok(PeerPage { page, is_exported })
     }
@@ -143,11 +147,15 @@ impl MetadataServer {
     pub(super) async fn own_trail_page(
         &self,
         from: Option<TrailPosition>,
+        query: Option<TrailQuery>,
     ) -> Result<TrailPage, MetadataError> {
         let Some(audit) = self.audit.get() else {
             return Ok(TrailPage::default());
         };
-        let page = audit.trail.read(from).await;
+        let page = match query {
+            Some(query) => audit.trail.search(audit.node, from, query).await,
+            None => audit.trail.read(from).await,
+        };
         let mut page = page.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         page.on = self.is_audited();
         Ok(page)
@@ -172,6 +180,8 @@ impl MetadataServer {
             TrailPiece::Damage(what) => {
                 (!progress.damage.contains(what)).then_some((copied, 0, piece))
             }
+            // None was asked for. The chain shows that frames are missing.
+            TrailPiece::Skipped(_) => None,
             TrailPiece::Frame(plain) => {
                 let end = TrailFrame::parse(plain).map(|frame| frame.after.records);
                 let is_new = end.is_none_or(|end| end > copied);
@@ -188,7 +198,7 @@ impl MetadataServer {
             }
             let damage = kept.iter().filter_map(|piece| match piece {
                 TrailPiece::Damage(what) => Some(what.clone()),
-                TrailPiece::Frame(_) => None,
+                TrailPiece::Frame(_) | TrailPiece::Skipped(_) => None,
             });
             let damage: Vec<String> = damage.collect();
             let text = format!("the trail of {server} up to record {records}");

@@ -25,6 +25,7 @@ mod outcome;
 mod reading;
 mod selection;
 pub(crate) mod state;
+mod stored_trails;
 mod subject;
 mod switch;
 

@@ -3,12 +3,15 @@
 //! ```text
 //! trail of a member --> its records
 //!        `--> pieces that a former member has handed over --> its records, verified by its own chain and anchor
+//! files that a former member has moved to the store, if it has not handed over all --> the same
 //! ```
 //!
 //! Every server that was ever a metadata server has a result: for each moment of its life there are records or a gap.
 
+mod spans;
+
 use super::coverage::Coverage;
-use metadata_raft::trail::chain::{ChainBreak, ChainCheck, TrailFrame};
+use metadata_raft::trail::chain::{ChainBreak, ChainCheck, MAX_HANDOVERS, TrailFrame};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use types::codec::{self, DecodeError};
@@ -19,9 +22,6 @@ use types::wire::trail::{
     TrailPiece,
 };
 use types::{NodeId, id};
-
-/// A trail is handed on at most so often. Whatever lies deeper is not read, and so becomes a gap.
-pub(super) const MAX_HANDOVERS: usize = 100;
 
 /// Gets each record with the server that has recorded it.
 type TakeRecord<'a> = &'a mut dyn FnMut(NodeId, AuditRecord);
@@ -39,8 +39,11 @@ pub struct TrailCheck {
     pub is_member: bool,
     /// Whether it records anything now.
     pub on: bool,
-    /// How many records were read.
+    /// How many records there are.
     pub records: u64,
+    /// How many of them were not read, because their server has described them by its index.
+    #[serde(default)]
+    pub skipped: u64,
     /// The time of the first of them.
     pub first: Option<WallTime>,
     /// The time of the last of them.
@@ -53,8 +56,14 @@ pub struct TrailCheck {
     pub broken: Option<ChainBreak>,
     /// The server to which it has handed its trail.
     pub heir: Option<NodeId>,
+    /// Whether files of it may be in the store.
+    #[serde(default)]
+    is_stored: bool,
     /// Whether it was read to its end.
     pub is_complete: bool,
+    /// Up to which record the server may describe its frames.
+    #[serde(default)]
+    may_skip: u64,
     chain: ChainCheck,
     coverage: Coverage,
     /// Whether the log knows that it was cut off.
@@ -102,9 +111,18 @@ impl TrailReading {
         Self { trails }
     }
 
+    /// The former members whose files in the store are to be read, after the trails of all members. They are read like
+    /// those.
+    pub fn stored_trails(&self) -> Vec<NodeId> {
+        let is_handed_over = |trail: &TrailCheck| matches!(trail.left, Some((_, Some(_))));
+        let trails = self.trails.values();
+        let stored = trails.filter(|it| it.is_stored && !it.is_member && !is_handed_over(it));
+        stored.map(|trail| trail.server).collect()
+    }
+
     /// Notes what the first page of a member says about its trail.
     pub fn begin(&mut self, member: NodeId, page: &TrailPage) {
-        if let Some(trail) = self.trails.get_mut(&member) {
+        if let Some(trail) = self.member(member) {
             trail.on = page.on;
             trail.chain.expect(page.head);
         }
@@ -120,12 +138,19 @@ impl TrailReading {
         piece: &TrailPiece,
         take: TakeRecord<'_>,
     ) -> Result<(), DecodeError> {
-        self.read_nested(member, piece, 0, take)
+        match self
+            .former(member)
+            .map(|former| former.is_new_in_store(piece))
+        {
+            None => self.read_nested(member, piece, 0, take),
+            Some(true) => self.read_nested(member, piece, 1, take),
+            Some(false) => Ok(()),
+        }
     }
 
     /// Ends a member's trail.
     pub fn end(&mut self, member: NodeId) {
-        if let Some(trail) = self.trails.get_mut(&member) {
+        if let Some(trail) = self.member(member) {
             if !trail.on {
                 trail.coverage.is_off_now();
             }
@@ -135,7 +160,7 @@ impl TrailReading {
 
     /// Notes that the rest of a member's trail cannot be read.
     pub fn give_up(&mut self, member: NodeId) {
-        if let Some(trail) = self.trails.get_mut(&member) {
+        if let Some(trail) = self.member(member) {
             trail.coverage.interrupt(GapCause::NoAnswer);
             trail.coverage.close(None);
         }
@@ -173,16 +198,19 @@ impl TrailReading {
         let (frame, broken) = match piece {
             TrailPiece::Damage(what) => (None, Some(trail.chain.damage(what))),
             TrailPiece::Frame(plain) => trail.chain.next(plain),
+            TrailPiece::Skipped(span) if span.after.records <= trail.may_skip => {
+                self.skip(server, span, depth);
+                return Ok(());
+            }
+            TrailPiece::Skipped(_) => (None, Some(trail.chain.damage("the server withholds it"))),
         };
         trail.note_break(broken);
         let records = frame.into_iter().flat_map(|frame| frame.records);
         let records = records.map(codec::decode);
         let records: Vec<AuditRecord> = records.collect::<Result<_, _>>()?;
         for record in &records {
-            trail.first.get_or_insert(record.time);
-            trail.last = Some(record.time);
             trail.records += 1;
-            trail.coverage.add(record);
+            trail.note(record);
         }
         let is_trimmed = trail.removed > 0;
         for mut record in records {
@@ -207,6 +235,10 @@ impl TrailReading {
         Ok(())
     }
 
+    fn member(&mut self, server: NodeId) -> Option<&mut TrailCheck> {
+        self.trails.get_mut(&server).filter(|it| it.is_member)
+    }
+
     /// A member has its trail itself, whatever it has handed over before.
     fn former(&mut self, server: NodeId) -> Option<&mut TrailCheck> {
         self.trails.get_mut(&server).filter(|it| !it.is_member)
@@ -227,12 +259,15 @@ impl TrailCheck {
             is_member: false,
             on: false,
             records: 0,
+            skipped: 0,
+            may_skip: 0,
             first: None,
             last: None,
             removed: 0,
             anchored: head.map_or(0, |head| head.records),
             broken: None,
             heir: None,
+            is_stored: anchor.is_some_and(|anchor| anchor.is_stored),
             is_complete: false,
             chain: ChainCheck::new([head, lost, signed].into_iter().flatten()),
             coverage: Coverage::new(server, admitted),
@@ -256,16 +291,31 @@ impl TrailCheck {
     /// Whether a piece that `heir` keeps was not read before. An heir that is trimmed may have lost earlier pieces.
     fn is_new(&mut self, piece: &TrailPiece, heir: NodeId, is_trimmed: bool) -> bool {
         self.heir = Some(heir);
-        let TrailPiece::Frame(plain) = piece else {
-            return true;
-        };
-        let Some(frame) = TrailFrame::parse(plain) else {
+        let Some((before, after)) = ends_of(piece) else {
             return true;
         };
         if is_trimmed {
-            self.begin_at(frame.before);
+            self.begin_at(before);
         }
-        frame.after.records > self.chain.records()
+        after.records > self.chain.records()
+    }
+
+    /// The same for a piece in the store. The store may have removed the first files once their locks had ended.
+    fn is_new_in_store(&mut self, piece: &TrailPiece) -> bool {
+        let Some((before, after)) = ends_of(piece) else {
+            return true;
+        };
+        if self.records == 0 && before.records > self.chain.records() {
+            self.chain = std::mem::take(&mut self.chain).from(before);
+            self.coverage.interrupt(GapCause::NotHandedOver);
+        }
+        after.records > self.chain.records()
+    }
+
+    fn note(&mut self, record: &AuditRecord) {
+        self.first.get_or_insert(record.time);
+        self.last = Some(record.time);
+        self.coverage.add(record);
     }
 
     fn note_departure(
@@ -324,6 +374,15 @@ impl TrailCheck {
         };
         self.coverage.interrupt(GapCause::NotHandedOver);
         self.coverage.close(until);
+    }
+}
+
+/// The trail before and after a piece. `None`: it is damaged.
+pub(super) fn ends_of(piece: &TrailPiece) -> Option<(TrailHead, TrailHead)> {
+    match piece {
+        TrailPiece::Frame(plain) => TrailFrame::parse(plain).map(|it| (it.before, it.after)),
+        TrailPiece::Skipped(span) => Some((span.before, span.after)),
+        TrailPiece::Damage(_) => None,
     }
 }
 

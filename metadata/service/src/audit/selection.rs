@@ -1,6 +1,6 @@
 //! The records of a report, and its rows.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use types::wire::trail::{AuditKind, AuditRecord, AuditRow, merge_requests};
 use types::{LabelCatalogue, NodeId};
 
@@ -50,6 +50,16 @@ impl RecordSelection {
             AuditRow::new(server.get(), &record, result, names)
         });
         merge_requests(rows.collect())
+    }
+
+    /// For each server, the highest number of a command whose outcome is not known yet.
+    pub fn awaited(&self) -> BTreeMap<NodeId, u64> {
+        let mut awaited = BTreeMap::new();
+        for ((server, command), _) in self.outcomes.iter().filter(|(_, it)| it.is_none()) {
+            let highest = awaited.entry(*server).or_insert(*command);
+            *highest = (*command).max(*highest);
+        }
+        awaited
     }
 
     pub(super) fn count(&self) -> usize {

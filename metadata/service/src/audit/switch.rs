@@ -6,6 +6,7 @@
 use super::CallAudit;
 use super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART, SWITCHED};
 use crate::server::{MetadataServer, lock};
+use metadata_state::feature_level;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -60,9 +61,17 @@ pub(super) async fn follow_settings(
     mut stopped: watch::Receiver<bool>,
 ) {
     let follow = async {
+        let mut compacts = false;
         loop {
             if let Err(error) = server.confirm_settings().await {
                 tracing::debug!(%error, "the settings of the cluster are read later");
+            }
+            if let (false, Some(audit)) = (compacts, server.audit.get())
+                && let Ok(feature_level::COMPACT_TRAILS..) =
+                    server.read(feature_level::of_cluster).await
+            {
+                audit.trail.use_compact_files();
+                compacts = true;
             }
             tokio::time::sleep(FOLLOW_INTERVAL).await;
         }

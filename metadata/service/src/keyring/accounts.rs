@@ -57,6 +57,10 @@ impl Keyring {
                 secret: self.seal_token_key(version, &self.open_token_key(version, &secret)?),
                 version,
             },
+            SealedAccount::TrailKey { node, key } => SealedAccount::TrailKey {
+                key: self.seal_trail_key(node, &self.open_trail_key(node, &key)?),
+                node,
+            },
             SealedAccount::Target { at, sealed } => SealedAccount::Target {
                 sealed: self.seal_target(at, &self.open_target(at, &sealed)?),
                 at,

@@ -2,6 +2,8 @@
 
 use crate::cluster_settings::set;
 use crate::fixture::{Machine, World};
+use bytes::Bytes;
+use seal::access_key::{AccountKey, PolicyContext, seal_policy};
 use strongroom_metadata::apply::{DAY_MS, MIN_TRAIL_DAYS};
 use strongroom_metadata::command::{ClusterCommand, Command, DowntimeCommand};
 use strongroom_metadata::tables::{CLOCK, ClockRow, TRAIL_ANCHORS};
@@ -90,5 +92,37 @@ fn records_are_kept_for_thirty_days() {
     ] {
         assert_eq!(set(machine, 1, Setting::AUDIT_DAYS, days), Reply::Done);
         assert_eq!(trim(3), expected, "{days}");
+    }
+}
+
+/// The rows keep the first key of a server's moved files through later anchors, and none under an earlier ring key.
+#[test]
+fn the_key_of_moved_files_is_kept() {
+    let world = World::new();
+    let (machine, node) = (&world.machine, NodeId::new(2));
+    let sealed = |version| {
+        let key = AccountKey::derive(&seal::RingKey::random(version));
+        let (holder, name) = ("trail key", "2");
+        seal_policy(
+            &*seal::provider::default(),
+            &key,
+            &PolicyContext { holder, name },
+            &[7; 32],
+        )
+    };
+    let first = sealed(1);
+    for (key, expected) in [
+        (sealed(0), Bytes::new()),
+        (first.clone(), first.clone()),
+        (sealed(1), first),
+    ] {
+        assert_eq!(
+            machine.cluster(ClusterCommand::KeepTrailKey { node, key }),
+            Reply::Done
+        );
+        let head = TrailHead::default();
+        machine.cluster(ClusterCommand::AnchorTrail { node, head });
+        let row = TRAIL_ANCHORS.get(&machine.store, &node).unwrap().unwrap();
+        assert_eq!(row.key, expected);
     }
 }

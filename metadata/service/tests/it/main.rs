@@ -3,6 +3,7 @@
 mod accounts;
 mod apply;
 mod approvals;
+mod audit_search;
 mod audit_trails;
 mod batches;
 mod bootstrap;

@@ -156,6 +156,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         ClusterCommand::Destruction(command) => destruction::apply(txn, wall, command),
         ClusterCommand::ResealAccount { was, now } => destruction::reseal(txn, was, now),
         ClusterCommand::TrimTrail { node, begins } => audit_trails::trim(txn, *node, *begins),
+        ClusterCommand::KeepTrailKey { node, key } => audit_trails::keep_key(txn, *node, key),
         ClusterCommand::Recovery(command) => recovery::apply(txn, command),
         ClusterCommand::AddTokenKey { version, secret } => {
             ring_key::add_token_key(txn, *version, secret)

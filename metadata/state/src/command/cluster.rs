@@ -242,6 +242,13 @@ pub enum ClusterCommand {
         /// Where the trail will begin.
         begins: TrailHead,
     },
+    /// Keeps the key of the files that a metadata server moves out of its audit trail. Needs level 8.
+    KeepTrailKey {
+        /// The server.
+        node: NodeId,
+        /// The key, sealed under the ring key in use.
+        key: Bytes,
+    },
     /// Records what operators keep for a restore. Needs level 8.
     Recovery(RecoveryCommand),
     /// Adds a key for the tokens of sessions, if one is due. Needs level 8.

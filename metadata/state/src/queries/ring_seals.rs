@@ -5,7 +5,8 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     ACCESS_KEYS, AccessKeyRow, BUCKETS, DESTRUCTIONS, DestructionRow, KEKS, NAMED_KEYS,
-    NamedKeyRow, RECOVERY, RING_KEY, ROLES, RingRow, SealedAccount, TokenKeyRow, USERS,
+    NamedKeyRow, RECOVERY, RING_KEY, ROLES, RingRow, SealedAccount, TokenKeyRow, TrailAnchorRow,
+    USERS,
 };
 use seal::{access_key, wrap};
 use types::Label;
@@ -155,6 +156,7 @@ fn with_owner(rows: &impl Rows, row: SealedAccount) -> Result<OldAccount, StoreE
         SealedAccount::Policy { holder, .. } => policy_holder(rows, holder)?.map(|(id, _)| id),
         SealedAccount::Role { name, .. } => ROLES.get(rows, name)?.map(|role| role.id),
         SealedAccount::TokenKey { .. } => Some(TokenKeyRow::OWNER.to_owned()),
+        SealedAccount::TrailKey { .. } => Some(TrailAnchorRow::OWNER.to_owned()),
         SealedAccount::Target { .. } => Some(DestructionRow::OWNER.to_owned()),
     };
     let owner = owner.ok_or(StoreError::Damaged)?;

@@ -47,7 +47,7 @@ pub struct NodeRow {
 }
 
 /// The end of a metadata server's audit trail.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailAnchorRow {
     /// The end that was noted last.
     pub head: TrailHead,
@@ -59,6 +59,14 @@ pub struct TrailAnchorRow {
     /// Where the trail begins: what was before it had become old enough to be removed.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub begins: TrailHead,
+    /// The key of the files that the server moves to a store, sealed under the ring key. Empty: it has moved none.
+    #[serde(default, skip_serializing_if = "bytes::Bytes::is_empty")]
+    pub key: bytes::Bytes,
+}
+
+impl TrailAnchorRow {
+    /// For whom the key is sealed. No user can have this id.
+    pub const OWNER: &str = "trail key";
 }
 
 /// A token with which one server may join.

@@ -2,13 +2,14 @@
 
 use super::{
     ACCESS_KEYS, AccessKeyRow, POLICIES, PolicyRow, ROLES, RoleRow, SEALED_TARGETS, TOKEN_KEYS,
-    TokenKeyRow,
+    TRAIL_ANCHORS, TokenKeyRow, TrailAnchorRow,
 };
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use bytes::Bytes;
 use seal::access_key;
 use serde::{Deserialize, Serialize};
+use types::NodeId;
 use types::wire::policies::PolicyHolder;
 
 /// The sealed values of a row, with the row's key.
@@ -47,6 +48,8 @@ pub enum SealedAccount {
         /// The row.
         sealed: Bytes,
     },
+    /// The key of the files that a server has moved out of its audit trail.
+    TrailKey { node: NodeId, key: Bytes },
 }
 
 impl SealedAccount {
@@ -67,7 +70,12 @@ impl SealedAccount {
         });
         let targets = SEALED_TARGETS.entries(rows, &[]);
         let targets = targets.map(|row| row.map(|(at, sealed)| Self::Target { at, sealed }));
-        let others = token_keys.chain(targets);
+        let trail_keys = TRAIL_ANCHORS.entries(rows, &[]);
+        let trail_keys =
+            trail_keys.filter(|row| !matches!(row, Ok((_, row)) if row.key.is_empty()));
+        let trail_keys =
+            trail_keys.map(|row| row.map(|(node, row)| Self::TrailKey { node, key: row.key }));
+        let others = token_keys.chain(targets).chain(trail_keys);
         keys.chain(policies).chain(roles).chain(others)
     }
 
@@ -96,7 +104,7 @@ impl SealedAccount {
         };
         match self {
             Self::AccessKey { secret, .. } | Self::TokenKey { secret, .. } => is_under(secret),
-            Self::Target { sealed, .. } => is_under(sealed),
+            Self::Target { sealed, .. } | Self::TrailKey { key: sealed, .. } => is_under(sealed),
             Self::Policy {
                 document,
                 description,
@@ -161,6 +169,14 @@ impl SealedAccount {
                 let stored = SEALED_TARGETS.get(txn, at)?;
                 if stored.is_some_and(|sealed| *was == Self::Target { at: *at, sealed }) {
                     SEALED_TARGETS.put(txn, at, sealed);
+                }
+            }
+            Self::TrailKey { node, key } => {
+                if let Some(row) = TRAIL_ANCHORS.get(txn, node)?
+                    && matches!(was, Self::TrailKey { key: old, .. } if *old == row.key)
+                {
+                    let key = key.clone();
+                    TRAIL_ANCHORS.put(txn, node, &TrailAnchorRow { key, ..row });
                 }
             }
             Self::TokenKey { version, secret } => {

@@ -13,9 +13,9 @@ use crate::command::client::cluster::Cluster;
 use crate::command::client::server_names::server_cell;
 use crate::command::output::display::{date, table};
 use anyhow::Result;
-use checkpoints::Checkpoints;
+use checkpoints::EarlierOutput;
 use metadata::TrailCheck;
-use reader::{VerifiedTrails, read_trails};
+use reader::{Purpose, VerifiedTrails, read_trails};
 use report::ReportArgs;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -37,6 +37,9 @@ enum Action {
         /// Also prove that the trails still have what their servers signed in this earlier output of `verify --json`
         #[arg(long, value_name = "FILE")]
         earlier: Option<PathBuf>,
+        /// Read only the records that were added since the output in --earlier, and prove that they follow it
+        #[arg(long, requires = "earlier")]
+        incremental: bool,
     },
     /// Show who has read or changed an object, a bucket or a data set, or what a user has done
     Report(ReportArgs),
@@ -46,18 +49,25 @@ enum Action {
 pub(crate) fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
     match action {
-        Action::Verify { earlier } => verify(&cluster, earlier.as_deref()),
+        Action::Verify {
+            earlier,
+            incremental,
+        } => verify(&cluster, earlier.as_deref(), incremental),
         Action::Report(arguments) => report::run(&cluster, &arguments),
     }
 }
 
-fn verify(cluster: &Cluster, earlier: Option<&Path>) -> Result<()> {
-    let earlier = match earlier {
+fn verify(cluster: &Cluster, earlier: Option<&Path>, incremental: bool) -> Result<()> {
+    let mut earlier = match earlier {
         Some(file) => checkpoints::read(file, &cluster.connection_file()?.ca)?,
-        None => Checkpoints::new(),
+        None => EarlierOutput::default(),
     };
-    let trails = read_trails(cluster, &earlier, |_, _| ())?;
-    for server in earlier.keys() {
+    if !incremental {
+        earlier.verified.clear();
+    }
+    let after = &earlier.verified;
+    let trails = read_trails(cluster, &earlier.signed, Purpose::Verify { after })?;
+    for server in earlier.signed.keys() {
         let has_left = |check: &TrailCheck| !check.is_member && !check.is_complete;
         let check = trails.checks.iter().find(|check| check.server == *server);
         if check.is_none_or(has_left) {
@@ -79,6 +89,12 @@ fn verify(cluster: &Cluster, earlier: Option<&Path>) -> Result<()> {
         let mut rows = vec![heading.map(str::to_owned).to_vec()];
         rows.extend(checks.map(line));
         write_line(&table(&rows))?;
+        if incremental {
+            let (read, skipped) = trails.counts();
+            write_line(&format!(
+                "{read} records were read; {skipped} were verified earlier, and not read again"
+            ))?;
+        }
         for gap in &trails.gaps {
             write_line(&GapRow::from(gap).to_string())?;
         }
@@ -95,6 +111,7 @@ fn to_json(check: &TrailCheck, trails: &VerifiedTrails) -> Value {
         "handed_to": check.heir,
         "on": check.on,
         "records": check.records,
+        "skipped": check.skipped,
         "removed": check.removed,
         "first": check.first,
         "last": check.last,
@@ -117,6 +134,9 @@ fn line(check: &TrailCheck) -> Vec<String> {
     };
     let verdict = match (&check.broken, check.heir) {
         (Some(_), _) => "NOT WHOLE".to_owned(),
+        _ if !check.is_complete && !check.is_member && check.records > 0 => {
+            "its end is MISSING".to_owned()
+        }
         _ if !check.is_complete => "MISSING".to_owned(),
         _ if check.removed > 0 => format!("whole, without {} older records", check.removed),
         (None, Some(heir)) => format!("whole, handed to server {}", heir.number()),

@@ -3,13 +3,12 @@
 use super::super::{write_json, write_line};
 use super::checkpoints::Checkpoints;
 use super::owner_report::ask_gateway;
-use super::reader::read_trails;
+use super::reader::{Purpose, read_trails};
 use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::names_at;
 use crate::command::output::csv_text::csv_line;
 use crate::command::output::display::{size, table};
 use anyhow::{Context, Result, ensure};
-use metadata::RecordSelection;
 use metadata::apply::DAY_MS;
 use metadata::raft::time::wall_now;
 use types::wire::metadata::WallTime;
@@ -40,6 +39,9 @@ pub(super) struct ReportArgs {
     /// there is no connection file]
     #[arg(long)]
     as_owner: bool,
+    /// Read and verify every record, and trust no server's index
+    #[arg(long, conflicts_with = "as_owner")]
+    full: bool,
     /// Print the records as CSV
     #[arg(long)]
     csv: bool,
@@ -54,16 +56,24 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
         .iter()
         .any(|name| std::env::var_os(name).is_some());
     if arguments.as_owner || (has_endpoint && !cluster.file().exists()) {
+        ensure!(
+            !arguments.full,
+            "--full needs the certificate of an operator or an auditor; name its connection file with --cluster"
+        );
         let (rows, gaps) = ask_gateway(&filter)?;
         print(cluster, arguments, rows, &gaps)?;
         eprintln!(
-            "this report has only requests whose label your access key dominates, and no commands of operators"
+            "this report has only requests whose label your access key dominates, and no commands of operators. The \
+             servers have found them by their index"
         );
         return Ok(());
     }
-    let mut found = RecordSelection::default();
-    let add = |server, record| found.add(server, record, |record| filter.wants(record));
-    let trails = read_trails(cluster, &Checkpoints::new(), add)?;
+    let purpose = match arguments.full {
+        true => Purpose::Scan(&filter),
+        false => Purpose::Search(&filter),
+    };
+    let mut trails = read_trails(cluster, &Checkpoints::new(), purpose)?;
+    let found = std::mem::take(&mut trails.found);
     let gaps = trails.gaps.iter().filter(|gap| filter.suffers_from(gap));
     let gaps: Vec<GapRow> = gaps.map(GapRow::from).collect();
     print(
@@ -72,6 +82,13 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
         found.into_rows(&cluster.ask(names_at)?),
         &gaps,
     )?;
+    match trails.counts() {
+        (read, 0) => eprintln!("checked: all {read} records were read"),
+        (read, skipped) => eprintln!(
+            "checked: {read} records were read. The servers' index says that {skipped} others do not match; --full \
+             reads and verifies those, too"
+        ),
+    }
     trails.refuse_broken()
 }
 

@@ -1,12 +1,15 @@
 //! Where a metadata server sends copies of its audit records: to a syslog server, and into a locked bucket.
 //!
 //! Both follow the trail after it is durable, so no request waits for them. Both go on where they were after a failure.
+//! Finished files of the trail itself may move to another store (`s3_store.rs`).
 
 mod archive;
 mod parquet_file;
+mod s3_store;
 mod syslog;
 
 pub(super) use archive::{ArchiveConfig, ArchiveSink};
+pub(super) use s3_store::S3TrailStore;
 pub(super) use syslog::{SyslogConfig, SyslogSink};
 
 use crate::files::{self, FileAccess};

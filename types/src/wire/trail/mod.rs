@@ -7,11 +7,13 @@ mod merge;
 mod plain_words;
 mod report;
 mod row;
+mod search;
 
 pub use merge::merge_requests;
 pub use plain_words::plain_words;
 pub use report::{AuditFilter, AuditGap, BucketReport, BucketReportPage, GapCause, GapRow};
 pub use row::{AuditRow, parse_time, shown_time};
+pub use search::{Landmark, TrailQuery, TrailSpan, WantedRecords};
 
 use super::metadata::WallTime;
 use super::origin::RequestOrigin;
@@ -98,6 +100,15 @@ impl AuditRecord {
     pub const COPY_SOURCE: &str = "the source of a copy";
     /// Why a command was not done that one of two operators has asked for.
     pub const WAITING: &str = "waits for a second operator";
+    /// The call of a start with the audit on, or of turning it on.
+    pub const AUDIT_ON: &str = "audit_on";
+    /// The call of a start with the audit off, or of turning it off.
+    pub const AUDIT_OFF: &str = "audit_off";
+
+    /// Whether it says that the audit is on or off.
+    pub fn is_switch(&self) -> bool {
+        [Self::AUDIT_ON, Self::AUDIT_OFF].contains(&self.call.as_str())
+    }
 }
 
 /// What a server keeps in its own trail of a server that leaves the cluster.
@@ -169,6 +180,8 @@ pub enum TrailPiece {
     Frame(#[serde(with = "serde_bytes")] Vec<u8>),
     /// Something is there that is no frame of this trail. The text says where.
     Damage(String),
+    /// Frames that a [`TrailQuery`] does not need. No other call gets this piece, and no handover keeps it.
+    Skipped(TrailSpan),
 }
 
 /// Consecutive pieces of a trail.
@@ -227,6 +240,9 @@ pub struct TrailAnchor {
     /// Where the trail begins: what was before it had become old enough to be removed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub begins: TrailHead,
+    /// Whether files of the trail may be in a store outside the cluster.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_stored: bool,
 }
 
 service! {
@@ -235,6 +251,9 @@ service! {
         /// The pieces from a position on, or from the beginning.
         #[call(Idempotent, by: Operator | Auditor, audit: Read, scope: none)]
         fn trail(from: Option<TrailPosition>) -> TrailPage;
+        /// The same, without most of the frames that a query does not need.
+        #[call(Idempotent, by: Operator | Auditor, audit: Read, scope: none)]
+        fn search_trail(from: Option<TrailPosition>, query: TrailQuery) -> TrailPage;
         /// The last anchor of each server's trail.
         #[call(Idempotent, by: Operator | Auditor, audit: Routine, scope: none)]
         fn trail_anchors() -> Vec<TrailAnchor>;

@@ -52,7 +52,8 @@ impl AuditFilter {
         self.overlaps(gap.from, gap.until)
     }
 
-    fn overlaps(&self, first: WallTime, last: Option<WallTime>) -> bool {
+    /// Whether a time from `first` to `last` is wanted. `None`: it has no end.
+    pub fn overlaps(&self, first: WallTime, last: Option<WallTime>) -> bool {
         last.is_none_or(|last| last >= self.since) && self.until.is_none_or(|until| first < until)
     }
 }

@@ -61,6 +61,7 @@ fn anchor(server: u64, head: TrailHead) -> TrailAnchor {
         noted: WallTime(0),
         lost: None,
         begins: TrailHead::default(),
+        is_stored: false,
     }
 }
 
@@ -231,4 +232,75 @@ fn a_gap_lasts_until_the_audit_is_turned_on() {
         .call(21, "lookup", "")
         .call(50, AUDIT_ON, SWITCHED);
     assert_eq!(read(&[1], &trail, &[]).1, [(1, 20, Some(50), Off)]);
+}
+
+/// What a former member has moved to the store is read once, beside what it had handed over. The times before and after
+/// its files are gaps, and a file that is missing between others is a break.
+#[test]
+fn moved_files_of_former_members_are_read() {
+    let (own, former) = (NodeId::new(1), NodeId::new(2));
+    let other = Trail::reading(&[21, 22, 23, 24]);
+    let stored = TrailAnchor {
+        is_stored: true,
+        ..anchor(2, other.head())
+    };
+    let handed = |count| HandoverPart::Pieces(other.pieces[..count].to_vec());
+    let end = (23, None, NotHandedOver);
+    for (heir, files, reads, gaps) in [
+        (
+            Trail::default(),
+            &[0, 1, 2, 3][..],
+            &[21, 22, 23][..],
+            &[end][..],
+        ),
+        (
+            Trail::default().keeps(40, 2, handed(3)),
+            &[0, 1, 2, 3],
+            &[21, 22, 23],
+            &[end],
+        ),
+        (
+            Trail::default(),
+            &[2, 3],
+            &[22, 23],
+            &[(0, Some(22), NotHandedOver), end],
+        ),
+        (
+            Trail::default(),
+            &[0, 1, 3],
+            &[21, 23],
+            &[(21, Some(23), Damaged), end],
+        ),
+        (
+            Trail::default().inherits(40, 2, &other),
+            &[0, 1],
+            &[21, 22, 23, 24],
+            &[],
+        ),
+    ] {
+        let mut reading = TrailReading::new(&[own], &[], &[stored], &BTreeMap::new());
+        let mut found = Vec::new();
+        let mut take =
+            |_, it: AuditRecord| found.extend((it.call == "lookup").then_some(it.time.0));
+        for piece in &heir.pieces {
+            reading.read(own, piece, &mut take).unwrap();
+        }
+        for server in reading.stored_trails() {
+            for file in files {
+                reading
+                    .read(server, &other.pieces[*file], &mut take)
+                    .unwrap();
+            }
+            reading.end(server);
+        }
+        reading.finish();
+        let named = reading
+            .take_gaps()
+            .into_iter()
+            .filter(|gap| gap.server == former);
+        let named: Vec<_> = named
+            .map(|it| (it.from.0, it.until.map(|at| at.0), it.cause))
+            .collect();
+        assert_eq!((&found[..], &named[..]), (reads, gaps));
+    }
 }

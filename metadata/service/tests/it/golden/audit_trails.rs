@@ -1,6 +1,7 @@
 //! Samples for the ends of audit trails.
 
 use super::Samples;
+use bytes::Bytes;
 use strongroom_metadata::command::ClusterCommand;
 use strongroom_metadata::tables::*;
 use types::NodeId;
@@ -23,7 +24,21 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
         node: NodeId::new(2),
         begins: head(40),
     };
-    vec![("anchor trail", anchor), ("trim trail", trim)]
+    let (node, key) = (NodeId::new(2), Bytes::from_static(b"sealed"));
+    let was = SealedAccount::TrailKey {
+        node,
+        key: key.clone(),
+    };
+    let now = was.clone();
+    vec![
+        ("anchor trail", anchor),
+        ("trim trail", trim),
+        ("keep trail key", ClusterCommand::KeepTrailKey { node, key }),
+        (
+            "reseal trail key",
+            ClusterCommand::ResealAccount { was, now },
+        ),
+    ]
 }
 
 pub(super) fn rows(g: &mut Samples) {
@@ -32,17 +47,26 @@ pub(super) fn rows(g: &mut Samples) {
         noted: WallTime(1_800_000_000_000),
         lost: None,
         begins: TrailHead::default(),
+        key: Bytes::new(),
     };
     g.check_row("trail anchor", &TRAIL_ANCHORS, &NodeId::new(2), &row);
     let cut = TrailAnchorRow {
         lost: Some(head(40)),
-        ..row
+        ..row.clone()
     };
     g.check_row("cut trail anchor", &TRAIL_ANCHORS, &NodeId::new(3), &cut);
     let trimmed = TrailAnchorRow {
         begins: head(5),
-        ..row
+        ..row.clone()
     };
+    let key = Bytes::from_static(b"sealed");
+    let moved = TrailAnchorRow { key, ..row };
+    g.check_row(
+        "moved trail anchor",
+        &TRAIL_ANCHORS,
+        &NodeId::new(5),
+        &moved,
+    );
     let server = NodeId::new(4);
     g.check_row("trimmed trail anchor", &TRAIL_ANCHORS, &server, &trimmed);
     g.check_row("trail day", &TRAIL_DAYS, &(server, 31), &head(5));

@@ -3,11 +3,15 @@
 use super::cleared::{gateway, level};
 use super::downtime::operator;
 use super::{CLUSTER, IDS, World, credentials, eventually, real_disks};
+use bytes::Bytes;
 use ca::{Identity, Role};
 use client::{Client, KnownBucket, NewBucket, RemoteMetadata};
 use rpc::{AddressResolver, Channel};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind::NotFound;
 use std::sync::Arc;
+use strongroom_metadata::raft::NodeConfig;
+use strongroom_metadata::raft::trail::{StoreFuture, TrailStore};
 use strongroom_metadata::{RecordSelection, ServerConfig, TrailReading};
 use types::cluster_settings::{Setting, SettingValue};
 use types::wire::all_calls;
@@ -15,22 +19,89 @@ use types::wire::calls::{CERTIFICATES_PATH, VersionedAllowlist};
 use types::wire::certificates::CertificateRole;
 use types::wire::destruction::DestructionTarget;
 use types::wire::labels::Relabel;
-use types::wire::metadata::{Bucket, LookupRange, MetadataError, Tags, WriteCondition};
+use types::wire::metadata::{Bucket, LookupRange, MetadataError, Tags, WallTime, WriteCondition};
 use types::wire::origin::RequestOrigin;
 use types::wire::trail::{
-    AuditFilter, AuditRow, BucketReport, HANDOVER_UNDER_WAY, RefusedRequest, TrailPage,
+    AuditFilter, AuditRow, BucketReport, HANDOVER_UNDER_WAY, RefusedRequest, TrailPage, TrailQuery,
+    WantedRecords,
 };
 use types::wire::{
     AccountService, AdminService, AuditTrails, Destructions, LabelNames, MetadataService,
 };
-use types::{Attributes, Label, LabelCatalogue, NodeId, ObjectKey, TenantId, codec};
+use types::{
+    Attributes, ByteCount, ByteOffset, Label, LabelCatalogue, NodeId, ObjectKey, TenantId, codec,
+};
 
-fn audited() -> World {
+pub(super) fn audited_service() -> ServerConfig {
     let mut service = ServerConfig::new(crate::fixture::profile());
     (service.other_settings).set(Setting::AUDIT, SettingValue::Flag(true));
-    let world = World::start_all(service, &real_disks(), |_| {}, true);
+    service
+}
+
+fn audited() -> World {
+    // Files become compact while reports are read.
+    let small_files = |raft: &mut NodeConfig| raft.log_file = ByteCount::new(1 << 20);
+    let world = World::start_all(audited_service(), &real_disks(), small_files, true);
     world.until_level(&operator(&world, None));
     world
+}
+
+/// A store that has no files, and takes none.
+struct EmptyStore;
+
+impl TrailStore for EmptyStore {
+    fn list<'a>(&'a self, _: &'a str) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    fn read<'a>(&'a self, _: &'a str, _: ByteOffset, _: ByteCount) -> StoreFuture<'a, Bytes> {
+        Box::pin(async { Err(NotFound.into()) })
+    }
+
+    fn put<'a>(&'a self, _: &'a str, _: Bytes, _: WallTime) -> StoreFuture<'a, ()> {
+        Box::pin(async { Err(NotFound.into()) })
+    }
+
+    fn locked_until<'a>(&'a self, _: &'a str) -> StoreFuture<'a, Option<WallTime>> {
+        Box::pin(async { Err(NotFound.into()) })
+    }
+
+    fn lock<'a>(&'a self, _: &'a str, _: WallTime) -> StoreFuture<'a, ()> {
+        Box::pin(async { Err(NotFound.into()) })
+    }
+}
+
+/// Gives every server a store, and waits until the rows have the keys of their trails.
+pub(super) fn keep_trail_keys(world: &World) {
+    for host in &world.hosts {
+        let running = host.supervised.running().unwrap();
+        host.block_on(async { running.server().move_audit_files(Arc::new(EmptyStore)) });
+    }
+    let first = operator(world, None);
+    eventually("the keys of the trails are kept", || {
+        let anchors = world.outside.block_on(first.trail_anchors()).unwrap();
+        anchors.iter().filter(|anchor| anchor.is_stored).count() == IDS.len()
+    });
+}
+
+/// Asserts that a server can open the key of each trail.
+pub(super) fn assert_trail_keys_open(world: &World) {
+    let first = operator(world, None);
+    for former in IDS {
+        let query = TrailQuery {
+            wanted: WantedRecords::After(0),
+            ends: Vec::new(),
+            awaited: BTreeMap::new(),
+            former: Some(former),
+        };
+        assert!(
+            world
+                .outside
+                .block_on(first.search_trail(None, query))
+                .unwrap()
+                .on
+        );
+    }
 }
 
 pub(super) async fn bucket(client: &Client, name: &str, at: u16) -> Bucket {
@@ -368,6 +439,7 @@ fn auditors_only_read() {
         "/members/server_names",
         "/members/labels/labels",
         "/members/trails/trail",
+        "/members/trails/search_trail",
         "/members/trails/trail_anchors",
     ];
     assert_eq!(open.collect::<Vec<_>>(), expected);

@@ -3,7 +3,6 @@
 use super::downtime::operator;
 use super::load::Registers;
 use super::{CLUSTER, IDS, World, credentials, eventually, real_disks};
-use crate::fixture::profile;
 use crate::fixture::{bucket_name, key};
 use ca::Role;
 use client::{Client, MetadataRouter, NewBucket};
@@ -130,18 +129,18 @@ fn sealed_in(folder: &Path, storage: &StorageKey, wanted: &[&[u8]]) -> Vec<Strin
 }
 
 /// Bucket keys that a thief has copied open with none of the ring keys that are left on any server, and did open before.
-/// What was not deleted is read as before, and sessions go on. The receipt names what was deleted and the bucket that has
-/// a copy, and no file of any server has a destroyed name. Log, snapshot and the destruction's backup have neither a name
-/// nor an old key under their seals.
+/// What was not deleted is read as before, sessions go on, and moved trails still open. The receipt names what was deleted
+/// and the bucket that has a copy, and no file of any server has a destroyed name. Log, snapshot and the destruction's
+/// backup have neither a name nor an old key under their seals.
 /// Method: three servers with real connections, whose buckets' keys are replaced within a minute.
 #[test]
 fn no_key_that_is_left_opens_an_old_one() {
     let service = ServerConfig {
         wraps_last: Duration::from_secs(1),
         reclaim_after: Duration::from_secs(1),
-        ..ServerConfig::new(profile())
+        ..super::audit::audited_service()
     };
-    let world = World::start_with(service, &real_disks(), |_| {});
+    let world = World::start_all(service, &real_disks(), |_| {}, true);
     let gateway = world.client(NodeId::new(101));
     let registers = Registers::make(&world, &gateway, "registers");
     world.outside.block_on(registers.write(1, 7)).unwrap();
@@ -177,6 +176,7 @@ fn no_key_that_is_left_opens_an_old_one() {
         };
         accounts.issue_session(new).await.unwrap()
     });
+    super::audit::keep_trail_keys(&world);
     let targets = world.outside.block_on(make_targets(&gateway));
     for host in &world.hosts {
         eventually("the rows show names", || {
@@ -262,6 +262,7 @@ fn no_key_that_is_left_opens_an_old_one() {
     assert!(!sealed_in(&backup, &key, &[b"registers"]).is_empty());
     assert_eq!(sealed_in(&backup, &key, &secrets), Vec::<String>::new());
     assert_eq!(done.targets, targets);
+    super::audit::assert_trail_keys_open(&world);
     let found = accounts.session(session.session.credential.key.id, session.token);
     let found = world.outside.block_on(found);
     assert!(matches!(found, Ok(FoundSession::Active(_))), "{found:?}");

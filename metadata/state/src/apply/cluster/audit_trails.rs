@@ -9,7 +9,11 @@ use crate::feature_level;
 use crate::reply::{MIN_TRAIL_DAYS, Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
-use crate::tables::{CLOCK, CLUSTER_SETTINGS, TRAIL_ANCHORS, TRAIL_DAYS, TableKey, TrailAnchorRow};
+use crate::tables::{
+    CLOCK, CLUSTER_SETTINGS, RING_KEY, TRAIL_ANCHORS, TRAIL_DAYS, TableKey, TrailAnchorRow,
+};
+use bytes::Bytes;
+use seal::access_key::ring_key_version;
 use types::NodeId;
 use types::cluster_settings::{Setting, SettingValue};
 use types::wire::metadata::WallTime;
@@ -33,12 +37,12 @@ pub(in crate::apply) fn anchor(
     require_cluster_level(txn, feature_level::AUDIT_TRAILS)?;
     let before = TRAIL_ANCHORS.get(txn, &node)?;
     let day = (node, today(txn)?);
-    if let Some(before) = before
+    if let Some(before) = &before
         && !TRAIL_DAYS.contains(txn, &day)?
     {
         TRAIL_DAYS.put(txn, &day, &before.head);
     }
-    let lost = before.and_then(|before| {
+    let lost = before.as_ref().and_then(|before| {
         let is_cut = head.records < before.head.records;
         before.lost.or(is_cut.then_some(before.head))
     });
@@ -46,9 +50,22 @@ pub(in crate::apply) fn anchor(
         head,
         noted: wall,
         lost,
-        begins: before.unwrap_or_default().begins,
+        ..before.unwrap_or_default()
     };
     TRAIL_ANCHORS.put(txn, &node, &row);
+    Ok(Reply::Done)
+}
+
+/// Keeps the key of a server's moved files, unless there is one. One under an earlier ring key is not kept: that ring key
+/// may be about to be erased. The server looks at the row before it moves a file.
+pub(in crate::apply) fn keep_key(txn: &mut Txn<'_>, node: NodeId, key: &Bytes) -> ApplyResult {
+    require_cluster_level(txn, feature_level::COMPACT_TRAILS)?;
+    let used = RING_KEY.get(txn, &())?.unwrap_or_default().used;
+    let row = TRAIL_ANCHORS.get(txn, &node)?.unwrap_or_default();
+    if row.key.is_empty() && ring_key_version(key).is_ok_and(|under| under >= used) {
+        let key = key.clone();
+        TRAIL_ANCHORS.put(txn, &node, &TrailAnchorRow { key, ..row });
+    }
     Ok(Reply::Done)
 }
 

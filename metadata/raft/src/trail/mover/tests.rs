@@ -1,0 +1,239 @@
+//! Moves from a simulated disk to a store in memory.
+
+use super::*;
+use crate::trail::samples::*;
+use crate::trail::{StoreFuture, TrailStore, lock};
+use bytes::Bytes;
+use disk::BLOCK;
+use disk::sim::SimDisk;
+use futures::FutureExt;
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::Mutex;
+use types::ByteCount;
+use types::wire::trail::{AuditFilter, TrailPiece, WantedRecords};
+
+const FIRST: &str = "server-1/trail-00000001";
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Fault {
+    #[default]
+    None,
+    Away,
+    FlipsABit,
+    IgnoresLocks,
+}
+
+#[derive(Default)]
+struct MemoryStore {
+    files: Mutex<BTreeMap<String, (Bytes, WallTime)>>,
+    fault: Mutex<Fault>,
+}
+
+impl MemoryStore {
+    fn answer<T: Send + 'static>(&self, answer: T) -> StoreFuture<'_, T> {
+        let is_there = *lock(&self.fault) != Fault::Away;
+        ready(
+            is_there
+                .then_some(answer)
+                .ok_or_else(|| io::Error::other("away")),
+        )
+        .boxed()
+    }
+}
+
+impl TrailStore for MemoryStore {
+    fn list<'a>(&'a self, prefix: &'a str) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
+        let files = lock(&self.files);
+        let files = files.iter().filter(|(name, _)| name.starts_with(prefix));
+        let files = files.map(|(name, (it, _))| (name.clone(), ByteCount::new(it.len() as u64)));
+        self.answer(files.collect())
+    }
+
+    fn read<'a>(
+        &'a self,
+        name: &'a str,
+        at: ByteOffset,
+        length: ByteCount,
+    ) -> StoreFuture<'a, Bytes> {
+        let at = usize::try_from(at.get()).unwrap();
+        self.answer(lock(&self.files)[name].0.slice(at..at + length.as_usize()))
+    }
+
+    fn put<'a>(&'a self, name: &'a str, content: Bytes, until: WallTime) -> StoreFuture<'a, ()> {
+        let mut content = content.to_vec();
+        content[BLOCK + 50] ^= u8::from(*lock(&self.fault) == Fault::FlipsABit);
+        let replaced = lock(&self.files).insert(name.to_owned(), (content.into(), until));
+        assert_eq!(replaced, None);
+        self.answer(())
+    }
+
+    fn locked_until<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<WallTime>> {
+        let locks = *lock(&self.fault) != Fault::IgnoresLocks;
+        self.answer(locks.then_some(lock(&self.files)[name].1))
+    }
+
+    fn lock<'a>(&'a self, name: &'a str, until: WallTime) -> StoreFuture<'a, ()> {
+        lock(&self.files).get_mut(name).unwrap().1 = until;
+        self.answer(())
+    }
+}
+
+/// So many days after the records were written.
+fn at_day(day: u64, days: Option<u64>) -> Retention {
+    let now = WallTime(read(0).time.0 + day * DAY_MS);
+    Retention { days, now }
+}
+
+async fn open_with_store(disk: &SimDisk, store: &Arc<MemoryStore>) -> io::Result<AuditTrail> {
+    let trail = open_on(disk).await?;
+    trail.use_store(Arc::clone(store) as _, OWN);
+    Ok(trail)
+}
+
+fn has_segment(disk: &SimDisk) -> bool {
+    disk.content(&file_name(1)).unwrap()[BLOCK] != 0
+}
+
+/// The store gets the bytes of the file, and the trail is read as before: by its server, and by another one with its
+/// key. A report asks the store only for what it needs. A file that is nowhere is named.
+#[tokio::test]
+async fn moved_files_are_read() {
+    let (disk, store) = (SimDisk::new(1), Arc::default());
+    let head = write(&disk, 0..8, true).await;
+    let written = disk.content(&file_name(1)).unwrap();
+    let trail = open_with_store(&disk, &store).await.unwrap();
+    TrailMover::default()
+        .move_files(&trail, at_day(0, None))
+        .await
+        .unwrap();
+    assert!(!has_segment(&disk) && lock(&store.files)[FIRST].0 == written);
+    assert_eq!(verify(&trail, &[head]).await, (reads(0..8), None));
+
+    let stored = trail.stored_trail_of(OWN, trail.key().clone()).unwrap();
+    let pieces = stored
+        .search(None, query(WantedRecords::After(0)))
+        .await
+        .unwrap()
+        .pieces;
+    assert_eq!(pieces, trail.read(None).await.unwrap().pieces[..6]);
+    let foreign = trail
+        .stored_trail_of(OWN, seal::StorageKey::new([3; 32]))
+        .unwrap();
+    let pieces = foreign
+        .search(None, query(WantedRecords::After(0)))
+        .await
+        .unwrap()
+        .pieces;
+    assert!(!pieces.is_empty() && pieces.iter().all(|it| matches!(it, TrailPiece::Damage(_))));
+
+    *lock(&store.fault) = Fault::Away;
+    assert!(trail.read(None).await.is_err());
+    let filter = AuditFilter {
+        user: Some("nobody".into()),
+        ..AuditFilter::default()
+    };
+    let wanted = WantedRecords::Matching {
+        filter,
+        label: None,
+    };
+    assert_eq!(search(&trail, wanted, &[head]).await, (reads(6..8), None));
+    *lock(&store.fault) = Fault::None;
+    lock(&store.files).remove(FIRST);
+    let broken = verify(&trail, &[head]).await.1.unwrap();
+    assert!(
+        broken.record == 1 && broken.what.ends_with("is not at audit_s3"),
+        "{broken}"
+    );
+}
+
+/// A file stays on the disk unless the store has its bytes under a lock. A damaged file is not stored.
+#[tokio::test]
+async fn only_verified_files_leave() {
+    for fault in [
+        Fault::Away,
+        Fault::FlipsABit,
+        Fault::IgnoresLocks,
+        Fault::None,
+    ] {
+        let (disk, store) = (SimDisk::new(2), Arc::<MemoryStore>::default());
+        write(&disk, 0..5, true).await;
+        *lock(&store.fault) = fault;
+        if fault == Fault::None {
+            disk.corrupt_byte(&file_name(1), ByteOffset::new(BLOCK as u64 + 50), 1);
+        }
+        let (trail, mut mover) = (
+            open_with_store(&disk, &store).await.unwrap(),
+            TrailMover::default(),
+        );
+        for _ in 0..2 {
+            mover.move_files(&trail, at_day(0, None)).await.unwrap_err();
+        }
+        assert!(has_segment(&disk) && (fault != Fault::None || lock(&store.files).is_empty()));
+    }
+}
+
+/// A file is locked for as long as its records are kept: also if that time grows, has no end, or is over while its
+/// server still has it. The locks of a former server end with their days.
+#[tokio::test]
+async fn locks_last_as_long_as_the_records() {
+    let (disk, store) = (SimDisk::new(3), Arc::default());
+    write(&disk, 0..5, true).await;
+    let (trail, mut mover) = (
+        open_with_store(&disk, &store).await.unwrap(),
+        TrailMover::default(),
+    );
+    let locked_day = || (lock(&store.files)[FIRST].1.0 - read(0).time.0) / DAY_MS;
+    for (day, days, expected) in [
+        (1, Some(30), 30),
+        (2, Some(90), 90),
+        (3, Some(30), 90),
+        (89, Some(30), 103),
+        (100, None, 465),
+        (200, None, 465),
+        (300, None, 665),
+    ] {
+        mover.move_files(&trail, at_day(day, days)).await.unwrap();
+        assert_eq!(locked_day(), expected, "day {day}");
+    }
+    let stored = trail.stored_trail_of(OWN, trail.key().clone()).unwrap();
+    for (day, days, expected) in [
+        (700, Some(30), 665),
+        (700, Some(900), 900),
+        (800, None, 1165),
+    ] {
+        TrailMover::default()
+            .keep_locked(&stored, at_day(day, days))
+            .await
+            .unwrap();
+        assert_eq!(locked_day(), expected, "day {day}");
+    }
+}
+
+/// A power cut during a move leaves a trail that is whole, and the next run goes on.
+/// Method: cut the power at each change in turn, with several seeds for what is lost.
+#[tokio::test]
+async fn power_cuts_while_moving_lose_nothing() {
+    for round in 0.. {
+        let (disk, store) = (SimDisk::new(round), Arc::default());
+        let head = write(&disk, 0..8, true).await;
+        let trail = open_with_store(&disk, &store).await.unwrap();
+        disk.cut_at_change(disk.changes() + round / 4);
+        let moved = TrailMover::default()
+            .move_files(&trail, at_day(0, None))
+            .await;
+        let disk = disk.crash(round);
+        let trail = open_with_store(&disk, &store).await.unwrap();
+        assert_eq!(verify(&trail, &[head]).await, (reads(0..8), None));
+        TrailMover::default()
+            .move_files(&trail, at_day(0, None))
+            .await
+            .unwrap();
+        assert_eq!(verify(&trail, &[head]).await, (reads(0..8), None));
+        assert!(!has_segment(&disk) && lock(&store.files).len() == 2);
+        if moved.is_ok() {
+            assert!(round >= 16, "{round} rounds");
+            break;
+        }
+    }
+}

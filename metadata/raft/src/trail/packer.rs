@@ -1,0 +1,196 @@
+//! Packs finished files in the background.
+//!
+//! ```text
+//! as written --below feature level 8--> packed --from that level on--> compact
+//!      `------------------------from that level on-----------------------^
+//! ```
+//!
+//! At low load a record needs a sync of its own, and so a block. Packing gives the rest of the block back. The frames of
+//! the trail and their hashes stay the same. The new file replaces the other one under its name, after it was read back.
+//! A damaged file stays as it is, as evidence.
+
+use super::compact::CompactBuilder;
+use super::files::{TrailFile, TrailSealing, file_name, file_numbers};
+use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind};
+use disk::{BLOCK, DiskIo};
+use std::sync::Arc;
+use tokio::sync::{Mutex, watch};
+use types::{ByteCount, ByteOffset};
+
+/// An unfinished packed file.
+const UNFINISHED: &str = "packing";
+/// Plaintext in a frame of a packed file, unless one frame of the trail is larger.
+const PACK: usize = 1 << 20;
+
+/// What may be packed, and how.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct PackingOrder {
+    /// The files before this one are finished.
+    pub(super) open: u32,
+    pub(super) compacts: bool,
+}
+
+pub(super) struct Packer {
+    pub(super) disk: Arc<dyn DiskIo>,
+    pub(super) sealing: TrailSealing,
+    /// Held while files are replaced or removed, so that none returns after its removal.
+    pub(super) names: Arc<Mutex<()>>,
+}
+
+impl Packer {
+    /// Runs until no order can come any more. Finished files are packed first, also after the last order.
+    pub(super) async fn run(self, mut orders: watch::Receiver<PackingOrder>) {
+        // The files that are packed and not compact. `None`: not known yet.
+        let mut earlier = None;
+        while orders.changed().await.is_ok() {
+            let order = *orders.borrow_and_update();
+            let mut packed = self.pack_finished(order).await;
+            if order.compacts && packed.is_ok() {
+                packed = self.compact_earlier(&mut earlier, &orders).await;
+            }
+            if let Err(error) = packed {
+                tracing::warn!(%error, "finished files of the audit trail take more space than they need");
+            }
+        }
+    }
+
+    async fn pack_finished(&self, order: PackingOrder) -> Result<(), FrameError> {
+        let mut finished = Vec::new();
+        let numbers = file_numbers(self.disk.as_ref()).await?.into_iter();
+        for number in numbers.filter(|number| *number < order.open).rev() {
+            match self.open(number).await? {
+                // The oldest are packed first, so all before it are.
+                Some(file) if file.is_packed() => break,
+                Some(_) => finished.push(number),
+                None => {}
+            }
+        }
+        for number in finished.into_iter().rev() {
+            self.replace(number, order.compacts).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes packed files compact, the newest first, until another order comes.
+    async fn compact_earlier(
+        &self,
+        earlier: &mut Option<Vec<u32>>,
+        orders: &watch::Receiver<PackingOrder>,
+    ) -> Result<(), FrameError> {
+        let earlier = match earlier {
+            Some(earlier) => earlier,
+            None => earlier.insert(file_numbers(self.disk.as_ref()).await?),
+        };
+        while let (Some(&number), Ok(false)) = (earlier.last(), orders.has_changed()) {
+            let kind = self.open(number).await?.map(|file| file.kind);
+            if kind == Some(FrameFileKind::PackedTrail) {
+                self.replace(number, true).await?;
+            }
+            earlier.pop();
+        }
+        Ok(())
+    }
+
+    /// `None`: it is gone, or damaged. Whoever verifies the trail is told of that.
+    async fn open(&self, number: u32) -> Result<Option<TrailFile>, FrameError> {
+        match TrailFile::open(self.disk.as_ref(), number, &self.sealing).await {
+            Ok(file) => Ok(Some(file)),
+            Err(FrameError::Io(error)) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(error.into())
+            }
+            Err(_) => Ok(None),
+        }
+    }
+
+    async fn replace(&self, number: u32, compacts: bool) -> Result<(), FrameError> {
+        let (disk, name) = (self.disk.as_ref(), file_name(number));
+        let Some(finished) = self.open(number).await? else {
+            return Ok(());
+        };
+        if self.exists(UNFINISHED).await? {
+            disk.remove(UNFINISHED).await?;
+        }
+        let kind = match compacts {
+            true => FrameFileKind::CompactTrail,
+            false => FrameFileKind::PackedTrail,
+        };
+        let sealing = self.sealing.of(kind);
+        let new = FrameFile::create(disk, UNFINISHED, kind, number, ByteCount::ZERO, &sealing);
+        let written = match compacts {
+            true => compact(&finished, new.await?).await,
+            false => pack(&finished.file, &new.await?).await,
+        };
+        let _names = self.names.lock().await;
+        match written {
+            Ok(()) if self.exists(&name).await? => disk.rename(UNFINISHED, &name).await?,
+            Ok(()) => disk.remove(UNFINISHED).await?,
+            Err(error @ FrameError::Io(_)) => return Err(error),
+            Err(error) => {
+                tracing::warn!(%error, name, "a file of the audit trail is not packed");
+                disk.remove(UNFINISHED).await?;
+            }
+        }
+        Ok(disk.sync_folder().await?)
+    }
+
+    async fn exists(&self, name: &str) -> std::io::Result<bool> {
+        match self.disk.open_read_only(name).await {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
+            opened => opened.map(|_| true),
+        }
+    }
+}
+
+async fn compact(finished: &TrailFile, new: FrameFile) -> Result<(), FrameError> {
+    let mut builder = CompactBuilder::new(new);
+    let mut frames = finished.file.frames().await?;
+    while let Some(frame) = frames.next().await? {
+        for plain in finished.unpack(frame.plain).await?.unwrap_or_default() {
+            builder.add(plain).await?;
+        }
+    }
+    // A packed file was synced as a whole, so it has no torn end.
+    let has_rest =
+        finished.is_packed() && frames.position() < finished.file.file.length().await?.get();
+    if has_rest || frames.has_later_frame().await? {
+        let number = frames.count();
+        return Err(FrameError::Damaged { number });
+    }
+    builder.finish().await
+}
+
+async fn pack(finished: &FrameFile, packed: &FrameFile) -> Result<(), FrameError> {
+    let mut frames = finished.frames().await?;
+    let (mut at, mut count, mut pack) = (BLOCK as u64, 0, Vec::new());
+    let mut before = blake3::Hasher::new();
+    loop {
+        let next = frames.next().await?;
+        if pack.len() >= PACK || (next.is_none() && !pack.is_empty()) {
+            before.update(&pack);
+            let buffer = packed.encode(count, &pack);
+            let length = buffer.len() as u64;
+            packed.file.write(ByteOffset::new(at), buffer).await?;
+            at += length;
+            count += 1;
+            pack.clear();
+        }
+        let Some(frame) = next else { break };
+        let length = u32::try_from(frame.plain.len()).expect("frames are far below 4 GiB");
+        pack.extend_from_slice(&length.to_be_bytes());
+        pack.extend_from_slice(&frame.plain);
+    }
+    if frames.has_later_frame().await? {
+        let number = frames.count();
+        return Err(FrameError::Damaged { number });
+    }
+    packed.file.sync().await?;
+    let mut written = packed.frames().await?;
+    let mut after = blake3::Hasher::new();
+    while let Some(frame) = written.next().await? {
+        after.update(&frame.plain);
+    }
+    match before.finalize() == after.finalize() {
+        true => Ok(()),
+        false => Err(FrameError::Damaged { number: count }),
+    }
+}

@@ -1,0 +1,130 @@
+//! Records and trails for tests.
+
+use super::chain::{ChainBreak, ChainCheck};
+use super::*;
+use disk::BLOCK;
+use disk::sim::SimDisk;
+use types::wire::metadata::WallTime;
+use types::wire::origin::RequestOrigin;
+use types::wire::trail::{AuditRecord, TrailPiece, TrailQuery, WantedRecords};
+use types::{BucketId, VersionId, codec};
+
+pub(super) const OWN: NodeId = NodeId::new(1);
+/// Room for three frames of a block, after the header.
+pub(super) const FILE: ByteCount = ByteCount::new(4 * BLOCK as u64);
+
+pub(super) async fn open_on(disk: &SimDisk) -> io::Result<AuditTrail> {
+    open_with(disk, FILE).await
+}
+
+pub(super) async fn open_with(disk: &SimDisk, file: ByteCount) -> io::Result<AuditTrail> {
+    let (disk, key) = (Arc::new(disk.clone()), StorageKey::new([3; 32]));
+    AuditTrail::open(disk, seal::provider::default(), key, file).await
+}
+
+/// A read in a batch of 64, with a name, an id and a length that look random.
+pub(super) fn read(number: u64) -> AuditRecord {
+    let random = *blake3::hash(&number.to_be_bytes()).as_bytes();
+    let batch = blake3::hash(&(number / 64).to_le_bytes()).to_hex();
+    let sample = u32::from_be_bytes([0, random[16], random[17], random[18]]);
+    AuditRecord {
+        time: WallTime(1_800_000_000_000 + number / 16),
+        call: "lookups".into(),
+        caller: format!("gateway {}", number / 64 % 7),
+        origin: RequestOrigin {
+            request: batch[..16].to_uppercase(),
+            operation: "BatchGetObjects".into(),
+            key: "SRAK5TQ7ZJ2M4XW6B3HD".into(),
+            user: "trainer/job-17".into(),
+            address: format!("10.0.1.{}", number / 64 % 32),
+            via: "ada".into(),
+            label: Some(types::Label::default()),
+        },
+        bucket: "corpus--v3".into(),
+        bucket_id: Some(BucketId::new(9)),
+        dataset_of: Some(BucketId::new(3)),
+        object: format!("train/{:05}/{sample:09}.jpg", sample / 10_000),
+        version: Some(VersionId::new(*random.first_chunk().unwrap())),
+        range: Some((
+            0,
+            4 * u64::from(u16::from_be_bytes([random[19], random[20]])),
+        )),
+        ..AuditRecord::default()
+    }
+}
+
+pub(super) fn reads(numbers: std::ops::Range<u64>) -> Vec<Vec<u8>> {
+    numbers.map(|number| codec::encode(&read(number))).collect()
+}
+
+/// Writes a frame for each of these reads, and waits until finished files are packed. Returns the trail's end.
+pub(super) async fn write(
+    disk: &SimDisk,
+    numbers: std::ops::Range<u64>,
+    compacts: bool,
+) -> TrailHead {
+    let trail = open_on(disk).await.unwrap();
+    if compacts {
+        trail.use_compact_files();
+    }
+    for record in reads(numbers) {
+        trail.append(vec![record]).await.unwrap();
+    }
+    let head = trail.head();
+    trail.close().await;
+    head
+}
+
+pub(super) fn query(wanted: WantedRecords) -> TrailQuery {
+    TrailQuery {
+        wanted,
+        ends: Vec::new(),
+        awaited: Default::default(),
+        former: None,
+    }
+}
+
+/// The records that a query gets, and the first break in the trail. `known` are earlier ends.
+pub(super) async fn search(
+    trail: &AuditTrail,
+    wanted: WantedRecords,
+    known: &[TrailHead],
+) -> (Vec<Vec<u8>>, Option<ChainBreak>) {
+    let (mut records, mut broken, mut from) = (Vec::new(), None, None);
+    let mut check = ChainCheck::new(known.iter().copied());
+    loop {
+        let page = trail
+            .search(OWN, from, query(wanted.clone()))
+            .await
+            .unwrap();
+        for piece in &page.pieces {
+            let found = match piece {
+                TrailPiece::Damage(what) => Some(check.damage(what)),
+                TrailPiece::Skipped(span) => check.advance(span.before, span.after),
+                TrailPiece::Frame(plain) => {
+                    let (frame, found) = check.next(plain);
+                    records.extend(
+                        frame
+                            .iter()
+                            .flat_map(|it| &it.records)
+                            .map(|it| it.to_vec()),
+                    );
+                    found
+                }
+            };
+            broken = broken.or(found);
+        }
+        from = page.next;
+        if from.is_none() {
+            return (records, broken.or(check.finish().err()));
+        }
+    }
+}
+
+/// All records of a trail, and the first break in it or in its index.
+pub(super) async fn verify(
+    trail: &AuditTrail,
+    known: &[TrailHead],
+) -> (Vec<Vec<u8>>, Option<ChainBreak>) {
+    search(trail, WantedRecords::After(0), known).await
+}

@@ -1,0 +1,1 @@
+„¦wanted¥After¤ends‘’§awaited¦former
