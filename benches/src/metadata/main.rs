@@ -16,6 +16,7 @@
 //! versions.rs   a page of 1000 versions, ten of each name                estimate: at most 1.3 times as long
 //! lookup.rs     a lookup with many names and with 100 000                  estimate: at most 1.3 times as long
 //! snapshot.rs   requests while a snapshot is written                       estimate: at most twice the p99
+//! audit.rs      disk space for a read in the audit trail; a report on one object   estimate: 31 to 44 bytes; under 2 s
 //! ```
 //!
 //! A figure is the median of several rounds, with the lowest and the highest beside it. Things that are compared are
@@ -23,6 +24,7 @@
 //! page cache, *files cached* that the store was read completely before, as far as memory allows, and *warm* that the
 //! same kind of operation ran before.
 
+mod audit;
 mod child;
 mod commits;
 mod datasets;
@@ -83,7 +85,7 @@ impl Options {
 
 type Question = (&'static str, fn(&Options, &mut Report) -> Result<()>);
 
-const QUESTIONS: [Question; 9] = [
+const QUESTIONS: [Question; 10] = [
     ("commits", commits::measure),
     ("gateway", gateway::measure),
     ("engines", engines::measure),
@@ -93,6 +95,7 @@ const QUESTIONS: [Question; 9] = [
     ("versions", versions::measure),
     ("lookup", lookup::measure),
     ("snapshot", snapshot::measure),
+    ("audit", audit::measure),
 ];
 
 fn main() -> ExitCode {
