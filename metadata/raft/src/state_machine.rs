@@ -10,9 +10,9 @@
 //! An error from here stops Raft on this server for good, because the store is broken. The next start rebuilds the
 //! store. A snapshot that finds no room is no such error.
 
-mod persisting_builder;
 mod changed_rows;
 mod layer_builder;
+mod persisting_builder;
 mod snapshot_builder;
 pub(crate) mod snapshot_loader;
 pub(crate) mod snapshot_schedule;

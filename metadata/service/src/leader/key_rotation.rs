@@ -25,8 +25,8 @@ use metadata_state::queries::removals::removals_are_held;
 use metadata_state::reply::Refusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, BucketRow, KEKS, NAMESPACE_COUNTERS, NamespaceIdKind, PAST_VERSIONS,
-    RESEAL_WALKS, REVISION, ResealWalkRow, SWEEPS, SweepKind, TableKey,
+    BUCKETS, BucketRow, KEKS, NAMESPACE_COUNTERS, NamespaceIdKind, PAST_VERSIONS, RESEAL_WALKS,
+    REVISION, ResealWalkRow, SWEEPS, SweepKind, TableKey,
 };
 use seal::wrap;
 use std::collections::{BTreeMap, VecDeque};
@@ -318,7 +318,8 @@ fn due_of(
             may_go.then_some(RotationStep::Destroy { before })
         }
         Some(ended) if ended.unreadable > 0 && now_ms < ended.at_ms + UNREADABLE_FOR_MS => None,
-        _ => Some(RotationStep::Walk { last }),
+        // A walk over rows that are not verified might miss one, and a later leader would believe it.
+        _ => store.is_verified().then_some(RotationStep::Walk { last }),
     })
 }
 
