@@ -1,0 +1,1 @@
+’‘‡¤node§address­10.0.0.2:9011¥voterÂ¦readerÃ¦leaderÂ¦behind©silent_msP¦Reader
