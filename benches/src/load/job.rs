@@ -49,6 +49,8 @@ pub(crate) enum Work {
     },
     /// The first page of the bucket's objects.
     List { requests: u64 },
+    /// All pages, one after the other. The bucket must have so many objects.
+    ListAll { objects: u64 },
     /// Requests on new connections, which end after the first bytes.
     First { length: u64, requests: u64 },
     /// Objects from number `from` on.

@@ -70,7 +70,14 @@ pub(crate) fn run(job: &Job) -> Result<Seen> {
             let path = bench.path(pick(length, 0, objects, index));
             bench.head(connection, &path)
         }),
-        Work::List { requests } => bench.measure(requests, |connection, _| bench.list(connection)),
+        Work::List { requests } => bench.measure(requests, |connection, _| {
+            let begun = Instant::now();
+            let page = bench.list(connection, "list-type=2")?;
+            Ok(Took::since(begun, page.len() as u64, None))
+        }),
+        Work::ListAll { objects } => {
+            bench.measure(1, |connection, _| bench.list_all(connection, objects))
+        }
         Work::First { length, requests } => bench.measure(requests, |connection, _| {
             let object = Object { seed: 0, length };
             bench.first(connection, object)
@@ -214,18 +221,33 @@ impl<'a, W: Sync> Bench<'a, W> {
         Ok(took)
     }
 
-    fn list(&self, connection: &mut Connection) -> Result<Took> {
-        let (begun, path) = (Instant::now(), format!("/{}", self.job.bucket));
-        let head = self
-            .endpoint
-            .head("GET", &path, "list-type=2", &[], UNSIGNED);
+    fn list(&self, connection: &mut Connection, query: &str) -> Result<String> {
+        let path = format!("/{}", self.job.bucket);
+        let head = self.endpoint.head("GET", &path, query, &[], UNSIGNED);
         connection.send(head.as_bytes())?;
         let head = connection.head()?;
         let page = connection.document(&head)?;
         ensure!(head.status == 200, "{}: {page}", head.status);
-        let took = Took::since(begun, page.len() as u64, None);
         self.renew(connection, head.closes)?;
-        Ok(took)
+        Ok(page)
+    }
+
+    fn list_all(&self, connection: &mut Connection, objects: u64) -> Result<Took> {
+        let (begun, mut listed) = (Instant::now(), 0);
+        let mut query = "list-type=2".to_owned();
+        loop {
+            let page = self.list(connection, &query)?;
+            listed += page.matches("<Contents>").count() as u64;
+            let Some(token) = element(&page, "NextContinuationToken") else {
+                ensure!(
+                    listed == objects,
+                    "{listed} of {objects} objects are listed"
+                );
+                return Ok(Took::since(begun, 0, None));
+            };
+            let token = strongroom_wire::encode(token, "");
+            query = format!("continuation-token={token}&list-type=2");
+        }
     }
 
     /// The connection cannot be used again, because the rest of the body is not read. The pause lets the server drop

@@ -14,6 +14,8 @@ pub(crate) struct Guarded {
     child: Child,
     keeper: Option<Keeper>,
     folder: Option<PathBuf>,
+    /// Starts it again.
+    command: Option<Command>,
 }
 
 impl Guarded {
@@ -27,7 +29,33 @@ impl Guarded {
             child,
             keeper: Some(keeper),
             folder,
+            command: None,
         })
+    }
+
+    /// The same for a server that may be stopped and started again.
+    pub(super) fn start_server(mut command: Command, folder: Option<PathBuf>) -> Result<Self> {
+        let mut guarded = Self::start(&mut command, folder)?;
+        guarded.command = Some(command);
+        Ok(guarded)
+    }
+
+    /// Asks a server to stop, and waits for it. Its folder stays.
+    pub(super) fn stop(&mut self) -> Result<()> {
+        if self.command.is_some() {
+            crate::run::run(Command::new("kill").arg(self.id().to_string()))?;
+            self.child.wait()?;
+            self.keeper.take().map(Keeper::dismiss).transpose()?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn start_again(&mut self) -> Result<()> {
+        if let Some(command) = self.command.take() {
+            let folder = self.folder.take();
+            *self = Self::start_server(command, folder)?;
+        }
+        Ok(())
     }
 
     pub(super) fn id(&self) -> u32 {

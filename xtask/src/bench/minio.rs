@@ -79,7 +79,7 @@ pub(crate) fn start(workspace: &Workspace, folder: &Path, secure: Option<&Path>)
         there.stdout(log.try_clone()?).stderr(log.try_clone()?);
         // The last process to end removes the folder.
         let own = (port == PORTS[2]).then(|| folder.to_owned());
-        children.push(Guarded::start(&mut there, own)?);
+        children.push(Guarded::start_server(there, own)?);
     }
     children.push(namespace);
     let mut server = Server::peer(&format!(

@@ -22,6 +22,7 @@
 //! audit.rs      what labels, TLS and the audit cost
 //! beside.rs     this build beside another one
 //! repair.rs     healing, alone and beside readers
+//! objects.rs    millions of small objects, beside SeaweedFS and MinIO
 //! training.rs   what a training job gets
 //! workload.rs   the requests that guide the optimiser of a release
 //! ```
@@ -41,6 +42,7 @@ mod headlines;
 mod links;
 mod lost;
 mod minio;
+mod objects;
 mod programs;
 mod ratios;
 mod repair;
@@ -88,6 +90,8 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
+    /// Store, find and list millions of small objects through S3, beside SeaweedFS and MinIO
+    Objects(objects::Options),
     /// Lose a server of a cluster of processes, and measure healing and the reads beside it
     Repair(repair::Options),
     /// Simulate 1 000 disks around the real metadata service: rebuilds, growth, an idle hour, five years of failures
@@ -136,6 +140,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         }
         Bench::Hop { options } => example("hop", &options),
         Bench::Metadata { options } => program("metadata", &options),
+        Bench::Objects(options) => objects::run(&Workspace::read()?, &options),
         Bench::Repair(options) => repair::run(&options),
         Bench::Fleet { options } => {
             let mut run = command::cargo("run");

@@ -46,7 +46,7 @@ pub(crate) fn start(workspace: &Workspace, folder: &Path, certificate: &Path) ->
     command.arg(format!("-s3.key.file={}", pem("key.pem").display()));
     let log = File::create(folder.with_extension("log")).context("making its log")?;
     command.stdout(log.try_clone()?).stderr(log);
-    let child = Guarded::start(&mut command, Some(folder.to_owned()))?;
+    let child = Guarded::start_server(command, Some(folder.to_owned()))?;
     Ok(Server::child(
         NAME,
         child,

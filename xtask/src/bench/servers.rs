@@ -55,13 +55,23 @@ impl Server {
 
     /// Three metadata servers, three storage servers with two disks each, and a gateway.
     pub(crate) fn deployed(program: &Path, cache_mib: u64, audit: Audit) -> Result<Self> {
+        let metadata_keys: &[&str] = match audit {
+            Audit::On => &["audit = true"],
+            Audit::Off => &[],
+        };
+        Self::deployed_with(program, cache_mib, metadata_keys)
+    }
+
+    /// The same, with further lines in the configuration of the metadata servers.
+    pub(super) fn deployed_with(
+        program: &Path,
+        cache_mib: u64,
+        metadata_keys: &'static [&'static str],
+    ) -> Result<Self> {
         let layout = Layout {
             storage: 3,
             gateways_apart: 0,
-            metadata_keys: match audit {
-                Audit::On => &["audit = true"],
-                Audit::Off => &[],
-            },
+            metadata_keys,
             gateway_keys: vec![
                 format!("read_cache_mib = {cache_mib}"),
                 "s3_tls = \"127.0.0.1:0\"".into(),
@@ -230,6 +240,17 @@ impl Server {
             _ => {}
         }
         self.look_up()
+    }
+
+    /// Stops and starts all processes of any server that this process has started.
+    pub(super) fn restart(&mut self) -> Result<()> {
+        let children = match &mut self.behind {
+            Behind::Child(child) => std::slice::from_mut(child),
+            Behind::Namespace(children) => children,
+            _ => return self.refresh(),
+        };
+        children.iter_mut().try_for_each(Guarded::stop)?;
+        children.iter_mut().try_for_each(Guarded::start_again)
     }
 
     pub(crate) fn is_strongroom(&self) -> bool {
