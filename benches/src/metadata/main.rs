@@ -16,6 +16,8 @@
 //! versions.rs   a page of 1000 versions, ten of each name                estimate: at most 1.3 times as long
 //! lookup.rs     a lookup with many names and with 100 000                  estimate: at most 1.3 times as long
 //! snapshot.rs   requests while a snapshot is written                       estimate: at most twice the p99
+//! increments.rs what a snapshot writes after 1 % has changed               goal: at most 3 % of the bytes
+//! reclaim.rs    objects reclaimed a second, beside objects committed       goal: as many
 //! audit.rs      disk space for a read in the audit trail; a report on one object   estimate: 31 to 44 bytes; under 2 s
 //! ```
 //!
@@ -33,9 +35,11 @@ mod file_reads;
 mod fill;
 mod fixed;
 mod gateway;
+mod increments;
 mod list;
 mod lookup;
 mod names;
+mod reclaim;
 mod redb;
 mod snapshot;
 mod versions;
@@ -85,7 +89,7 @@ impl Options {
 
 type Question = (&'static str, fn(&Options, &mut Report) -> Result<()>);
 
-const QUESTIONS: [Question; 10] = [
+const QUESTIONS: [Question; 12] = [
     ("commits", commits::measure),
     ("gateway", gateway::measure),
     ("engines", engines::measure),
@@ -95,6 +99,8 @@ const QUESTIONS: [Question; 10] = [
     ("versions", versions::measure),
     ("lookup", lookup::measure),
     ("snapshot", snapshot::measure),
+    ("increments", increments::measure),
+    ("reclaim", reclaim::measure),
     ("audit", audit::measure),
 ];
 

@@ -9,7 +9,7 @@
 use crate::Options;
 use crate::commits::Commits;
 use crate::world::{Running, cache, filled, log_of, random, rows_of};
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -63,7 +63,9 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
             thread::sleep(WITHOUT.saturating_sub(began.elapsed()));
             Ok(())
         })?;
-        let with = load.run(&runtime, rate, |_| snapshot(&runtime, &load))?;
+        let with = load.run(&runtime, rate, |_| {
+            runtime.block_on(load.running.snapshot())
+        })?;
         p99.push((with.p99, without.p99));
         p50.push((with.p50, without.p50));
         took.push(with.took);
@@ -88,19 +90,6 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
     report.beside(&case, "ms", &p99, Some(2.0));
     report.beside("  p50", "ms", &p50, None);
     runtime.block_on(load.running.stop());
-    Ok(())
-}
-
-/// Writes a snapshot, and waits for its end.
-fn snapshot(runtime: &Runtime, load: &Load) -> Result<()> {
-    let node = &load.running.node;
-    let applied = node.status().applied;
-    // This waits only for a limited time, but the whole duration is measured.
-    drop(runtime.block_on(node.snapshot_now()));
-    while node.status().snapshot < applied {
-        ensure!(node.status().stopped.is_none(), "the server stopped");
-        thread::sleep(LOOK_AGAIN);
-    }
     Ok(())
 }
 

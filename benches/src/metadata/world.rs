@@ -75,12 +75,28 @@ impl Running {
             snapshot_after: ByteCount::new(u64::MAX),
             ..NodeConfig::new(SERVER)
         };
-        Self::start_with(folder, log, rows, config).await
+        Self::start_with(folder, log, rows, config, ServerConfig::new(profile())).await
     }
 
     /// Starts a server with the settings of production.
     pub(crate) async fn start_as_usual(folder: &Path, rows: RowCacheConfig) -> Result<Self> {
-        Self::start_with(folder, log_of(folder)?, rows, NodeConfig::new(SERVER)).await
+        Self::start_configured(folder, rows, ServerConfig::new(profile())).await
+    }
+
+    /// The same, with other settings of the service.
+    pub(crate) async fn start_configured(
+        folder: &Path,
+        rows: RowCacheConfig,
+        service: ServerConfig,
+    ) -> Result<Self> {
+        Self::start_with(
+            folder,
+            log_of(folder)?,
+            rows,
+            NodeConfig::new(SERVER),
+            service,
+        )
+        .await
     }
 
     async fn start_with(
@@ -88,6 +104,7 @@ impl Running {
         log: Arc<dyn DiskIo>,
         rows: RowCacheConfig,
         config: NodeConfig,
+        service: ServerConfig,
     ) -> Result<Self> {
         let began = Instant::now();
         let (store, found) = Store::open_with(&rows, &rows_of(folder))?;
@@ -109,7 +126,7 @@ impl Running {
         node.leader().await?;
         let keys = Keyring::new(provider, secrets.rings);
         let node = Arc::new(node);
-        let server = MetadataServer::start(Arc::clone(&node), keys, ServerConfig::new(profile()));
+        let server = MetadataServer::start(Arc::clone(&node), keys, service);
         Ok(Self {
             server,
             node,
@@ -163,6 +180,18 @@ impl Running {
     pub(crate) async fn warm(&self, bucket: &Bucket, names: u64) -> Result<()> {
         for number in (0..names).step_by(WARMS) {
             self.lookup(bucket, number).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes a snapshot, and waits for its end.
+    pub(crate) async fn snapshot(&self) -> Result<()> {
+        let applied = self.node.status().applied;
+        // This waits only for a limited time.
+        drop(self.node.snapshot_now().await);
+        while self.node.status().snapshot < applied {
+            ensure!(self.node.status().stopped.is_none(), "the server stopped");
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(())
     }
