@@ -3,7 +3,7 @@
 //! Operators see the rows that `apply` keeps. Only the number of a tenant's buckets is counted here.
 
 use crate::leader::key_rotation::key_versions;
-use crate::leader::reseal_walk;
+use crate::leader::{lifecycle, reseal_walk};
 use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::apply;
 use metadata_state::command::{Command, NamespaceCommand};
@@ -88,6 +88,7 @@ fn bucket_usage(store: &Store, bucket: Bucket) -> Result<BucketUsage, StoreError
     let row = BUCKET_USAGE.get(store, &bucket.id)?;
     let counted = row.as_ref().filter(|row| row.counted.is_none());
     let versions = counted.map(|row| row.used.versions + row.used.delete_markers);
+    let now_ms = reseal_walk::now_ms(store)?;
     Ok(BucketUsage {
         resealing: reseal_walk::progress(store, bucket.id, versions.unwrap_or(0))?,
         usage: counted.map_or(UsageCount::Counting, |row| UsageCount::Counted(row.used)),
@@ -99,6 +100,7 @@ fn bucket_usage(store: &Store, bucket: Bucket) -> Result<BucketUsage, StoreError
                 finished: row.finished,
                 removed: row.removed,
                 bytes: row.bytes,
+                walk: lifecycle::progress(&row, now_ms),
             }),
         bucket,
     })

@@ -49,7 +49,8 @@
 //!         snapshots and backups are incremental; a destruction also removes deleted rows from snapshots and logs
 //!         stored blobs may get another profile
 //!         disks may be spinning; objects may have a storage class; data set versions may be staged on flash
-//!         the rotation of a bucket's key records how far it has come
+//!         the rotation of a bucket's key, and the walk for its lifecycle rules, record how far they have come
+//!         buckets note whether they have lost anything; if not, a destruction only wraps their key anew
 //!         gateways spread their reads over all metadata servers; some of those may only read
 //!         finished files of audit trails are compressed, and have an index; the rows may have their keys
 //! ```
@@ -175,6 +176,10 @@ pub const RECODING: u32 = types::wire::recoding::FEATURE_LEVEL;
 pub const STORAGE_CLASSES: u32 = 8;
 /// The rotation of a bucket's key records how far it has come.
 pub const RESEAL_WALKS: u32 = 8;
+/// The walk for lifecycle rules counts what it has read.
+pub const WALK_COUNTS: u32 = 8;
+/// A destruction leaves buckets alone that have lost nothing under their key.
+pub const INTACT_KEYS: u32 = 8;
 
 /// The level of the cluster half.
 ///

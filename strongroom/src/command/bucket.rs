@@ -11,7 +11,6 @@ use client::RemoteMetadata;
 use serde_json::{Value, json};
 use types::profile::DiskClass;
 use types::wire::accounts::User;
-use types::wire::healing::Seconds;
 use types::wire::metadata::{Bucket, Dataset};
 use types::wire::usage::{
     BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder, ResealProgress,
@@ -299,15 +298,14 @@ fn lifecycle_text(lifecycle: &LifecycleUsage) -> String {
         None => "not carried out yet".to_owned(),
     };
     let (removed, bytes) = (lifecycle.removed, display::size(lifecycle.bytes));
-    format!("{finished}, {removed} removed, {bytes} deleted")
+    let under_way = |walk| format!("; under way: {}", display::progress(walk));
+    let under_way = lifecycle.walk.map_or_else(String::new, under_way);
+    format!("{finished}, {removed} removed, {bytes} deleted{under_way}")
 }
 
 /// `pass 1 over its rows: 41 %, 2 h 5 min left`.
-fn resealing_text(progress: &ResealProgress) -> String {
-    let left = progress.seconds_left;
-    let left = left.map_or_else(String::new, |left| format!(", {} left", Seconds(left)));
-    let (pass, percent) = (progress.pass, progress.percent);
-    format!("pass {pass} over its rows: {percent} %{left}")
+fn resealing_text(ResealProgress { pass, walk }: &ResealProgress) -> String {
+    format!("pass {pass} over its rows: {}", display::progress(*walk))
 }
 
 /// The present version and older ones that are still needed: `2 (1 is still in use)`.

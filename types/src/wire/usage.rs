@@ -196,15 +196,35 @@ pub struct BucketKeyVersions {
     pub older: Vec<u32>,
 }
 
-/// How far a pass over a bucket's rows has come. Passes follow each other until one finds no row under an old key.
+/// How far a walk over rows has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalkProgress {
+    /// Below 100, because the number of rows is an estimate.
+    pub percent: u8,
+    /// `None`: it is too early to say.
+    pub seconds_left: Option<u64>,
+}
+
+impl WalkProgress {
+    /// Assumes that the rest goes as fast as what is done.
+    pub fn estimate(done: u64, all: u64, took_ms: u64) -> Self {
+        let (done, left) = (u128::from(done), u128::from(all.saturating_sub(done)));
+        let seconds_left = (left * u128::from(took_ms)).checked_div(done * 1000);
+        let seconds_left = seconds_left.filter(|_| took_ms > 0);
+        let percent = (100 * done).checked_div(done + left).unwrap_or(0);
+        Self {
+            percent: percent.min(99) as u8,
+            seconds_left: seconds_left.and_then(|seconds| seconds.try_into().ok()),
+        }
+    }
+}
+
+/// A pass over a bucket's rows. Passes follow each other until one finds no row under an old key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResealProgress {
     /// The first one is 1.
     pub pass: u32,
-    /// Of the bucket's versions and delete markers.
-    pub percent: u8,
-    /// Of this pass. `None`: it is too early to say.
-    pub seconds_left: Option<u64>,
+    pub walk: WalkProgress,
 }
 
 /// A bucket with its usage and quota.
@@ -232,6 +252,9 @@ pub struct LifecycleUsage {
     pub removed: u64,
     /// The bytes that they have deleted for good.
     pub bytes: u64,
+    /// Present while the bucket is searched for what has expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub walk: Option<WalkProgress>,
 }
 
 /// A tenant with its usage and quota.

@@ -3,13 +3,13 @@
 //!
 //! ```text
 //! 00:00 UTC   objects expire              (`types::lifecycle`)
-//! 02:00       the walks of the day begin, one after the other. By then the ages that cluster time tells have caught up
+//! 02:00       the walks of the day begin, four at a time. By then the ages that cluster time tells have caught up
 //!             (`queries::expiry`): they may be an hour behind
 //! ```
 //!
 //! A bucket's row says how far its walk is, so that the next leader goes on there. A walk waits while the other servers'
 //! wall clocks contradict this one's, and while deletions are held after a restore. It reads a thousand versions at once
-//! and works for a fifth of each second, so nothing else waits for it.
+//! and works for a fifth of each second, which leaves the rest to requests.
 //!
 //! Transitions come last. They wait while the queue of recoding is full, and the next day's walk takes their place.
 
@@ -18,7 +18,8 @@ mod due;
 use crate::keyring::BucketKey;
 use crate::leader::key_rotation::versions;
 use crate::server::MetadataServer;
-use due::{BucketWalk, due_walk};
+use due::{BucketWalk, due_walks};
+use futures::future::join_all;
 use metadata_state::command::{Command, Expire, ExpiredVersion, NamespaceCommand};
 use metadata_state::queries::expiry::ExpiryRules;
 use metadata_state::queries::recoding::has_room;
@@ -39,6 +40,10 @@ use types::lifecycle::LifecycleRules;
 use types::profile::DiskClass;
 use types::wire::metadata::{BucketSetting, MetadataError, WallTime};
 
+pub(crate) use due::progress;
+
+/// So that a large bucket does not hold up the others.
+const WALKS_AT_ONCE: usize = 4;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Work in each interval.
 const ROUND: Duration = Duration::from_millis(200);
@@ -50,11 +55,19 @@ const STORED_EVERY: usize = 50_000;
 /// What a leader remembers between rounds.
 #[derive(Default)]
 pub(crate) struct LifecycleState {
-    walk: Option<BucketWalk>,
+    walks: Vec<BucketWalk>,
     /// The bucket of the last walk. The next one begins after it, so that a bucket that fails does not block others.
     last: Option<BucketId>,
     /// Walks whose transitions wait for room in the queue.
     waiting: BTreeMap<BucketId, BucketWalk>,
+}
+
+/// Where a round has left a walk.
+enum WalkOutcome {
+    GoesOn,
+    /// Its transitions wait for room in the queue.
+    Waits,
+    Ended,
 }
 
 /// A bucket's rules, and what is needed to judge by them.
@@ -121,50 +134,84 @@ impl MetadataServer {
         Ok(())
     }
 
-    /// Continues a walk for a while, or begins one that is due. Returns whether there is more to do.
+    /// Continues the walks for a while, and begins those that are due. Returns whether there is more to do.
     async fn lifecycle_round(
         &self,
         state: &mut LifecycleState,
         wall: WallTime,
     ) -> Result<bool, MetadataError> {
-        let began = Instant::now();
+        let until = Instant::now() + ROUND;
         let releases = self.release_staged().await?;
-        if state.walk.is_none() {
-            let last = state.last;
-            let due = move |store: &Store| due_walk(store, wall, last);
-            state.walk = self.read(due).await?.map(|due| {
-                let waiting = state.waiting.remove(&due.bucket);
-                waiting
-                    .filter(|it| it.began_ms == due.began_ms)
-                    .unwrap_or(due)
-            });
-        }
-        let Some(mut walk) = state.walk.take() else {
+        self.begin_due_walks(state, wall).await?;
+        let mut walks = std::mem::take(&mut state.walks);
+        if walks.is_empty() {
             return Ok(releases);
-        };
-        state.last = Some(walk.bucket);
+        }
         if !self.log.wall_is_confirmed().await {
             tracing::warn!(
                 "lifecycle rules wait: other servers do not confirm this server's clock"
             );
             return Ok(false);
         }
-        // Rules, keys and clocks may have changed since the last round.
-        let Some(open) = self.open_rules(walk.bucket).await? else {
-            return Ok(true);
-        };
-        let open = Arc::new(open);
-        while began.elapsed() < ROUND {
-            if walk.is_at_transitions() && !self.read(has_room).await? {
-                state.waiting.insert(walk.bucket, walk);
-                return Ok(true);
-            }
-            if !self.walk_on(&mut walk, &open, wall).await? {
-                return Ok(true);
+        let rounds = walks.iter_mut().map(|it| self.walk_until(it, wall, until));
+        let (outcomes, mut more) = (join_all(rounds).await, Ok(true));
+        for (walk, outcome) in walks.into_iter().zip(outcomes) {
+            match outcome {
+                Ok(WalkOutcome::GoesOn) => state.walks.push(walk),
+                Ok(WalkOutcome::Waits) => drop(state.waiting.insert(walk.bucket, walk)),
+                Ok(WalkOutcome::Ended) => {}
+                Err(error) => more = Err(error),
             }
         }
-        state.walk = Some(walk);
-        Ok(true)
+        // A bucket that fails does not make the others pause.
+        match state.walks.is_empty() {
+            true => more,
+            false => Ok(true),
+        }
+    }
+
+    async fn begin_due_walks(
+        &self,
+        state: &mut LifecycleState,
+        wall: WallTime,
+    ) -> Result<(), MetadataError> {
+        let busy: Vec<_> = state.walks.iter().map(|walk| walk.bucket).collect();
+        let (last, room) = (state.last, WALKS_AT_ONCE - busy.len());
+        if room == 0 {
+            return Ok(());
+        }
+        let due = move |store: &Store| due_walks(store, wall, last, &busy, room);
+        for due in self.read(due).await? {
+            state.last = Some(due.bucket);
+            let waiting = state.waiting.remove(&due.bucket);
+            let waiting = waiting.filter(|it| it.began_ms == due.began_ms);
+            state.walks.push(waiting.unwrap_or(due));
+        }
+        Ok(())
+    }
+
+    async fn walk_until(
+        &self,
+        walk: &mut BucketWalk,
+        wall: WallTime,
+        until: Instant,
+    ) -> Result<WalkOutcome, MetadataError> {
+        // Rules, keys and clocks may have changed since the last round.
+        let Some(open) = self.open_rules(walk.bucket).await? else {
+            return Ok(WalkOutcome::Ended);
+        };
+        let open = Arc::new(open);
+        loop {
+            if walk.is_at_transitions() && !self.read(has_room).await? {
+                return Ok(WalkOutcome::Waits);
+            }
+            if !self.walk_on(walk, &open, wall).await? {
+                return Ok(WalkOutcome::Ended);
+            }
+            if Instant::now() >= until {
+                return Ok(WalkOutcome::GoesOn);
+            }
+        }
     }
 
     /// The rules of a bucket. `None`: it has none any more, or nothing may be deleted.
@@ -218,6 +265,9 @@ impl MetadataServer {
             .read(move |store| rules.expiry(bucket, wall, |expiry| expiry.page(store, at)))
             .await?;
         walk.unstored += page.read;
+        if let Some(counts) = &mut walk.counts {
+            counts.read += page.read as u64;
+        }
         let next = match &page.next {
             Some(next) => next.store(),
             None => LifecyclePosition::End,
@@ -251,6 +301,7 @@ impl MetadataServer {
                 day: walk.day,
                 began_ms: walk.began_ms,
                 next,
+                counts: walk.counts,
             },
         };
         let expire = Command::Namespace(NamespaceCommand::Expire(expire));

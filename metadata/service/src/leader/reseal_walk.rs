@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
-use types::wire::usage::ResealProgress;
+use types::wire::usage::{ResealProgress, WalkProgress};
 
 pub(super) struct ResealWalk {
     pub(super) bucket: BucketId,
@@ -135,7 +135,7 @@ impl ResealWalk {
     }
 }
 
-pub(super) fn now_ms(store: &Store) -> Result<u64, StoreError> {
+pub(crate) fn now_ms(store: &Store) -> Result<u64, StoreError> {
     Ok(CLOCK.get(store, &())?.unwrap_or_default().now_ms)
 }
 
@@ -147,17 +147,10 @@ pub(crate) fn progress(
 ) -> Result<Option<ResealProgress>, StoreError> {
     let walk = RESEAL_WALKS.get(store, &bucket)?;
     Ok(walk.filter(|walk| walk.position.is_some()).map(|walk| {
-        let seen = u128::from(walk.versions);
-        let left = u128::from(all).saturating_sub(seen);
-        let took_ms = u128::from(walk.at_ms.saturating_sub(walk.began_ms));
-        let seconds_left = (left * took_ms).checked_div(seen * 1000);
-        let seconds_left = seconds_left.filter(|_| took_ms > 0);
-        let percent = (100 * seen).checked_div(seen + left).unwrap_or(0);
+        let took_ms = walk.at_ms.saturating_sub(walk.began_ms);
         ResealProgress {
             pass: walk.pass,
-            // What data set versions keep comes last, and is not counted.
-            percent: percent.min(99) as u8,
-            seconds_left: seconds_left.and_then(|seconds| seconds.try_into().ok()),
+            walk: WalkProgress::estimate(walk.versions, all, took_ms),
         }
     }))
 }

@@ -159,6 +159,7 @@ impl Trial {
                     Some(next) => next.store(),
                     None => LifecyclePosition::End,
                 },
+                counts: None,
             },
         };
         (expire, page.next)
@@ -579,5 +580,46 @@ async fn a_leader_carries_out_sealed_rules() {
     let row = row.unwrap().unwrap();
     assert_eq!((row.removed, row.bytes), (1, 5));
     assert!(row.finished.is_some());
+    gateway.server.shutdown().await;
+}
+
+/// A small bucket does not wait for a large one, whose walk shows how far it has come.
+#[tokio::test(start_paused = true)]
+async fn buckets_are_walked_side_by_side() {
+    let mut gateway = Gateway::new().await;
+    gateway.passes(10).await;
+    let large = gateway.bucket.id;
+    let small = gateway.bucket_of("small", Default::default()).await;
+    for (bucket, objects) in [(small, 1), (large, 1000)] {
+        gateway.bucket.id = bucket;
+        for number in 0..objects {
+            let (put, _) = gateway.inline(&number.to_string(), 1).await;
+            gateway.server.commit_object(put).await.unwrap();
+        }
+        let set = types::wire::metadata::SetBucketSetting {
+            request: gateway.request(),
+            bucket,
+            kind: BucketSetting::Lifecycle,
+            document: Some(LifecycleRules(vec![days("", 1)]).encode()),
+        };
+        gateway.server.set_bucket_setting(set).await.unwrap();
+    }
+    let log = gateway.server.memory_log();
+    pass(&log.0, 2 * 24 + 2);
+    log.1.slow_down(400);
+    let row = |bucket| LIFECYCLES.get(gateway.store(), &bucket).unwrap().unwrap();
+    let watch = async {
+        while row(small).finished.is_none() || row(large).removed == 0 {
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+        let shown = gateway.usage().await.lifecycle.unwrap();
+        let percent = shown.walk.expect("it is under way").percent;
+        assert_eq!(u64::from(percent), shown.removed / 10);
+    };
+    let late = WallTime(100_000 * DAY_MS);
+    let (done, ()) = tokio::join!(gateway.server.carry_out_lifecycles(late), watch);
+    done.unwrap();
+    let shown = gateway.usage().await.lifecycle.unwrap();
+    assert_eq!((shown.removed, shown.walk), (1000, None));
     gateway.server.shutdown().await;
 }

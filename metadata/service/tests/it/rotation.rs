@@ -187,7 +187,7 @@ async fn a_new_leader_goes_on_with_a_walk() {
     let before = walk().unwrap();
     let position = before.position.as_ref().unwrap();
     assert!(!position.windows(7).any(|some| some == b"planted"));
-    let shown = gateway.usage().await.resealing.unwrap();
+    let shown = gateway.usage().await.resealing.unwrap().walk;
     assert_eq!(u64::from(shown.percent), 100 * before.versions / 1600);
     assert!(
         shown.seconds_left.is_some_and(|left| left < 10),

@@ -31,6 +31,18 @@ pub struct LifecycleWalk {
     pub began_ms: u64,
     /// Where it goes on.
     pub next: LifecyclePosition,
+    /// From feature level 8 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<WalkCounts>,
+}
+
+/// For the progress of a walk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalkCounts {
+    /// Versions, delete markers and uploads that it has read.
+    pub read: u64,
+    /// Versions and delete markers at its beginning.
+    pub all: u64,
 }
 
 /// Where a walk goes on.

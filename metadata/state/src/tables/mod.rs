@@ -69,7 +69,7 @@ pub use key::{
     decode_object_key, escape, prefix_end,
 };
 pub use key_rotation::ResealWalkRow;
-pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk};
+pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk, WalkCounts};
 pub use namespace::{
     BlobRow, BlobRowLocation, BucketIdRow, BucketRow, ClockRow, DeadBlobRow, DeletionHoldRow,
     DowntimeRow, EarlierLabel, ExtentRow, GroupEpochRow, GroupRunRow, HeadRow, LeaseRow,
@@ -334,6 +334,9 @@ pub const SHARED_BLOBS: Table<BlobId, SharedBlobRow> = Table::new(0x82, "shared 
 
 /// Buckets whose rows are, or were, walked for old keys.
 pub const RESEAL_WALKS: Table<BucketId, ResealWalkRow> = Table::new(0x83, "reseal walks");
+
+/// Buckets that have lost nothing since they began to use this version of their key.
+pub const INTACT_KEYS: Table<BucketId, u32> = Table::new(0x84, "intact keys");
 
 /// What a restore has to know about a bucket's past.
 pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");

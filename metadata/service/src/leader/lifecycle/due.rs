@@ -1,13 +1,17 @@
 //! Which walk over a bucket is due.
 
+use metadata_state::feature_level;
 use metadata_state::queries::expiry::ExpiryPosition;
 use metadata_state::queries::recoding::has_room;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{CLOCK, LIFECYCLES, LifecyclePosition, LifecycleRow};
+use metadata_state::tables::{
+    BUCKET_USAGE, CLOCK, LIFECYCLES, LifecyclePosition, LifecycleRow, WalkCounts,
+};
 use types::id::BucketId;
 use types::lifecycle::DAY_MS;
 use types::wire::metadata::WallTime;
+use types::wire::usage::WalkProgress;
 
 /// When the walks of a day begin, after midnight.
 const STARTS_MS: u64 = 2 * DAY_MS / 24;
@@ -22,6 +26,7 @@ pub(super) struct BucketWalk {
     pub(super) at: ExpiryPosition,
     /// Versions read since the position was stored.
     pub(super) unstored: usize,
+    pub(super) counts: Option<WalkCounts>,
 }
 
 impl BucketWalk {
@@ -30,31 +35,56 @@ impl BucketWalk {
     }
 }
 
-/// The next walk that is due, of the buckets after `last` and then of the others.
-pub(super) fn due_walk(
+/// The next walks that are due, of the buckets after `last` and then of the others, up to `most`. `busy` buckets are
+/// being walked.
+pub(super) fn due_walks(
     store: &Store,
     wall: WallTime,
     last: Option<BucketId>,
-) -> Result<Option<BucketWalk>, StoreError> {
+    busy: &[BucketId],
+    most: usize,
+) -> Result<Vec<BucketWalk>, StoreError> {
     if removals_are_held(store)? {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
-    let mut before = None;
+    let (mut due, mut before) = (Vec::new(), Vec::new());
     for row in LIFECYCLES.entries(store, &[]) {
         let (bucket, row) = row?;
         let Some(walk) = walk_of(bucket, &row, wall, now_ms) else {
             continue;
         };
-        if walk.is_at_transitions() && !has_room(store)? {
+        if busy.contains(&bucket) || walk.is_at_transitions() && !has_room(store)? {
             continue;
         }
-        if last.is_none_or(|last| bucket > last) {
-            return Ok(Some(walk));
+        match last.is_none_or(|last| bucket > last) {
+            true => due.push(walk),
+            false => before.push(walk),
         }
-        before.get_or_insert(walk);
+        if due.len() >= most {
+            break;
+        }
     }
-    Ok(before)
+    due.extend(before);
+    due.truncate(most);
+    if feature_level::of_namespace(store)? >= feature_level::WALK_COUNTS {
+        for walk in &mut due {
+            let used = BUCKET_USAGE.get(store, &walk.bucket)?.map(|row| row.used);
+            let all = used.map_or(0, |used| used.versions + used.delete_markers);
+            walk.counts.get_or_insert(WalkCounts { read: 0, all });
+        }
+    }
+    Ok(due)
+}
+
+/// What an operator sees of a walk that is still looking for what has expired.
+pub(crate) fn progress(row: &LifecycleRow, now_ms: u64) -> Option<WalkProgress> {
+    use LifecyclePosition::{End, Transitions};
+    let walk = row.walk.as_ref();
+    let walk = walk.filter(|walk| !matches!(walk.next, Transitions | End))?;
+    let WalkCounts { read, all } = walk.counts?;
+    let took_ms = now_ms.saturating_sub(walk.began_ms);
+    Some(WalkProgress::estimate(read, all, took_ms))
 }
 
 /// The walk that a bucket needs now: one that was not finished, or that of a new day.
@@ -73,6 +103,7 @@ fn walk_of(
             began_ms: walk.began_ms,
             at: ExpiryPosition::stored(bucket, &walk.next)?,
             unstored: 0,
+            counts: walk.counts,
         })
     });
     // A clock that was wrong may have counted another day, perhaps a later one.
@@ -84,6 +115,7 @@ fn walk_of(
         began_ms: now_ms,
         at: ExpiryPosition::stored(bucket, &LifecyclePosition::Uploads).expect("a beginning"),
         unstored: 0,
+        counts: None,
     };
     let unfinished = unfinished.filter(|walk| !(is_new && walk.is_at_transitions()));
     unfinished.or_else(|| is_new.then(new))
@@ -105,6 +137,7 @@ mod tests {
                 day,
                 began_ms,
                 next,
+                counts: None,
             });
             let row = LifecycleRow {
                 walk,
@@ -136,6 +169,7 @@ mod tests {
                     day: walk.day,
                     began_ms: walk.began_ms,
                     next: LifecyclePosition::End,
+                    counts: None,
                 });
                 walks.push(now_ms / HOUR_MS);
             }

@@ -45,6 +45,7 @@ pub(super) fn commands() -> Vec<(&'static str, NamespaceCommand)> {
             day: 20_000,
             began_ms: 90_000_000,
             next: LifecyclePosition::Transitions,
+            counts: None,
         },
     };
     let class = NamespaceCommand::Class;

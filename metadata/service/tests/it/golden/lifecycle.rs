@@ -15,6 +15,7 @@ fn walk(next: LifecyclePosition) -> LifecycleWalk {
         day: 20_000,
         began_ms: 90_000_000,
         next,
+        counts: None,
     }
 }
 
@@ -62,6 +63,15 @@ pub(super) fn rows(golden: &mut Samples) {
         &BUCKET,
         &LifecycleRow::default(),
     );
+    let counted = LifecycleWalk {
+        counts: Some(WalkCounts { read: 7, all: 90 }),
+        ..walk(LifecyclePosition::Versions)
+    };
+    let row = LifecycleRow {
+        walk: Some(counted),
+        ..LifecycleRow::default()
+    };
+    golden.check_row("lifecycle with counts", &LIFECYCLES, &BUCKET, &row);
     for (name, next) in [
         ("lifecycle at versions", LifecyclePosition::Versions),
         ("lifecycle at end", LifecyclePosition::End),

@@ -44,6 +44,9 @@ pub(in crate::apply) fn expire(txn: &mut Txn<'_>, wall: WallTime, expire: &Expir
     if expire.expired.iter().any(is_transition) {
         level_checks::require_namespace_level(txn, feature_level::STORAGE_CLASSES)?;
     }
+    if expire.walk.counts.is_some() {
+        level_checks::require_namespace_level(txn, feature_level::WALK_COUNTS)?;
+    }
     for expired in &expire.expired {
         match remove(txn, wall, &bucket, expired) {
             Ok(Some(bytes)) => {
