@@ -180,14 +180,7 @@ impl Keyring {
         version: u32,
         wrapped: &[u8],
     ) -> Result<Arc<BucketKey>, KeyError> {
-        let under = wrap::wrapping_version(wrapped).map_err(|_| KeyError::Refused)?;
-        let rings = self.rings();
-        let (ring, _) = rings
-            .of(under)
-            .ok_or(KeyError::NoRingKey { version: under })?;
-        let kek = wrap::unwrap_kek(&*self.provider, ring, wrapped, bucket, version)
-            .map_err(|_| KeyError::Refused)?;
-        drop(rings);
+        let kek = self.unwrap(bucket, version, wrapped)?;
         // Locked until the key is kept, so that no key stays that seals as before the level rose.
         let mut unsealed = self.unsealed();
         let kek = match unsealed.apart {
@@ -197,6 +190,32 @@ impl Keyring {
         let key = Arc::new(BucketKey::new(self.provider.clone(), bucket, kek));
         unsealed.keks.insert((bucket, version), key.clone());
         Ok(key)
+    }
+
+    /// The same KEK, wrapped under the ring key in use.
+    pub(crate) fn rewrap(
+        &self,
+        bucket: BucketId,
+        version: u32,
+        wrapped: &[u8],
+    ) -> Result<Bytes, KeyError> {
+        let kek = self.unwrap(bucket, version, wrapped)?;
+        Ok(wrap::wrap_kek(
+            &*self.provider,
+            &self.current(),
+            &kek,
+            bucket,
+        ))
+    }
+
+    fn unwrap(&self, bucket: BucketId, version: u32, wrapped: &[u8]) -> Result<Kek, KeyError> {
+        let under = wrap::wrapping_version(wrapped).map_err(|_| KeyError::Refused)?;
+        let rings = self.rings();
+        let (ring, _) = rings
+            .of(under)
+            .ok_or(KeyError::NoRingKey { version: under })?;
+        wrap::unwrap_kek(&*self.provider, ring, wrapped, bucket, version)
+            .map_err(|_| KeyError::Refused)
     }
 
     /// Seals the secret of an access key under the ring key in use.

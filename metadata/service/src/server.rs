@@ -193,6 +193,11 @@ impl MetadataServer {
         })
     }
 
+    /// This server's keys, for tests that replace the ring key without a registrar.
+    pub fn keyring(&self) -> &Keyring {
+        &self.keys
+    }
+
     /// The log under the service, for tests that look into theirs. `None`: it is of another type.
     pub fn log_as<L: ReplicatedLog>(&self) -> Option<&L> {
         (&*self.log as &dyn Any).downcast_ref()

@@ -6,13 +6,13 @@
 //! ```text
 //! delete    after the waiting time: what the operators have named, if anything (`destruction_targets.rs`)
 //! begin     a new ring key becomes due (`registrar/ring_key_rotation.rs`)
-//! replace   each bucket gets a new key under it, and rows of users are sealed again, here
+//! replace   each bucket that has lost something gets a new key under it; other keys and rows of users are sealed again
 //! confirm   if there is a recovery key, operators confirm a new one: the present one opens the old ring keys
 //! back up   since no earlier backup opens any more (`registrar/destruction.rs`, like the rest)
 //! erase     every metadata server writes its key file without the old ring keys, and says so
 //! ```
 //!
-//! A bucket's old key is not wrapped again but replaced: it opens the data keys of deleted objects.
+//! The key of a bucket that has lost something must be replaced, since it opens the data keys of deleted objects.
 
 use super::destruction_targets::{TargetSearch, UnsealedTarget, unsealed_targets};
 use crate::server::MetadataServer;
@@ -20,16 +20,18 @@ use metadata_state::command::{ClusterCommand, Command, DeleteTarget, Destruction
 use metadata_state::queries::datasets::find_dataset;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::ring_seals::{
-    OldAccount, old_accounts, old_keys_in_use, open_destruction,
+    OldAccount, has_lost_nothing, keepable_key, old_accounts, old_keys_in_use, open_destruction,
 };
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{CLOCK, DELETED_BUCKETS, DROPPED_DATASETS, DestructionRow, RING_KEY};
+use metadata_state::tables::{
+    CLOCK, DELETED_BUCKETS, DROPPED_DATASETS, DestructionRow, KekRow, RING_KEY,
+};
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
-/// Most buckets that get a new key in one round.
-const BUCKETS_AT_ONCE: usize = 16;
+/// Most buckets whose key is replaced or wrapped again in one round.
+const BUCKETS_AT_ONCE: usize = 64;
 /// Most rows of users that are sealed again in one round.
 const ROWS_AT_ONCE: usize = 256;
 
@@ -52,7 +54,7 @@ enum DestructionStep {
 }
 
 impl MetadataServer {
-    /// Continues the destruction that is under way. Returns whether there is more to do before it begins.
+    /// Continues the destruction that is under way. Returns whether there is more to do at once.
     pub(crate) async fn destruction_round(
         &self,
         search: &mut TargetSearch,
@@ -84,8 +86,9 @@ impl MetadataServer {
         if self.keys.used_version() != ring {
             return Ok(false);
         }
+        let has_more = buckets.len() == BUCKETS_AT_ONCE;
         for (bucket, version) in buckets {
-            self.rotate_key(bucket, version).await?;
+            self.leave_old_ring(bucket, version).await?;
         }
         for old in rows {
             match self.keys.reseal_account(&old) {
@@ -98,7 +101,26 @@ impl MetadataServer {
                 }
             }
         }
-        Ok(false)
+        Ok(has_more)
+    }
+
+    /// Puts a bucket under the ring key in use. Its own key stays only if that opens nothing that is gone.
+    async fn leave_old_ring(&self, bucket: BucketId, version: u32) -> Result<(), MetadataError> {
+        let key = (bucket, version);
+        let kept = self.read(move |store| match has_lost_nothing(store, key)? {
+            true => keepable_key(store, key),
+            false => Ok(None),
+        });
+        let rewrap = |kek: KekRow| self.keys.rewrap(bucket, version, &kek.wrapped).ok();
+        let Some(wrapped) = kept.await?.and_then(rewrap) else {
+            return self.rotate_key(bucket, version).await.map(drop);
+        };
+        let rewrap = ClusterCommand::RewrapKek {
+            bucket,
+            version,
+            wrapped,
+        };
+        self.propose(Command::Cluster(rewrap)).await.map(drop)
     }
 
     pub(crate) async fn propose_destruction(
@@ -123,6 +145,8 @@ fn due_step(store: &Store) -> Result<Option<DestructionStep>, StoreError> {
             let step = is_due.then(|| step_before_beginning(store, number, &row));
             step.transpose()?
         }
+        // Rows that are not verified might hide a loss.
+        Some(_) if !store.is_verified() => None,
         Some((_, renewed)) if ring.renewed >= renewed => Some(DestructionStep::Replace {
             ring: ring.used,
             buckets: old_keys_in_use(store, ring.used, BUCKETS_AT_ONCE)?,

@@ -9,14 +9,23 @@ use strongroom_metadata::command::{
     Command, Commit, CommittedLocation, Delete, NamespaceCommand, Tick,
 };
 use strongroom_metadata::tables::{
-    BLOBS, DEAD_BLOBS, GATEWAY_SESSIONS, GROUP_RUNS, HEADS, LEASES, NAMESPACE_COUNTERS,
-    NamespaceIdKind, REPAIRS, REPLIES, SESSION_EXPIRY, SESSIONS, TableKey,
+    BLOBS, DEAD_BLOBS, GATEWAY_SESSIONS, GROUP_RUNS, HEADS, INTACT_KEYS, LEASES,
+    NAMESPACE_COUNTERS, NamespaceIdKind, REPAIRS, REPLIES, SESSION_EXPIRY, SESSIONS, TableKey,
 };
 use strongroom_metadata::{Refusal, Reply, Rows, StoreError};
 use types::id::{BlobId, BucketId, ChunkId, GroupId, LeaseId, NodeId};
 use types::placement::{Epoch, Slot};
 use types::size::ByteCount;
 use types::wire::metadata::DeleteBucket;
+
+/// A bucket's first refused write is noted (`losses.rs`). In this world, a refusal has nothing left to change.
+fn world_after_a_loss() -> World {
+    let world = World::new();
+    world
+        .machine
+        .write(|txn| INTACT_KEYS.delete(txn, &world.bucket));
+    world
+}
 
 fn count<T>(rows: impl Iterator<Item = Result<T, StoreError>>) -> usize {
     rows.map(Result::unwrap).count()
@@ -259,7 +268,7 @@ fn each_fence_refuses_and_leaves_nothing() {
         ),
     ];
     for (what, spoil, expected) in cases {
-        let mut world = World::new();
+        let mut world = world_after_a_loss();
         let mut commit = world.chunked("object", 2);
         spoil(&mut world, &mut commit);
         let request = world.request();
@@ -362,7 +371,7 @@ fn a_run_that_too_few_slots_would_hold_is_refused() {
 /// nothing, whatever its kind.
 #[test]
 fn a_number_is_applied_once() {
-    let mut world = World::new();
+    let mut world = world_after_a_loss();
     let commit = world.inline("object", 10);
     let first = world.commit(&commit);
     assert!(matches!(first, Reply::Committed { .. }));

@@ -32,6 +32,7 @@ mod joining;
 mod label_names;
 mod lifecycle;
 mod listing;
+mod losses;
 mod manifest;
 mod model;
 mod moves;

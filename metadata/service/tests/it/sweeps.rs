@@ -90,7 +90,7 @@ fn many_uploads_are_given_up_in_small_commands() {
     }
     let began_before_ms = world.machine.tick(10);
     let expire = Command::Namespace(NamespaceCommand::ExpireUploads { began_before_ms });
-    for left in [310, 170, 30, 0, 0] {
+    for left in [330, 210, 90, 0, 0] {
         let (_, changed) = trial(&world.machine.store, &expire);
         assert!(changed <= 1000, "{changed} rows");
         assert_eq!(world.machine.apply(expire.clone()), Reply::Done);

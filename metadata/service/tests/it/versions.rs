@@ -59,7 +59,7 @@ pub(crate) struct Version {
 }
 
 impl World {
-    fn set_versioning(&mut self, versioning: Versioning) -> Reply {
+    pub(crate) fn set_versioning(&mut self, versioning: Versioning) -> Reply {
         let set = SetVersioning {
             request: self.request(),
             bucket: self.bucket,

@@ -89,6 +89,11 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
             KEKS.delete(txn, &(*bucket, *version));
             Ok(Reply::Done)
         }
+        ClusterCommand::RewrapKek {
+            bucket,
+            version,
+            wrapped,
+        } => destruction::rewrap_kek(txn, (*bucket, *version), wrapped),
         ClusterCommand::AddUser { name, id, tenant } => {
             accounts::add_user(txn, wall, name, id, *tenant)
         }

@@ -4,8 +4,9 @@
 //! a clock, draws randomness, or reads anything but the rows and the proposal; `apply_purity` searches these files for
 //! it.
 //!
-//! A command decides first and writes afterwards, so a refused command has changed nothing. The one exception is the
-//! stored answer of a numbered request. An error means that the store is broken, and never that a command is invalid.
+//! A command decides first and writes afterwards, so a refused command has changed nothing. The exceptions are the
+//! stored answer of a numbered request, and the note that the log has values which no row has (`namespace/losses.rs`).
+//! An error means that the store is broken, and never that a command is invalid.
 //!
 //! An assertion here would stop every server at the same entry. So it states only what the code before it has ensured,
 //! whatever the command and the rows contain.

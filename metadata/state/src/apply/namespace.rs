@@ -15,6 +15,7 @@ mod kept_heads;
 pub(crate) mod key_rotation;
 pub(crate) mod lifecycle;
 pub(crate) mod locking;
+mod losses;
 mod object_lock;
 mod objects;
 mod past_versions;
@@ -54,6 +55,14 @@ use types::placement::{Epoch, Slot};
 use types::wire::metadata::{Bucket, BucketLock, Versioning, WallTime};
 
 pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> ApplyResult {
+    let reply = super::into_reply(dispatch(txn, wall, command))?;
+    if matches!(reply, Reply::Refused(_)) {
+        losses::note_refusal(txn, command)?;
+    }
+    Ok(reply)
+}
+
+fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> ApplyResult {
     match command {
         NamespaceCommand::OpenSession { gateway } => sessions::open(txn, *gateway),
         NamespaceCommand::RenewSession { session } => sessions::renew(txn, *session),
@@ -313,6 +322,7 @@ fn make_bucket(txn: &mut Txn<'_>, wall: WallTime, make: &MakeBucket) -> ApplyRes
     BUCKET_IDS.delete(txn, &make.bucket);
     BUCKETS.put(txn, &make.bucket, &row);
     BUCKET_NAMES.put(txn, &name, &make.bucket);
+    losses::note_new_key(txn, make.bucket, make.kek_version)?;
     usage::begin_bucket(txn, make.bucket, request.tenant)?;
     Ok(Reply::Bucket(bucket))
 }
@@ -338,6 +348,7 @@ fn delete_bucket(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
     BUCKETS.delete(txn, &id);
     BUCKET_TAGS.delete(txn, &id);
     RESEAL_WALKS.delete(txn, &id);
+    losses::note_loss(txn, id)?;
     settings::clear(txn, &row.bucket);
     BUCKET_IDS.put(txn, &id, &BucketIdRow::Retired);
     BUCKET_NAMES.delete(txn, &(row.bucket.name, row.bucket.label.digest()));

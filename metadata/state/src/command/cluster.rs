@@ -56,6 +56,13 @@ pub enum ClusterCommand {
     DestroyKeks { bucket: BucketId },
     /// Removes a retired version of a bucket's key, under which nothing is sealed any more. Needs level 5.
     DestroyKek { bucket: BucketId, version: u32 },
+    /// Keeps a version of a bucket's key under another ring key. Needs level 8.
+    RewrapKek {
+        bucket: BucketId,
+        version: u32,
+        /// The same key, wrapped under the ring key in use.
+        wrapped: Bytes,
+    },
     /// Creates a user.
     AddUser {
         /// Unique in the cluster.

@@ -4,9 +4,9 @@ use crate::queries::policies::policy_holder;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    ACCESS_KEYS, AccessKeyRow, BUCKETS, DESTRUCTIONS, DestructionRow, KEKS, NAMED_KEYS,
-    NamedKeyRow, RECOVERY, RING_KEY, ROLES, RingRow, SealedAccount, TokenKeyRow, TrailAnchorRow,
-    USERS,
+    ACCESS_KEYS, AccessKeyRow, BUCKETS, DATASETS, DESTRUCTIONS, DROPPED_DATASETS, DestructionRow,
+    FENCED_UPLOADS, INTACT_KEYS, KEKS, KEPT_BY, KekRow, NAMED_KEYS, NamedKeyRow, RECOVERY,
+    RING_KEY, ROLES, RingRow, SealedAccount, TableKey, TokenKeyRow, TrailAnchorRow, USERS,
 };
 use seal::{access_key, wrap};
 use types::Label;
@@ -100,6 +100,46 @@ pub fn old_keys_in_use(
         }
     }
     Ok(old)
+}
+
+/// The row of a bucket's key, unless a metadata server that was removed may know the key.
+///
+/// # Errors
+/// When the store is broken.
+pub fn keepable_key(rows: &impl Rows, key: (BucketId, u32)) -> Result<Option<KekRow>, StoreError> {
+    let exposed = RING_KEY.get(rows, &())?.unwrap_or_default().exposed;
+    let is_secret =
+        |kek: &KekRow| wrap::wrapping_version(&kek.wrapped).is_ok_and(|it| it > exposed);
+    Ok(KEKS.get(rows, &key)?.filter(is_secret))
+}
+
+/// Whether a bucket has lost nothing under this version of its key, and has no deleted rows left to remove.
+///
+/// # Errors
+/// When the store is broken.
+pub fn has_lost_nothing(
+    rows: &impl Rows,
+    (bucket, version): (BucketId, u32),
+) -> Result<bool, StoreError> {
+    if INTACT_KEYS.get(rows, &bucket)? != Some(version) || FENCED_UPLOADS.contains(rows, &bucket)? {
+        return Ok(false);
+    }
+    for row in DROPPED_DATASETS.entries(rows, &[]) {
+        let (id, _) = row?;
+        let is_own = DATASETS
+            .get(rows, &id)?
+            .is_some_and(|it| it.source == bucket);
+        if is_own
+            && KEPT_BY
+                .scan(rows, &id.bytes())
+                .next()
+                .transpose()?
+                .is_some()
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Named keys that are sealed under ring keys before `version`.

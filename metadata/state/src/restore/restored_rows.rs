@@ -35,9 +35,9 @@ use crate::store::txn::Txn;
 use crate::tables::{
     APPROVALS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, CLUSTER_LEVEL, ClusterIdKind, DELETION_HOLD,
     DeletionHoldRow, GATEWAY_SESSIONS, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS, INCARNATION,
-    LEASES, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NAMESPACE_LEVEL, NODES, NamespaceIdKind,
-    NodeRow, READMISSION, RECOVERY, REPLIES, RESEAL_WALKS, REVISION, SESSION_EXPIRY, SESSIONS,
-    TOKENS, TrustRow,
+    INTACT_KEYS, LEASES, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NAMESPACE_LEVEL, NODES,
+    NamespaceIdKind, NodeRow, READMISSION, RECOVERY, REPLIES, RESEAL_WALKS, REVISION,
+    SESSION_EXPIRY, SESSIONS, TOKENS, TrustRow,
 };
 use types::id::{self, NodeId};
 use types::placement::Epoch;
@@ -129,6 +129,8 @@ pub fn restore_rows(
     APPROVALS.clear(txn)?;
     // A restore writes sealed rows, perhaps behind a walk.
     RESEAL_WALKS.clear(txn)?;
+    // Later logs and backups have what the restore loses.
+    INTACT_KEYS.clear(txn)?;
     forget_server_certificates(txn)?;
     forget_outages(txn)?;
     if let Some(key) = since.recovery_key {

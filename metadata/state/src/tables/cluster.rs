@@ -255,6 +255,9 @@ pub struct RingRow {
     /// The metadata servers erase the keys below this version.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub oldest: u32,
+    /// A removed metadata server may know the bucket keys under ring keys up to this version. From level 8 on.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub exposed: u32,
 }
 
 /// A destruction of what was deleted. Its number is in the row's key.
@@ -310,6 +313,7 @@ impl Default for RingRow {
             removed: 0,
             renewed: 0,
             oldest: 0,
+            exposed: 0,
         }
     }
 }

@@ -226,9 +226,11 @@ pub(super) fn rows(g: &mut Samples) {
         used: 2,
         removed: 2,
         renewed: 1,
-        oldest: 0,
+        ..RingRow::default()
     };
     g.check_row("ring", &RING_KEY, &(), &ring);
+    let exposed = RingRow { exposed: 2, ..ring };
+    g.check_row("ring with exposed keys", &RING_KEY, &(), &exposed);
     let row = TokenRow {
         role: ServerRole::Metadata,
         expires_ms: 3_602_001,

@@ -5,7 +5,7 @@ use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{
     ClusterCommand, Command, NamespaceCommand, ResealRows, ResealedRow,
 };
-use strongroom_metadata::tables::{BUCKETS, BucketRow, RESEAL_WALKS, ResealWalkRow};
+use strongroom_metadata::tables::{BUCKETS, BucketRow, INTACT_KEYS, RESEAL_WALKS, ResealWalkRow};
 use types::id::BucketId;
 
 const BUCKET: BucketId = BucketId::new(41);
@@ -36,7 +36,13 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         bucket: BUCKET,
         walk: walk(),
     };
+    let rewrap = ClusterCommand::RewrapKek {
+        bucket: BUCKET,
+        version: 2,
+        wrapped: bytes::Bytes::from_static(b"wrapped again"),
+    };
     vec![
+        ("rewrap kek", Command::Cluster(rewrap)),
         ("note reseal walk", Command::Namespace(note)),
         ("destroy kek", Command::Cluster(destroy)),
         ("rotate kek", Command::Namespace(rotate)),
@@ -64,6 +70,7 @@ pub(super) fn refusals() -> Vec<(&'static str, Refusal)> {
 
 pub(super) fn rows(golden: &mut Samples) {
     golden.check_row("reseal walk", &RESEAL_WALKS, &BUCKET, &walk());
+    golden.check_row("intact key", &INTACT_KEYS, &BUCKET, &2);
     let row = BucketRow {
         bucket: bucket(),
         kek_version: 2,

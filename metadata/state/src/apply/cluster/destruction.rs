@@ -17,15 +17,16 @@ use crate::apply::namespace::sessions::cluster_time_ms;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::DestructionCommand;
 use crate::feature_level;
-use crate::queries::ring_seals::{is_ready_to_erase, open_destruction};
+use crate::queries::ring_seals::{is_ready_to_erase, keepable_key, open_destruction};
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    APPROVALS, ClusterIdKind, DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY, RingRow,
-    SEALED_TARGETS, SealedAccount, TableKey,
+    APPROVALS, ClusterIdKind, DESTRUCTIONS, DestructionRow, KEKS, KekRow, RECOVERY, RING_KEY,
+    RingRow, SEALED_TARGETS, SealedAccount, TableKey,
 };
 use bytes::Bytes;
+use types::id::BucketId;
 use types::wire::approvals::ApprovalSubject;
 use types::wire::destruction::{DestructionTarget, MAX_REASON, MAX_TARGETS, MAX_WAIT_MS};
 use types::wire::metadata::WallTime;
@@ -244,5 +245,18 @@ pub(in crate::apply) fn reseal(
 ) -> ApplyResult {
     require_cluster_level(txn, feature_level::DESTRUCTIONS)?;
     now.replace(txn, was)?;
+    Ok(Reply::Done)
+}
+
+/// Keeps a bucket's key under another ring key, unless it is gone or a removed server knows it.
+pub(in crate::apply) fn rewrap_kek(
+    txn: &mut Txn<'_>,
+    key: (BucketId, u32),
+    wrapped: &Bytes,
+) -> ApplyResult {
+    require_cluster_level(txn, feature_level::INTACT_KEYS)?;
+    keepable_key(txn, key)?.ok_or(Refusal::KekRetired)?;
+    let wrapped = wrapped.clone();
+    KEKS.put(txn, &key, &KekRow { wrapped });
     Ok(Reply::Done)
 }

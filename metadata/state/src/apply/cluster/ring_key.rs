@@ -75,6 +75,11 @@ pub(super) fn add_token_key(txn: &mut Txn<'_>, version: u32, secret: &Bytes) -> 
 /// Counts a removed metadata server, since it knows the key in use. It also knows the token keys, so all sessions end.
 pub(in crate::apply) fn count_removed_server(txn: &mut Txn<'_>) -> Result<(), StoreError> {
     TOKEN_KEYS.clear(txn)?;
+    if feature_level::of_cluster(txn)? >= feature_level::INTACT_KEYS {
+        let row = RING_KEY.get(txn, &())?.unwrap_or_default();
+        let exposed = row.last;
+        RING_KEY.put(txn, &(), &RingRow { exposed, ..row });
+    }
     make_due(txn)
 }
 

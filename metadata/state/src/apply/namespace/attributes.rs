@@ -23,6 +23,7 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetAttributes) -> ApplyResu
     let KeptVersion::Object(head) = &mut found.version else {
         return Err(Refusal::HeadMoved.into());
     };
+    super::losses::note_loss(txn, set.bucket)?;
     head.attributes = set.attributes.clone();
     let name = head.name();
     versions::update(txn, found);

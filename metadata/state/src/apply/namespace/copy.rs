@@ -111,7 +111,7 @@ pub(in crate::apply) fn copy_part(
     write_blob_rows(txn, &blobs);
     super::recoding::catch_copied_blobs(txn, copy.bucket, blobs.into_keys())?;
     let row = part_row(&pieces, &copy.wraps, &copy.sealed, born, wall);
-    uploads::put_part(txn, copy.upload, copy.number, &row)?;
+    uploads::put_part(txn, copy.bucket, copy.upload, copy.number, &row)?;
     let to = (copy.bucket, &copy.key, copy.upload);
     copy_records::record(txn, Some(&copy.source), to, born)?;
     Ok(Reply::Committed { modified: wall })

@@ -141,6 +141,7 @@ fn pass_on(
         return add_to(txn, next, &key.1, until, &kept.head);
     }
     KEPT_HEADS.delete(txn, &row_key);
+    super::losses::note_loss(txn, key.0)?;
     let version = VERSION_IDS.get(txn, &kept.head.version)?;
     let version = version.ok_or(StoreError::Damaged)?;
     let count = version.kept.checked_sub(1).ok_or(StoreError::Damaged)?;

@@ -42,6 +42,7 @@ pub(in crate::apply) fn rotate(
     row.rotated_ms = cluster_time_ms(txn)?;
     BUCKETS.put(txn, &bucket, &row);
     RESEAL_WALKS.delete(txn, &bucket);
+    super::losses::note_new_key(txn, bucket, to)?;
     next_revision(txn)?;
     Ok(Reply::Done)
 }

@@ -16,6 +16,9 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyR
     let mut row = writable_bucket(txn, set.bucket, set.kek_version)?;
     let revision = next_revision(txn)?;
     let row_key = (set.bucket, set.kind.number());
+    if row.bucket.setting(set.kind).is_some() {
+        super::losses::note_loss(txn, set.bucket)?;
+    }
     let settings = &mut row.bucket.settings;
     settings.retain(|setting| setting.kind != set.kind);
     match &set.sealed {

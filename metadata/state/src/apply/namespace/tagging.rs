@@ -1,6 +1,6 @@
 //! Commands that change tags.
 
-use super::tags;
+use super::{losses, tags};
 use crate::apply::ApplyResult;
 use crate::apply::namespace::blobs::writable_bucket;
 use crate::apply::namespace::{next_revision, versions};
@@ -22,6 +22,9 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetTags) -> ApplyResult {
     let KeptVersion::Object(head) = &mut found.version else {
         return Err(Refusal::HeadMoved.into());
     };
+    if head.tag_count > 0 {
+        losses::note_loss(txn, set.bucket)?;
+    }
     tags::drop(txn, head);
     head.tag_count = tags::put(txn, head.version, set.tags.as_ref());
     let name = head.name();
@@ -36,6 +39,9 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetTags) -> ApplyResult {
 pub(in crate::apply) fn set_of_bucket(txn: &mut Txn<'_>, set: &SetBucketTags) -> ApplyResult {
     writable_bucket(txn, set.bucket, set.kek_version)?;
     next_revision(txn)?;
+    if BUCKET_TAGS.contains(txn, &set.bucket)? {
+        losses::note_loss(txn, set.bucket)?;
+    }
     match &set.sealed {
         Some(sealed) => BUCKET_TAGS.put(txn, &set.bucket, sealed),
         None => BUCKET_TAGS.delete(txn, &set.bucket),

@@ -8,7 +8,7 @@ use super::blobs::{self, MAX_COMMIT_ROWS, NewBlob};
 use super::objects::check_expected_version;
 use super::sessions::cluster_time_ms;
 use super::versions::VersionRules;
-use super::{copy_records, object_lock, recoding, tags, usage, versions};
+use super::{copy_records, losses, object_lock, recoding, tags, usage, versions};
 use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{CommitPart, CompleteUpload, CreateUpload};
@@ -33,9 +33,10 @@ use types::wire::metadata::{AbortUpload, Versioning, WallTime};
 /// Most rows of one manifest, which hold 127 500 pieces. One command writes them all.
 pub const MAX_MANIFEST_ROWS: usize = 500;
 /// Most uploads that one command aborts. Each takes four rows, and three more where usage is kept and each upload has
-/// another bucket and tenant.
+/// another bucket and tenant. From level 8 on, its bucket's loss takes one more.
 const UPLOADS_PER_COMMAND: usize = 200;
 const UPLOADS_PER_COMMAND_WITH_USAGE: usize = 140;
+const UPLOADS_PER_COMMAND_WITH_LOSSES: usize = 120;
 
 pub(in crate::apply) fn create(
     txn: &mut Txn<'_>,
@@ -122,7 +123,7 @@ pub(in crate::apply) fn commit_part(
             wrap: part.wrap.clone(),
         }],
     };
-    put_part(txn, part.upload, part.number, &row)?;
+    put_part(txn, part.bucket, part.upload, part.number, &row)?;
     let to = (part.bucket, &part.key, part.upload);
     copy_records::record(txn, part.copied_from.as_ref(), to, born)?;
     Ok(Reply::Committed { modified: wall })
@@ -146,13 +147,16 @@ pub(in crate::apply) fn rows_left(
 /// Writes a part, whose references are already counted. It replaces the part with the same number, if there is one.
 pub(in crate::apply) fn put_part(
     txn: &mut Txn<'_>,
+    bucket: BucketId,
     upload: VersionId,
     number: u32,
     row: &PartRow,
 ) -> Result<(), StoreError> {
-    let replaced = PARTS.get(txn, &(upload, number))?;
-    for piece in replaced.into_iter().flat_map(|part| part.pieces) {
-        blobs::drop_reference(txn, piece.blob, row.born)?;
+    if let Some(replaced) = PARTS.get(txn, &(upload, number))? {
+        losses::note_loss(txn, bucket)?;
+        for piece in replaced.pieces {
+            blobs::drop_reference(txn, piece.blob, row.born)?;
+        }
     }
     PARTS.put(txn, &(upload, number), row);
     Ok(())
@@ -179,6 +183,7 @@ pub(in crate::apply) fn complete(
     versions::end_current(txn, rules, &key, born)?;
     remove_upload_rows(txn, &upload_key, &upload);
     if !left.is_empty() {
+        losses::note_loss(txn, complete.bucket)?;
         let parts = Some(left);
         put_sweep(txn, complete.upload, &SweepRow { born, parts })?;
     }
@@ -354,6 +359,9 @@ pub(in crate::apply) fn mark_bucket_deleted(
 }
 
 fn uploads_per_command(txn: &Txn<'_>) -> Result<usize, StoreError> {
+    if feature_level::of_namespace(txn)? >= feature_level::INTACT_KEYS {
+        return Ok(UPLOADS_PER_COMMAND_WITH_LOSSES);
+    }
     Ok(match usage::is_usage_kept(txn)? {
         true => UPLOADS_PER_COMMAND_WITH_USAGE,
         false => UPLOADS_PER_COMMAND,
@@ -379,6 +387,7 @@ fn abandon_upload(
     revision: u64,
 ) -> Result<(), StoreError> {
     usage::end_upload(txn, key, row.upload)?.write(txn);
+    losses::note_loss(txn, key.0)?;
     remove_upload_rows(txn, key, row);
     let version = VersionRow {
         born: key.2,

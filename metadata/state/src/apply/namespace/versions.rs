@@ -259,6 +259,7 @@ fn let_go(
             return past_versions::record_past_marker(txn, now_ms, marker.version, revision);
         }
     };
+    super::losses::note_loss(txn, key.0)?;
     let version = VERSION_IDS.get(txn, &head.version)?.unwrap_or_default();
     kept_heads::keep_last_guards(txn, key, &head, version.kept, revision)?;
     tags::drop(txn, &head);
