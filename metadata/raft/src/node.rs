@@ -218,6 +218,7 @@ impl RaftNode {
             links: network.links_of(id),
             gate: Arc::clone(&gate),
             audits,
+            snapshots: Arc::clone(&snapshots),
             patience: config.patience,
         });
         let node = Self {

@@ -9,13 +9,15 @@ impl ClusterStatus {
         let caches = self.health.iter().flat_map(|health| &health.row_caches);
         let warnings = caches.map(|(node, cache)| {
             let (server, size) = (self.server_names.shown(*node), cache.bytes.get() >> 30);
+            let progress = cache.verifying.map(|walk| format!(": {walk}"));
+            let progress = progress.unwrap_or_default();
             let (title, detail) = match cache.is_outgrown() {
                 true => (
                     format!("The rows of {server} have outgrown sled, at {size} GiB"),
                     "Set row_engine = \"lsm\" in its configuration and restart it, one server at a time.",
                 ),
                 false => (
-                    format!("After a crash, {server} is verifying its rows"),
+                    format!("After a crash, {server} is verifying its rows{progress}"),
                     "It serves meanwhile. Until it is done, it has no deleted data and no keys removed.",
                 ),
             };
@@ -33,6 +35,7 @@ impl ClusterStatus {
 mod tests {
     use crate::admin::status::samples::sound;
     use types::wire::row_cache::{RowCacheState, RowEngine};
+    use types::wire::usage::WalkProgress;
     use types::{ByteCount, NodeId};
 
     /// `status` says when it is time for the other engine, for people and for programs.
@@ -51,13 +54,14 @@ mod tests {
                 RowEngine::Lsm,
                 900,
                 false,
-                Some("server2 is verifying its rows"),
+                Some("server2 is verifying its rows: 25 %, 3 min 0 s left"),
             ),
         ] {
             let cache = RowCacheState {
                 engine,
                 bytes: ByteCount::new(gibibytes << 30),
                 verified,
+                verifying: Some(WalkProgress::estimate(1, 4, 60_000)),
             };
             assert_eq!(cache.is_notable(), expected.is_some(), "{cache:?}");
             let Some(expected) = expected else { continue };

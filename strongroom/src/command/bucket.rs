@@ -298,14 +298,14 @@ fn lifecycle_text(lifecycle: &LifecycleUsage) -> String {
         None => "not carried out yet".to_owned(),
     };
     let (removed, bytes) = (lifecycle.removed, display::size(lifecycle.bytes));
-    let under_way = |walk| format!("; under way: {}", display::progress(walk));
+    let under_way = |walk| format!("; under way: {walk}");
     let under_way = lifecycle.walk.map_or_else(String::new, under_way);
     format!("{finished}, {removed} removed, {bytes} deleted{under_way}")
 }
 
 /// `pass 1 over its rows: 41 %, 2 h 5 min left`.
 fn resealing_text(ResealProgress { pass, walk }: &ResealProgress) -> String {
-    format!("pass {pass} over its rows: {}", display::progress(*walk))
+    format!("pass {pass} over its rows: {walk}")
 }
 
 /// The present version and older ones that are still needed: `2 (1 is still in use)`.

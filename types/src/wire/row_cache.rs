@@ -1,6 +1,7 @@
 //! The row cache of a metadata server, as its configuration chooses it and as `strongroom status` shows it.
 
 use crate::ByteCount;
+use crate::wire::usage::WalkProgress;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -53,6 +54,9 @@ pub struct RowCacheState {
     pub bytes: ByteCount,
     /// False after a crash, until the server has verified all rows in the background.
     pub verified: bool,
+    /// Present while it verifies them, after a crash or as a routine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verifying: Option<WalkProgress>,
 }
 
 impl RowCacheState {

@@ -219,6 +219,15 @@ impl WalkProgress {
     }
 }
 
+/// `41 %, 2 h 5 min left`.
+impl std::fmt::Display for WalkProgress {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} %", self.percent)?;
+        let left = self.seconds_left.map(super::healing::Seconds);
+        left.map_or(Ok(()), |left| write!(f, ", {left} left"))
+    }
+}
+
 /// A pass over a bucket's rows. Passes follow each other until one finds no row under an old key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResealProgress {

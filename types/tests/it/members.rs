@@ -77,6 +77,7 @@ fn messages_stay_the_same() {
             engine,
             bytes: types::ByteCount::new(9 << 30),
             verified: true,
+            verifying: None,
         }),
         ..member.clone()
     };

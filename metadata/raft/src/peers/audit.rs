@@ -16,8 +16,9 @@ use crate::peers::audit_records::{AuditRecords, RowDigest};
 use crate::peers::members::current_members;
 use crate::replicated_log::LogError;
 use crate::state_machine::ApplyLock;
+use crate::storage::snapshot::SnapshotStore;
 use crate::storage::throttle::Throttle;
-use crate::time::wall_now;
+use crate::time::{millis, wall_now};
 use crate::type_config::EncodedProposal;
 use futures::future::join_all;
 use metadata_state::command::{Command, Proposal};
@@ -32,6 +33,7 @@ use tokio::time::Instant;
 use types::NodeId;
 use types::wire::admin::{AuditFinding, AuditReport, ServerAudit};
 use types::wire::metadata::WallTime;
+use types::wire::usage::WalkProgress;
 
 /// Rows of up to so many slices, 1 MiB, are verified before every audit.
 const FEW_SLICES: u64 = 16;
@@ -63,6 +65,7 @@ pub(crate) struct Auditor {
     pub(crate) links: PeerLinks,
     pub(crate) gate: Arc<ApplyLock>,
     pub(crate) audits: Arc<AuditRecords>,
+    pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) patience: Duration,
 }
 
@@ -97,7 +100,15 @@ impl Auditor {
     /// Verifies all stored rows while entries are applied, and condemns them if they are wrong. Returns how many slices
     /// the rows have, or 0 if they were not found right.
     pub(crate) async fn examine(&self) -> u64 {
-        let mut slices = 0;
+        let slices = self.verify_slices().await;
+        self.audits.store.note_verification(None);
+        slices
+    }
+
+    async fn verify_slices(&self) -> u64 {
+        // Nothing counts the bytes of the rows, but the snapshot has about as many.
+        let likely = self.snapshots.current().await.map(|file| file.bytes.get());
+        let (mut slices, began) = (0, Instant::now());
         let store = &self.audits.store;
         let mut rests = Throttle::new(&self.gate.served);
         {
@@ -128,6 +139,8 @@ impl Auditor {
                     break;
                 }
             }
+            let (read, took_ms) = (slices * SLICE_BYTES as u64, millis(began.elapsed()));
+            store.note_verification(likely.map(|all| WalkProgress::estimate(read, all, took_ms)));
             rests.pause().await;
         }
         0

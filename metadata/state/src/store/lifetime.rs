@@ -228,6 +228,7 @@ impl Store {
             engine: self.engine.config()?.engine,
             bytes: ByteCount::new(self.engine.size_on_disk().ok()?),
             verified: self.is_verified(),
+            verifying: self.verification_progress(),
         })
     }
 

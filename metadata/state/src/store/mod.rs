@@ -51,6 +51,7 @@ use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use types::wire::usage::WalkProgress;
 use verification::VerificationScan;
 use views::{Access, Readers};
 
@@ -84,6 +85,7 @@ pub struct StoreState {
     head: Mutex<StoreHead>,
     broken: AtomicBool,
     verified: AtomicBool,
+    verifying: Mutex<Option<WalkProgress>>,
     /// Rises after each change of the rows.
     changes: AtomicU64,
     last_read: Mutex<ReadRows>,
@@ -112,6 +114,7 @@ impl Store {
             head: Mutex::new(head),
             broken: AtomicBool::new(false),
             verified: AtomicBool::new(true),
+            verifying: Mutex::default(),
             changes: AtomicU64::new(0),
             last_read: Mutex::default(),
             condemned: OnceLock::new(),

@@ -12,7 +12,9 @@ use super::digest::RowsDigest;
 use super::{SLICE_BYTES, Store, StoreError, StoreHead};
 use crate::store::txn::Rows;
 use std::ops::Bound;
+use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
+use types::wire::usage::WalkProgress;
 
 /// The progress of a verification.
 #[derive(Clone, Debug, Default)]
@@ -58,6 +60,21 @@ impl Store {
     /// Begins a verification of all rows.
     pub fn begin_verification(&self) {
         self.head().examination = Some(VerificationScan::default());
+    }
+
+    /// Keeps how far a verification has come, for operators. `None`: it has ended.
+    pub fn note_verification(&self, progress: Option<WalkProgress>) {
+        *self
+            .verifying
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = progress;
+    }
+
+    pub(super) fn verification_progress(&self) -> Option<WalkProgress> {
+        *self
+            .verifying
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The position: [`Store::verify_next_slice`] goes on after it.

@@ -3,8 +3,6 @@
 pub(crate) use crate::date::date;
 pub(crate) use crate::size::size;
 use types::wire::admin::ServerRole;
-use types::wire::healing::Seconds;
-use types::wire::usage::WalkProgress;
 use types::{Label, LabelCatalogue};
 
 /// Columns as wide as their widest cell, two spaces apart; the first row is the heading.
@@ -43,14 +41,6 @@ pub(crate) fn key_scope(
         (_, Some(label)) => format!("up to {}", names.text(label)),
         (Some(ServerRole::Gateway), None) => "of every label".to_owned(),
         _ => String::new(),
-    }
-}
-
-/// `41 %, 2 h 5 min left`.
-pub(crate) fn progress(walk: WalkProgress) -> String {
-    match walk.seconds_left {
-        Some(left) => format!("{} %, {} left", walk.percent, Seconds(left)),
-        None => format!("{} %", walk.percent),
     }
 }
 
