@@ -216,8 +216,9 @@ fn restarts_of_cluster(
         };
         let is_gateway = role == ServerRole::Gateway;
         let recorded = server.address.as_deref().and_then(|at| at.parse().ok());
-        let listed = listed.get(&node.to_string()).filter(|_| is_gateway);
-        let address: HostAddress = listed.cloned().or(recorded).with_context(|| {
+        let listed = listed.get(&node.to_string()).cloned();
+        let address = listed.clone().filter(|_| is_gateway).or(recorded);
+        let address: HostAddress = address.with_context(|| {
             format!(
                 "the cluster does not know the address of {node}. If it is a gateway, start it and add its admin address \
                  to `admin` in the connection file. If it is gone: strongroom server rm {node}"
@@ -226,7 +227,7 @@ fn restarts_of_cluster(
         let host = address.host();
         restarts.push(Restart {
             role,
-            admin: is_gateway.then(|| address.clone()),
+            admin: listed.or_else(|| is_gateway.then(|| address.clone())),
             address,
             rack: None,
             shell: "sh -c".to_owned(),
@@ -296,7 +297,10 @@ impl Restart {
         let before = self.start_time(cluster).ok();
         run_there(&self.shell, &self.command, &[])?;
         let Some(before) = before else {
-            // Its admin address is not known, or only reached on its machine.
+            let name = self.name();
+            eprintln!(
+                "{name}: its admin address is unknown or out of reach, so nothing confirms that it has restarted"
+            );
             return Ok(());
         };
         let began = Instant::now();
