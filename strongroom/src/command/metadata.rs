@@ -329,7 +329,7 @@ fn row(member: &MetadataMember) -> Vec<String> {
     let answered = match member.silent_ms {
         Some(0) => "now".to_owned(),
         Some(silent) => format!("{:.1} s ago", silent as f64 / 1000.0),
-        None => "not yet".to_owned(),
+        None => "never to this leader".to_owned(),
     };
     vec![
         server_cell(member.node),
