@@ -270,6 +270,15 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
     // The other site is away while the backup is made that has everything.
     off_site.kill().unwrap();
     off_site.wait().unwrap();
+    let refused = hall.refused(&["audit", "verify"]);
+    let mut failures = refused
+        .split("reading the audit trail of")
+        .skip(1)
+        .peekable();
+    assert!(
+        failures.peek().is_some() && failures.all(|why| why.contains("audit_s3")),
+        "{refused}"
+    );
     put(&late).await;
     hall.run(&["metadata", "backup", "friday"]);
     wait_until("the status says that copies fail", SOON, || {

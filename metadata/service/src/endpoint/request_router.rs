@@ -352,7 +352,10 @@ async fn serve(
                 server.record_change(caller, call, body, &encoded).await;
             }
             let encoded = server.finish_audit(audited, encoded).await;
-            if !leads && let Some(MetadataError::Unavailable(why)) = response_error(&encoded) {
+            if !leads
+                && !of_every_server
+                && let Some(MetadataError::Unavailable(why)) = response_error(&encoded)
+            {
                 tracing::debug!(
                     path,
                     why,

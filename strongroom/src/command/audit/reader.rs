@@ -68,6 +68,7 @@ impl Transport for OneServer {
             match status.as_u16() {
                 200 => Ok(answer.to_vec()),
                 404 => Err(MetadataError::NoSuchCall),
+                421 => Err(MetadataError::Unavailable("it does not serve yet".into())),
                 _ => {
                     let text = String::from_utf8_lossy(&answer).into_owned();
                     Err(MetadataError::Unavailable(text))

@@ -108,7 +108,7 @@ impl fmt::Display for GapCause {
         f.write_str(match self {
             Self::Off => "its audit was off",
             Self::NotHandedOver => "it is no member, and no member has its records",
-            Self::NoAnswer => "it does not answer",
+            Self::NoAnswer => "it does not answer, or cannot read its trail",
             Self::Expired => "its records were older than audit_days, and are removed",
             Self::Damaged => "its trail is not whole",
             Self::Restored => "the metadata was restored from a backup, which has no trails",
