@@ -39,6 +39,8 @@ pub(super) struct Stretch {
     pub(super) from: Vec<u8>,
     /// The first key after it.
     pub(super) to: Vec<u8>,
+    /// Whether a gap ends at `from`, and another one begins at `to`.
+    pub(super) is_between_gaps: bool,
     writes: u64,
 }
 
@@ -49,13 +51,15 @@ impl Gaps {
     /// The first stretch from `from` on, which ends at the next gap or at `to`. `None` if no row can be before `to`.
     pub(super) fn next_stretch(&self, from: &[u8], to: &[u8]) -> Option<Stretch> {
         let known = self.known();
-        let from = known.containing(from).map_or(from, |(_, gap)| &gap.end);
-        let later = (Bound::Excluded(from), Bound::Unbounded);
+        let before = known.containing(from);
+        let from = before.map_or(from, |(_, gap)| &gap.end);
+        let later = (Bound::Excluded(from), Bound::Included(to.max(from)));
         let next_gap = known.gaps.range::<[u8], _>(later).next();
-        let to = next_gap.map_or(to, |(start, _)| to.min(start));
+        let to = next_gap.map_or(to, |(start, _)| start);
         (from < to).then(|| Stretch {
             from: from.to_vec(),
             to: to.to_vec(),
+            is_between_gaps: before.is_some() && next_gap.is_some(),
             writes: known.writes,
         })
     }
@@ -85,11 +89,12 @@ impl Gaps {
                 continue;
             };
             let Gap { end, deleted } = known.gaps.remove(&start).expect("it was just found");
-            // Halving makes sure that a gap that is filled with rows again does not fall into a piece for each.
-            let deleted = deleted / 2;
-            known.insert(successor(key), Gap { end, deleted });
-            let end = key.to_vec();
-            known.insert(start, Gap { end, deleted });
+            // The pieces share the estimate, so that a gap that is filled with rows again does not fall into a piece for each.
+            // Queues grow at their end, so most deleted rows lie before the new one.
+            let (before, after) = (deleted - deleted / 8, deleted / 8);
+            let gap = |end, deleted| Gap { end, deleted };
+            known.insert(successor(key), gap(end, after));
+            known.insert(start, gap(key.to_vec(), before));
         }
         Writing(self)
     }

@@ -95,7 +95,7 @@ impl LsmScan {
                     }
                     successor(&key)
                 }
-                None => std::mem::take(&mut reader.stretch.to),
+                None => reader.stretch.to.clone(),
             };
             reader.note_gap(&self.gaps, &read_up_to);
             (self.from, self.reading) = (read_up_to, None);
@@ -128,10 +128,12 @@ impl Iterator for LsmScan {
 }
 
 impl StretchReader {
-    /// Notes the deleted rows between the last row and `end`, if they are enough.
+    /// Notes the deleted rows between the last row and `end`, if they are enough, or if that joins two gaps. Each gap
+    /// costs later scans a seek.
     fn note_gap(&mut self, gaps: &Gaps, end: &[u8]) {
         let deleted = std::mem::take(&mut self.deleted);
-        if deleted >= MIN_DELETED {
+        let is_empty = self.last.is_none() && end == self.stretch.to;
+        if deleted >= MIN_DELETED || is_empty && self.stretch.is_between_gaps {
             let start = self.last.as_deref().map(successor);
             let start = start.unwrap_or_else(|| self.stretch.from.clone());
             gaps.note(&self.stretch, start, end.to_vec(), deleted);

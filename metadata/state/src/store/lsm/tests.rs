@@ -82,6 +82,25 @@ fn a_queue_is_worked_off_in_linear_time() {
     assert_eq!(tree.tree.approximate_len(), 0);
 }
 
+/// Tasks of many disks split a gap. Once they are done, a scan needs no seek for each of them.
+#[test]
+fn gaps_join_again() {
+    let folder = scratch();
+    let tree = LsmTree::open(folder.path(), ByteCount::new(1 << 30)).unwrap();
+    let count = || tree.scan(Bound::Unbounded, Bound::Unbounded).count();
+    let has_stretch = || tree.gaps.next_stretch(&key(0), &key(10_000)).is_some();
+    tree.apply(batch(0..10_000, None)).unwrap();
+    assert_eq!((count(), has_stretch()), (0, false));
+    let tasks = || (1..5).map(|disk| disk * 2000);
+    // So often that estimates which grew with each round would overflow.
+    for _ in 0..200 {
+        tree.apply(batch(tasks(), Some(vec![1]))).unwrap();
+        assert_eq!((count(), has_stretch()), (4, true));
+        tree.apply(batch(tasks(), None)).unwrap();
+        assert_eq!((count(), has_stretch()), (0, false));
+    }
+}
+
 /// A scan that began before a row was written does not hide it from later scans.
 #[test]
 fn a_slow_scan_hides_no_row() {
