@@ -180,6 +180,8 @@ pub const RESEAL_WALKS: u32 = 8;
 pub const WALK_COUNTS: u32 = 8;
 /// A destruction leaves buckets alone that have lost nothing under their key.
 pub const INTACT_KEYS: u32 = 8;
+/// A lease notes the length of its longest run.
+pub const LONGEST_RUNS: u32 = 8;
 
 /// The level of the cluster half.
 ///

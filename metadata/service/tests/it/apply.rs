@@ -660,3 +660,42 @@ fn one_batch_is_one_after_the_other() {
     assert_eq!(replies[1], Reply::Refused(Refusal::VersionExists));
     assert!(world.machine.store.get(&[0]).unwrap().is_none());
 }
+
+/// A run is refused exactly if it shares a chunk with a committed one, whether its lease knows the longest run or not.
+/// Method: runs of random lengths at random places of a lease, compared with a set of the taken chunks.
+#[test]
+fn runs_overlap_if_they_share_a_chunk() {
+    use proptest::prelude::*;
+    use proptest::test_runner::{Config, RngSeed, TestRunner};
+
+    let config = Config {
+        cases: 32,
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..Config::default()
+    };
+    let length = prop_oneof![12 => 1..4_u32, 4 => 4..16_u32, 1 => 15..20_u32];
+    let runs = prop::collection::vec((0..120_u64, length), 1..40);
+    let outcome = TestRunner::new(config).run(&(any::<bool>(), runs), |(is_older, runs)| {
+        let mut world = if is_older {
+            World::older()
+        } else {
+            World::new()
+        };
+        let mut taken = std::collections::BTreeSet::new();
+        for (number, (offset, chunks)) in runs.into_iter().enumerate() {
+            let mut commit = world.chunked(&number.to_string(), chunks);
+            run_of(&mut commit).first_chunk = world.lease.first.plus(offset);
+            let wanted = offset..offset + u64::from(chunks);
+            let reply = world.commit(&commit);
+            if wanted.clone().any(|chunk| taken.contains(&chunk)) {
+                prop_assert_eq!(reply, Reply::Refused(Refusal::RunOverlaps));
+            } else {
+                prop_assert!(matches!(reply, Reply::Committed { .. }), "{:?}", reply);
+                taken.extend(wanted);
+            }
+        }
+        Ok(())
+    });
+    outcome.unwrap();
+}

@@ -856,8 +856,17 @@ fn rows_are_readable_for_ever() {
         first: chunk,
         count: 65_536,
         opened_ms: 2001,
+        longest_run: 0,
     };
-    g.check_row("lease", &LEASES, &(session, LeaseId::new(31)), &row);
+    let at = (session, LeaseId::new(31));
+    g.check_row("lease", &LEASES, &at, &row);
+    let longest_run = 3;
+    g.check_row(
+        "lease with its longest run",
+        &LEASES,
+        &at,
+        &LeaseRow { longest_run, ..row },
+    );
     let row = BucketRow {
         bucket: bucket(),
         kek_version: 1,

@@ -97,6 +97,9 @@ pub struct LeaseRow {
     pub count: u64,
     /// Cluster time at which it was opened.
     pub opened_ms: u64,
+    /// No run that was committed under it has more chunks. 0: not known, or too many to be of use.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub longest_run: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! Blobs. A new blob is checked against every fence, then written with its runs and their missing shards. A blob that
 //! loses its last reference is dead for good.
 
-use super::runs::admit_runs;
+use super::runs::{admit_runs, note_run_lengths};
 use super::sessions::cluster_time_ms;
 use crate::apply::namespace::incarnation;
 use crate::apply::{ApplyError, was_issued};
@@ -84,7 +84,7 @@ pub(in crate::apply) fn write_blob(
     new: &NewBlob<'_>,
     place: BlobRowLocation,
     born: u64,
-) {
+) -> Result<(), StoreError> {
     let blob = new.id;
     let is_inline = matches!(new.place, CommittedLocation::Inline { .. });
     assert_eq!(
@@ -92,8 +92,9 @@ pub(in crate::apply) fn write_blob(
         matches!(place, BlobRowLocation::Inline),
         "the row says where the bytes are"
     );
-    if let CommittedLocation::Inline { sealed } = new.place {
-        INLINE_BLOBS.put(txn, &blob, sealed);
+    match new.place {
+        CommittedLocation::Inline { sealed } => INLINE_BLOBS.put(txn, &blob, sealed),
+        CommittedLocation::Runs { runs, .. } => note_run_lengths(txn, new.session, runs)?,
     }
     write_runs(txn, blob, &place, born);
     let row = BlobRow {
@@ -104,6 +105,7 @@ pub(in crate::apply) fn write_blob(
         condemned: None,
     };
     BLOBS.put(txn, &blob, &row);
+    Ok(())
 }
 
 /// Enters the runs of a location in their groups as those of `blob`, with a repair for each missing slot.

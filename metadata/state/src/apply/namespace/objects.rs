@@ -26,7 +26,7 @@ pub(in crate::apply) fn commit(txn: &mut Txn<'_>, wall: WallTime, commit: &Commi
     usage::put_object(txn, rules, &key, commit.length)?.write(txn);
     let born = next_revision(txn)?;
     versions::end_current(txn, rules, &key, born)?;
-    blobs::write_blob(txn, &new_blob(commit), place, born);
+    blobs::write_blob(txn, &new_blob(commit), place, born)?;
     recoding::catch_new_blob(
         txn,
         &bucket.bucket,

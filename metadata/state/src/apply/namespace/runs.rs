@@ -5,7 +5,7 @@ use crate::feature_level;
 use crate::reply::Refusal;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use crate::tables::{GROUP_EPOCHS, GROUP_RUNS, GroupEpochRow, LEASES, TableKey};
+use crate::tables::{GROUP_EPOCHS, GROUP_RUNS, GroupEpochRow, LEASES, LeaseRow, TableKey};
 use std::collections::BTreeSet;
 use types::block::SEGMENT_BYTES;
 use types::id::{ChunkId, SessionId};
@@ -17,6 +17,8 @@ use types::wire::metadata::WrittenRun;
 
 /// Most runs of one blob.
 pub const MAX_RUNS: usize = 256;
+/// So many lookups of absent rows cost about as much as one seek, which reads a block in each level of an LSM tree.
+const MAX_LOOKUPS: u32 = 16;
 
 /// Checks the runs of a blob of this length that a session wrote. Returns the runs as the blob's row stores them, and
 /// the slots where shards may be missing, in at most `max_rows` rows.
@@ -83,7 +85,7 @@ fn admit_run(
         let current = group.epoch;
         return Err(Refusal::EpochAhead { current }.into());
     }
-    if overlaps_committed_run(txn, run, first, last)? {
+    if overlaps_committed_run(txn, &lease, run, first, last)? {
         return Err(Refusal::RunOverlaps.into());
     }
     Ok((group.profile, missing_slots(&group, run)?))
@@ -114,18 +116,55 @@ fn missing_slots(group: &GroupEpochRow, run: &WrittenRun) -> Result<Vec<Slot>, R
     Ok(said.union(&since).copied().collect())
 }
 
-/// Whether the group has a run with one of these chunks. Runs are disjoint and sorted by their last chunk, so only the
-/// first one that ends at or after `first` can overlap.
+/// Whether the group has a run with one of these chunks. Such a run is of the same lease.
 fn overlaps_committed_run(
     txn: &Txn<'_>,
+    lease: &LeaseRow,
     run: &WrittenRun,
     first: u64,
     last: u64,
 ) -> Result<bool, StoreError> {
+    // Runs are disjoint and sorted by their last chunk, so only the first one that ends at or after `first` can overlap.
+    if lease.longest_run > 0 && run.chunks.saturating_add(lease.longest_run - 1) <= MAX_LOOKUPS {
+        for end in first..=last.saturating_add(u64::from(lease.longest_run - 1)) {
+            if let Some(row) = GROUP_RUNS.get(txn, &(run.group, ChunkId::new(end)))? {
+                return Ok(row.first.get() <= last);
+            }
+        }
+        return Ok(false);
+    }
     let from = (run.group, ChunkId::new(first)).bytes();
     let to = (run.group, ChunkId::new(u64::MAX)).bytes();
     let next = GROUP_RUNS.range(txn, &from, &to).next().transpose()?;
     Ok(next.is_some_and(|(_, row)| row.first.get() <= last))
+}
+
+/// Has their leases note the lengths of admitted runs. Whoever writes new runs must call this.
+pub(in crate::apply) fn note_run_lengths(
+    txn: &mut Txn<'_>,
+    session: SessionId,
+    written: &[WrittenRun],
+) -> Result<(), StoreError> {
+    for run in written.iter().filter(|run| run.chunks > 1) {
+        let key = (session, run.lease);
+        let lease = LEASES.get(txn, &key)?.ok_or(StoreError::Damaged)?;
+        if (1..run.chunks).contains(&lease.longest_run) {
+            let longest_run = if run.chunks <= MAX_LOOKUPS {
+                run.chunks
+            } else {
+                0
+            };
+            LEASES.put(
+                txn,
+                &key,
+                &LeaseRow {
+                    longest_run,
+                    ..lease
+                },
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Whether the runs cover the blob's chunks from the first to the last, each once.

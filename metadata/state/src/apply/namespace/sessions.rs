@@ -11,6 +11,7 @@
 use crate::apply::ApplyResult;
 use crate::apply::namespace::{allocate_ids, hours};
 use crate::command::Tick;
+use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -120,10 +121,12 @@ pub(in crate::apply) fn open_lease(txn: &mut Txn<'_>, session: SessionId) -> App
         return Err(Refusal::TooManyLeases.into());
     }
     let id = LeaseId::new(allocate_ids(txn, NamespaceIdKind::Lease, 1)?);
+    let notes_runs = feature_level::of_namespace(txn)? >= feature_level::LONGEST_RUNS;
     let row = LeaseRow {
         first: ChunkId::new(allocate_ids(txn, NamespaceIdKind::Chunk, LEASE_CHUNKS)?),
         count: LEASE_CHUNKS,
         opened_ms: cluster_time_ms(txn)?,
+        longest_run: u32::from(notes_runs),
     };
     LEASES.put(txn, &(session, id), &row);
     Ok(Reply::Lease(WriteLease {

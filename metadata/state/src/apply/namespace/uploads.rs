@@ -103,7 +103,7 @@ pub(in crate::apply) fn commit_part(
     let place = blobs::check_new_blob(txn, &new, max_rows)?;
     usage::put_part(txn, &upload_key, (part.upload, part.number), part.length)?.write(txn);
     let born = next_revision(txn)?;
-    blobs::write_blob(txn, &new, place, born);
+    blobs::write_blob(txn, &new, place, born)?;
     recoding::catch_new_blob(
         txn,
         &bucket.bucket,

@@ -4,7 +4,7 @@ use super::queue::dequeue;
 use super::retired::retire;
 use crate::apply::ApplyError;
 use crate::apply::namespace::blobs::{MAX_COMMIT_ROWS, write_runs};
-use crate::apply::namespace::runs::admit_runs;
+use crate::apply::namespace::runs::{admit_runs, note_run_lengths};
 use crate::apply::namespace::sessions::{cluster_time_ms, live_session};
 use crate::apply::namespace::{allocate_ids, next_revision};
 use crate::queries::recoding::{find_queued, find_recoding, still_wanted};
@@ -39,6 +39,7 @@ pub(super) fn switch(txn: &mut Txn<'_>, recoded: &RecodedBlob) -> Result<(), App
     let other_id = BlobId::new(allocate_ids(txn, NamespaceIdKind::Blob, 1)?);
 
     let revision = next_revision(txn)?;
+    note_run_lengths(txn, session, written)?;
     let place = BlobRowLocation::Runs { profile, runs };
     let unreferenced = |place| BlobRow {
         references: 0,
