@@ -14,10 +14,11 @@ use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, Command, NamedKeyCommand};
 use metadata_state::queries::datasets::{KeptObject, kept_objects, storing_bucket};
 use metadata_state::queries::removals::removals_are_held;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, BucketRow, CLOCK, DATASETS, KeptVersion, LockRow, NAMED_KEYS, NamedKeyRow, TableKey,
+    BUCKETS, BucketRow, DATASETS, KeptVersion, LockRow, NAMED_KEYS, NamedKeyRow, TableKey,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -270,7 +271,7 @@ impl MetadataServer {
     ) -> Result<bool, MetadataError> {
         let (held, now_ms, is_held) = self
             .read(|store| {
-                let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+                let now_ms = cluster_time_ms(store)?;
                 Ok((held_keys(store)?, now_ms, removals_are_held(store)?))
             })
             .await?;

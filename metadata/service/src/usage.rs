@@ -8,6 +8,7 @@ use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::apply;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::queries::buckets::buckets_named;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -88,7 +89,7 @@ fn bucket_usage(store: &Store, bucket: Bucket) -> Result<BucketUsage, StoreError
     let row = BUCKET_USAGE.get(store, &bucket.id)?;
     let counted = row.as_ref().filter(|row| row.counted.is_none());
     let versions = counted.map(|row| row.used.versions + row.used.delete_markers);
-    let now_ms = reseal_walk::now_ms(store)?;
+    let now_ms = cluster_time_ms(store)?;
     Ok(BucketUsage {
         resealing: reseal_walk::progress(store, bucket.id, versions.unwrap_or(0))?,
         usage: counted.map_or(UsageCount::Counting, |row| UsageCount::Counted(row.used)),

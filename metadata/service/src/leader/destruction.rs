@@ -22,11 +22,10 @@ use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::ring_seals::{
     OldAccount, has_lost_nothing, keepable_key, old_accounts, old_keys_in_use, open_destruction,
 };
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{
-    CLOCK, DELETED_BUCKETS, DROPPED_DATASETS, DestructionRow, KekRow, RING_KEY,
-};
+use metadata_state::tables::{DELETED_BUCKETS, DROPPED_DATASETS, DestructionRow, KekRow, RING_KEY};
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
@@ -139,7 +138,7 @@ fn due_step(store: &Store) -> Result<Option<DestructionStep>, StoreError> {
     let ring = RING_KEY.get(store, &())?.unwrap_or_default();
     Ok(match row.begun {
         None => {
-            let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+            let now_ms = cluster_time_ms(store)?;
             // By the rows of a backup, data may be deleted that is still needed.
             let is_due = row.begins_ms <= now_ms && !removals_are_held(store)?;
             let step = is_due.then(|| step_before_beginning(store, number, &row));

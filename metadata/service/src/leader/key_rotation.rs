@@ -15,13 +15,14 @@
 //! once (`reseal_walk.rs`). While deletions are held after a restore, no key is destroyed.
 
 use super::clock::ROUND;
-use super::reseal_walk::{ResealWalk, now_ms};
+use super::reseal_walk::ResealWalk;
 use crate::server::{MetadataServer, Pace};
 use futures::future::join_all;
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::removals::removals_are_held;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::Refusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -303,7 +304,7 @@ fn due_of(
     walked: Option<&ResealWalkRow>,
     wraps_ms: u64,
 ) -> Result<Option<RotationStep>, StoreError> {
-    let now_ms = now_ms(store)?;
+    let now_ms = cluster_time_ms(store)?;
     if row.live_keks.len() > 1 {
         let rotated_by_ms = now_ms.checked_sub(wraps_ms);
         let rotated_by_ms = rotated_by_ms.filter(|by_ms| row.rotated_ms <= *by_ms);

@@ -9,8 +9,9 @@ use crate::server::{MetadataServer, report_damaged};
 use metadata_state::command::{Command, NamespaceCommand, ResealRows, ResealedRow};
 use metadata_state::feature_level;
 use metadata_state::queries::stale_rows::{self, ResealPosition};
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BucketRow, CLOCK, RESEAL_WALKS, ResealWalkRow};
+use metadata_state::tables::{BucketRow, RESEAL_WALKS, ResealWalkRow};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -44,7 +45,7 @@ impl ResealWalk {
         let (at, row) = match (sealed.and_then(|sealed| key.open_position(sealed)), last) {
             (Some(at), Some(last)) => (at, last),
             (_, last) => {
-                let now_ms = server.read(now_ms).await?;
+                let now_ms = server.read(cluster_time_ms).await?;
                 let row = ResealWalkRow {
                     kek_version,
                     pass: last.map_or(1, |last| last.pass.saturating_add(1)),
@@ -84,7 +85,7 @@ impl ResealWalk {
             }
         }
         self.row.position = self.at.as_ref().map(|at| self.key.seal_position(at));
-        self.row.at_ms = server.read(now_ms).await?;
+        self.row.at_ms = server.read(cluster_time_ms).await?;
         let (bucket, walk) = (self.bucket, self.row.clone());
         if self.has_ended() {
             let (stale, unreadable) = (walk.stale, walk.unreadable);
@@ -133,10 +134,6 @@ impl ResealWalk {
         }
         Ok(page.next.filter(|next| !(stuck && *next == at)))
     }
-}
-
-pub(crate) fn now_ms(store: &Store) -> Result<u64, StoreError> {
-    Ok(CLOCK.get(store, &())?.unwrap_or_default().now_ms)
 }
 
 /// What an operator sees of a walk that is under way, in a bucket with this many versions and delete markers.

@@ -10,8 +10,9 @@
 use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::queries::removals::removals_are_held;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKET_IDS, BucketIdRow, CLOCK};
+use metadata_state::tables::{BUCKET_IDS, BucketIdRow};
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
@@ -64,7 +65,7 @@ impl MetadataServer {
 
 /// Ids that are retired, or were reserved too long ago.
 fn leftover_bucket_ids(store: &Store) -> Result<Vec<(BucketId, BucketIdRow)>, StoreError> {
-    let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+    let now_ms = cluster_time_ms(store)?;
     let mut left = Vec::new();
     for row in BUCKET_IDS.entries(store, &[]).take(IDS_PER_ROUND) {
         let (bucket, row) = row?;

@@ -11,9 +11,10 @@ use metadata_state::command::{
     NamespaceCommand,
 };
 use metadata_state::feature_level;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKET_NAMES, BUCKETS, BucketRow, CLOCK, SESSIONS};
+use metadata_state::tables::{BUCKET_NAMES, BUCKETS, BucketRow, SESSIONS};
 use seal::wrap::{self, IssueContext, ReferenceContext};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -452,7 +453,7 @@ fn issuable(
     session: SessionId,
     bucket: BucketId,
 ) -> Result<Result<(u64, u32), MetadataError>, StoreError> {
-    let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+    let now_ms = cluster_time_ms(store)?;
     let live = SESSIONS
         .get(store, &session)?
         .is_some_and(|row| now_ms < row.expires_ms);

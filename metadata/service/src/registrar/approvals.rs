@@ -5,9 +5,10 @@ use crate::objects::write::bounded_label;
 use crate::server::unexpected_reply;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command};
 use metadata_state::feature_level;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{APPROVALS, CLOCK, TWO_OPERATORS};
+use metadata_state::tables::{APPROVALS, TWO_OPERATORS};
 use types::cluster_settings::{SettingChange, SettingsReport};
 use types::wire::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
 use types::wire::metadata::MetadataError;
@@ -88,7 +89,7 @@ impl CallingOperator {
 }
 
 fn read_rule(store: &Store) -> Result<KeyRule, StoreError> {
-    let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+    let now_ms = cluster_time_ms(store)?;
     let mut requests = Vec::new();
     for row in APPROVALS.scan(store, &[]) {
         let (_, row) = row?;

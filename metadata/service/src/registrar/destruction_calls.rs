@@ -12,10 +12,11 @@ use metadata_state::queries::deletion_plan;
 use metadata_state::queries::ring_seals::{
     is_ready_to_erase, old_accounts, old_bucket_keys, old_named_keys,
 };
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    CLOCK, DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY, SEALED_TARGETS, TableKey,
+    DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY, SEALED_TARGETS, TableKey,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -242,7 +243,7 @@ fn read_destructions(store: &Store) -> Result<Vec<Destruction>, StoreError> {
 
 fn stage(store: &Store, number: u64, row: &DestructionRow) -> Result<DestructionStage, StoreError> {
     let Some((_, renewed)) = row.begun else {
-        let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+        let now_ms = cluster_time_ms(store)?;
         let left_ms = row.begins_ms.saturating_sub(now_ms);
         return Ok(match row.next_target() {
             Some(target) if left_ms == 0 => DestructionStage::Deleting {

@@ -5,9 +5,10 @@ use crate::server::unexpected_reply;
 use ca::{AuthorityError, MAX_LABEL_IDS};
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{CLOCK, TOKENS};
+use metadata_state::tables::TOKENS;
 use std::time::Duration;
 use types::Label;
 use types::wire::admin::{NewToken, ServerRole, TOKEN_LIFETIME_SECONDS, TokenInfo, TokenText};
@@ -73,7 +74,7 @@ impl Registrar {
 }
 
 fn read_tokens(store: &Store) -> Result<Vec<TokenInfo>, StoreError> {
-    let now = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+    let now = cluster_time_ms(store)?;
     let mut tokens = Vec::new();
     for row in TOKENS.entries(store, &[]) {
         let (number, row) = row?;

@@ -42,6 +42,7 @@ use super::{ApplyError, ApplyResult, level_checks, take_ids};
 use crate::command::request_digest::RequestDigest;
 use crate::command::{GroupSummary, MakeBucket, NamespaceCommand};
 use crate::feature_level;
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -248,7 +249,7 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
 
 fn reserve_bucket_id(txn: &mut Txn<'_>) -> ApplyResult {
     let first = allocate_ids(txn, NamespaceIdKind::Bucket, 1)?;
-    let since_ms = sessions::cluster_time_ms(txn)?;
+    let since_ms = cluster_time_ms(txn)?;
     let row = BucketIdRow::Reserved { since_ms };
     BUCKET_IDS.put(txn, &BucketId::new(first), &row);
     Ok(Reply::Ids { first, count: 1 })

@@ -15,6 +15,7 @@ use super::namespace::{sessions, uploads};
 use super::{ApplyResult, cluster, level_checks};
 use crate::command::RelabelBucket;
 use crate::feature_level;
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{MAX_EARLIER_LABELS, Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -87,7 +88,7 @@ fn relabel(
     row.bucket.label = command.change.to.clone();
     row.kek_version = command.kek_version;
     row.live_keks = vec![command.kek_version];
-    row.rotated_ms = sessions::cluster_time_ms(txn)?;
+    row.rotated_ms = cluster_time_ms(txn)?;
     BUCKETS.put(txn, &row.bucket.id, &row);
     uploads::fence_uploads(txn, row.bucket.id)
 }

@@ -7,11 +7,12 @@
 //! A name that an entry no longer has is remembered while its number is in use. Otherwise one operator could free the
 //! name first and then give it to another number.
 
+use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    ACCESS_KEYS, APPROVALS, AccessKeyRow, BUCKETS, CLOCK, LABEL_NAMES, LabelWord, NAMED_KEYS,
-    NODES, NamedKeyRow, TOKENS,
+    ACCESS_KEYS, APPROVALS, AccessKeyRow, BUCKETS, LABEL_NAMES, LabelWord, NAMED_KEYS, NODES,
+    NamedKeyRow, TOKENS,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use types::Label;
@@ -112,7 +113,7 @@ fn numbers_in_use(rows: &impl Rows) -> Result<BTreeSet<(LabelKind, u32)>, StoreE
             add(&label);
         }
     }
-    let now_ms = CLOCK.get(rows, &())?.unwrap_or_default().now_ms;
+    let now_ms = cluster_time_ms(rows)?;
     for row in TOKENS.scan(rows, &[]) {
         let (_, token) = row?;
         if let Some(label) = token.label.filter(|_| now_ms < token.expires_ms) {

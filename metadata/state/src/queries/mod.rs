@@ -22,6 +22,7 @@ pub mod removals;
 pub mod ring_seals;
 pub mod sharing_rules;
 pub mod stale_rows;
+pub mod time;
 pub mod token_keys;
 pub mod upload_queries;
 pub mod version_list;

@@ -5,11 +5,12 @@
 
 use crate::queries::datasets::{self, FoundDataset, find_dataset};
 use crate::queries::manifest::{FoundManifestRow, Manifest, ManifestError};
+use crate::queries::time::cluster_time_ms;
 use crate::queries::versions;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BLOBS, BUCKETS, BlobRowLocation, BucketRow, CLOCK, ExtentRow, HEADS, HeadRow, INLINE_BLOBS,
+    BLOBS, BUCKETS, BlobRowLocation, BucketRow, ExtentRow, HEADS, HeadRow, INLINE_BLOBS,
     KeptVersion, LabelDigests, LockRow, ManifestEntry, PARTS, PAST_VERSIONS, PartRow, VERSION_IDS,
     VersionRow,
 };
@@ -267,7 +268,7 @@ fn find_past_version(
             return Err(MetadataError::NoSuchObject.into());
         }
     }
-    let now_ms = CLOCK.get(rows, &())?.unwrap_or_default().now_ms;
+    let now_ms = cluster_time_ms(rows)?;
     found.past_for_ms = Some(now_ms.saturating_sub(since_ms));
     found.length = row.length;
     find_extents(rows, lookup, &row.extents, found)

@@ -1,13 +1,13 @@
 //! What is being recoded, and which blobs still wait for that.
 
 use crate::apply::first_unissued_id;
+use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BLOBS, BUCKETS, BlobRow, CLOCK, DATASETS, DROPPED_DATASETS, NAMESPACE_COUNTERS,
-    NAMESPACE_INCARNATION, NamespaceIdKind, QueuedBlobRow, RECODE_FAILURES, RECODE_QUEUE,
-    RECODE_TOTALS, RECODINGS, RETIRED_BLOBS, RecodeTotalsRow, RecodingId, RecodingRow,
-    RecodingWalk, STAGINGS,
+    BLOBS, BUCKETS, BlobRow, DATASETS, DROPPED_DATASETS, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION,
+    NamespaceIdKind, QueuedBlobRow, RECODE_FAILURES, RECODE_QUEUE, RECODE_TOTALS, RECODINGS,
+    RETIRED_BLOBS, RecodeTotalsRow, RecodingId, RecodingRow, RecodingWalk, STAGINGS,
 };
 use types::id::{BlobId, BucketId, ChunkId};
 
@@ -92,7 +92,7 @@ pub fn recodable_bucket(rows: &impl Rows, id: BucketId) -> Result<Option<BucketI
 /// # Errors
 /// When the store is broken.
 pub fn is_expired(rows: &impl Rows, id: BucketId, row: &RecodingRow) -> Result<bool, StoreError> {
-    let now_ms = CLOCK.get(rows, &())?.unwrap_or_default().now_ms;
+    let now_ms = cluster_time_ms(rows)?;
     let is_old = matches!(row.walk, RecodingWalk::Ended { at_ms } if now_ms.saturating_sub(at_ms) > SHOWN_FOR_MS);
     // The row tells that a staged version is on flash.
     let is_done = row.has_ended() && row.failed.blobs == 0 && !STAGINGS.contains(rows, &id)?;

@@ -5,9 +5,10 @@
 //! all of them are removed when the ring key is replaced to shut somebody out (`apply/cluster/ring_key.rs`).
 
 use crate::feature_level;
+use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
-use crate::tables::{CLOCK, INCARNATION, RING_KEY, TOKEN_KEYS, TokenKeyRow};
+use crate::tables::{INCARNATION, RING_KEY, TOKEN_KEYS, TokenKeyRow};
 
 /// The token key with this version, if its tokens count.
 ///
@@ -17,7 +18,7 @@ pub fn valid_key(rows: &impl Rows, version: u32) -> Result<Option<TokenKeyRow>, 
     let Some(row) = TOKEN_KEYS.get(rows, &version)? else {
         return Ok(None);
     };
-    let now_ms = CLOCK.get(rows, &())?.unwrap_or_default().now_ms;
+    let now_ms = cluster_time_ms(rows)?;
     // A backup does not say why the ring key was replaced after it.
     let is_trusted = row.incarnation == INCARNATION.get(rows, &())?.unwrap_or(0)
         || version == RING_KEY.get(rows, &())?.unwrap_or_default().used;

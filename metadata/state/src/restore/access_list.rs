@@ -15,10 +15,11 @@
 use super::cluster_closings::NotedCluster;
 use super::noted_buckets::{NotedBuckets, SettingDocuments, WantedSetting};
 use crate::queries::policies::{policy_digest, provider_digests, role_digest};
+use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    ACCESS_KEYS, AccessKeyRow, CLOCK, INCARNATION, NODES, NodeRow, POLICIES, REVISION, ROLES,
+    ACCESS_KEYS, AccessKeyRow, INCARNATION, NODES, NodeRow, POLICIES, REVISION, ROLES,
     TWO_OPERATORS, USERS,
 };
 use seal::access_list::{AccessListError, open_access_list};
@@ -123,7 +124,7 @@ impl AccessHolders {
 pub(super) fn moment(rows: &impl Rows) -> Result<Moment, StoreError> {
     Ok((
         INCARNATION.get(rows, &())?.unwrap_or(0),
-        CLOCK.get(rows, &())?.unwrap_or_default().now_ms,
+        cluster_time_ms(rows)?,
         REVISION.get(rows, &())?.unwrap_or(0),
     ))
 }

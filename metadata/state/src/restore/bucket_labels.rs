@@ -5,12 +5,13 @@
 use super::bucket_report::{BucketChange, ClosedBecause};
 use super::bucket_sealer::BucketSealer;
 use crate::apply::fence_uploads;
+use crate::queries::time::cluster_time_ms;
 use crate::restore::bucket_in_restore::{BucketInRestore, remove_setting};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    BUCKET_NAMES, BucketRow, CLOCK, DATASETS, DatasetRow, EarlierLabel, KEKS, KekRow,
-    NAMED_REVISIONS, TableKey,
+    BUCKET_NAMES, BucketRow, DATASETS, DatasetRow, EarlierLabel, KEKS, KekRow, NAMED_REVISIONS,
+    TableKey,
 };
 use types::id::BucketId;
 use types::wire::metadata::BucketSetting;
@@ -96,7 +97,7 @@ fn relabel(
     row.bucket.label = label;
     row.kek_version = version;
     row.live_keks = vec![version];
-    row.rotated_ms = CLOCK.get(txn, &())?.unwrap_or_default().now_ms;
+    row.rotated_ms = cluster_time_ms(txn)?;
     fence_uploads(txn, id)
 }
 

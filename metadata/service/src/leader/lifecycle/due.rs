@@ -4,9 +4,10 @@ use metadata_state::feature_level;
 use metadata_state::queries::expiry::ExpiryPosition;
 use metadata_state::queries::recoding::has_room;
 use metadata_state::queries::removals::removals_are_held;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKET_USAGE, CLOCK, LIFECYCLES, LifecyclePosition, LifecycleRow, WalkCounts,
+    BUCKET_USAGE, LIFECYCLES, LifecyclePosition, LifecycleRow, WalkCounts,
 };
 use types::id::BucketId;
 use types::lifecycle::DAY_MS;
@@ -47,7 +48,7 @@ pub(super) fn due_walks(
     if removals_are_held(store)? {
         return Ok(Vec::new());
     }
-    let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+    let now_ms = cluster_time_ms(store)?;
     let (mut due, mut before) = (Vec::new(), Vec::new());
     for row in LIFECYCLES.entries(store, &[]) {
         let (bucket, row) = row?;

@@ -5,9 +5,10 @@ use super::outages::Outages;
 use crate::server::{MetadataServer, lock};
 use metadata_state::command::{ClusterCommand, Command, HealingCommand};
 use metadata_state::feature_level;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{CLOCK, NODES};
+use metadata_state::tables::NODES;
 use types::ByteCount;
 use types::id::DiskId;
 use types::size::GIB;
@@ -37,7 +38,7 @@ impl MetadataServer {
         self.require_level(feature_level::HEALING).await?;
         let named = scope.clone();
         let read = move |store: &Store| {
-            let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+            let now_ms = cluster_time_ms(store)?;
             Ok((now_ms, has_servers(store, &named)?))
         };
         let (now_ms, exists) = self.read(read).await?;

@@ -3,8 +3,9 @@
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::feature_level;
 use metadata_state::placement::racks::{Rack, Racks};
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{ABSENCES, CLOCK, DISKS, MAINTENANCE, REPAIR_PACE, REPLACEMENTS};
+use metadata_state::tables::{ABSENCES, DISKS, MAINTENANCE, REPAIR_PACE, REPLACEMENTS};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::id::{DiskId, NodeId};
@@ -30,7 +31,7 @@ pub(super) struct Outages {
 
 impl Outages {
     pub(super) fn read(store: &Store, _: &PlacementIndex) -> Result<Self, StoreError> {
-        let now_ms = CLOCK.get(store, &())?.unwrap_or_default().now_ms;
+        let now_ms = cluster_time_ms(store)?;
         let mut outages = Self {
             may_heal: feature_level::of_cluster(store)? >= feature_level::HEALING,
             now_ms,

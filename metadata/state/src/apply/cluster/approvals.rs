@@ -14,10 +14,10 @@
 
 use crate::apply::cluster::{allocate_ids, revoked_operators};
 use crate::apply::level_checks::require_cluster_level;
-use crate::apply::namespace::sessions::cluster_time_ms;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::ApprovalCommand;
 use crate::feature_level;
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};

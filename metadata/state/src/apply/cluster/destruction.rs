@@ -13,11 +13,11 @@
 
 use super::{allocate_ids, approvals, ring_key};
 use crate::apply::level_checks::require_cluster_level;
-use crate::apply::namespace::sessions::cluster_time_ms;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::DestructionCommand;
 use crate::feature_level;
 use crate::queries::ring_seals::{is_ready_to_erase, keepable_key, open_destruction};
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};

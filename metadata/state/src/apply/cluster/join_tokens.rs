@@ -10,7 +10,7 @@
 use super::certificates;
 use crate::apply::ApplyResult;
 use crate::apply::cluster::allocate_ids;
-use crate::apply::namespace::sessions::cluster_time_ms;
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{ClusterIdKind, NODES, NodeRow, TOKENS, TokenRow, TokenUse};

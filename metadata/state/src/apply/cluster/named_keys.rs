@@ -8,10 +8,10 @@
 //! waiting period is over.
 
 use crate::apply::level_checks::require_cluster_level;
-use crate::apply::namespace::sessions::cluster_time_ms;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::NamedKeyCommand;
 use crate::feature_level;
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{NAMED_KEYS, NamedKeyRow};

@@ -4,10 +4,10 @@
 //! a metadata server is removed -> due --Reserve--> a version; the remaining servers get its key --Use--> in use
 //! ```
 
-use crate::apply::namespace::sessions::cluster_time_ms;
 use crate::apply::{ApplyResult, level_checks};
 use crate::command::RingCommand;
 use crate::feature_level;
+use crate::queries::time::cluster_time_ms;
 use crate::queries::token_keys;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;

@@ -18,6 +18,7 @@ use crate::apply::namespace::kept_heads::add_to;
 use crate::apply::{ApplyError, ApplyResult, level_checks};
 use crate::feature_level;
 use crate::queries::datasets::newest_dataset;
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{MAX_DATASETS, Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -91,7 +92,7 @@ pub(super) fn drop(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
     let label = source.ok_or(StoreError::Damaged)?.bucket.label;
     NAMED_REVISIONS.delete(txn, &(dataset.source, Descending(dataset.revision)));
     BUCKET_NAMES.delete(txn, &(dataset.name, label.digest()));
-    DROPPED_DATASETS.put(txn, &id, &sessions::cluster_time_ms(txn)?);
+    DROPPED_DATASETS.put(txn, &id, &cluster_time_ms(txn)?);
     next_revision(txn)?;
     Ok(Reply::Done)
 }

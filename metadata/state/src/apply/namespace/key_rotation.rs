@@ -7,11 +7,11 @@
 //! No new value comes under a retired version. So a walk over the rows that starts after the retirement and finds no
 //! value under that version stays right for ever, and the cluster half can destroy the key.
 
-use super::sessions::cluster_time_ms;
 use crate::apply::ApplyResult;
 use crate::apply::namespace::next_revision;
 use crate::command::ResealRows;
 use crate::feature_level;
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{BUCKETS, RESEAL_WALKS, ResealWalkRow, SealedRow};

@@ -12,6 +12,7 @@ use crate::apply::ApplyResult;
 use crate::apply::namespace::{allocate_ids, hours};
 use crate::command::Tick;
 use crate::feature_level;
+use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -50,10 +51,6 @@ pub(in crate::apply) fn tick(txn: &mut Txn<'_>, tick: &Tick) -> ApplyResult {
     hours::mark_new_hour(txn, before_ms, now_ms)?;
     expire(txn, now_ms)?;
     Ok(Reply::Time { now_ms })
-}
-
-pub(in crate::apply) fn cluster_time_ms(rows: &impl Rows) -> Result<u64, StoreError> {
-    Ok(CLOCK.get(rows, &())?.unwrap_or_default().now_ms)
 }
 
 pub(in crate::apply) fn open(txn: &mut Txn<'_>, gateway: NodeId) -> ApplyResult {

@@ -6,7 +6,6 @@
 
 use super::blobs::{self, MAX_COMMIT_ROWS, NewBlob};
 use super::objects::check_expected_version;
-use super::sessions::cluster_time_ms;
 use super::versions::VersionRules;
 use super::{copy_records, losses, object_lock, recoding, tags, usage, versions};
 use crate::apply::namespace::next_revision;
@@ -14,6 +13,7 @@ use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{CommitPart, CompleteUpload, CreateUpload};
 use crate::feature_level;
 use crate::queries::manifest::{ManifestRowDraft, draft_manifest};
+use crate::queries::time::cluster_time_ms;
 use crate::queries::upload_queries;
 use crate::queries::upload_queries::MAX_PART_NUMBER;
 use crate::reply::{Refusal, Reply};

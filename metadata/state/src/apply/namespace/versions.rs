@@ -18,8 +18,8 @@
 //! newest one is a delete marker, and only that one was never superseded. A key has at most one null version.
 
 use super::object_lock::RemovableVersion;
-use super::sessions::cluster_time_ms;
 use super::{blobs, kept_heads, past_versions, tags};
+use crate::queries::time::cluster_time_ms;
 use crate::queries::versions::{FoundVersion, find_old_null, newest_before};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};

@@ -1,8 +1,9 @@
 //! Tells the ages of revisions in cluster time.
 
+use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
-use crate::tables::{CLOCK, HOURS, TableKey};
+use crate::tables::{HOURS, TableKey};
 use std::collections::BTreeMap;
 use types::lifecycle::{DAY_MS, Expiration, LifecycleRules, TransitionTime};
 
@@ -14,7 +15,7 @@ pub(super) struct Ages {
 
 impl Ages {
     pub(super) fn read(rows: &impl Rows, rules: &LifecycleRules) -> Result<Self, StoreError> {
-        let now_ms = CLOCK.get(rows, &())?.unwrap_or_default().now_ms;
+        let now_ms = cluster_time_ms(rows)?;
         let mut revisions = BTreeMap::new();
         for rule in rules.active() {
             let current = match rule.expiration {

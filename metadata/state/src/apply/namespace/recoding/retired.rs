@@ -9,7 +9,7 @@
 
 use super::change_totals;
 use crate::apply::namespace::blobs::write_runs;
-use crate::apply::namespace::sessions::cluster_time_ms;
+use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{

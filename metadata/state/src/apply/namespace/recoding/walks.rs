@@ -2,10 +2,10 @@
 
 use super::queue::enqueue;
 use crate::apply::namespace::next_revision;
-use crate::apply::namespace::sessions::cluster_time_ms;
 use crate::command::CommittedLocation;
 use crate::queries::recoding::{is_expired, recodable_bucket};
 use crate::queries::recoding_walk::next_blobs;
+use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
