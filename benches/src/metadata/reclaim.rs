@@ -1,7 +1,7 @@
 //! How fast the leader reclaims deleted objects, beside how fast it commits them.
 //!
 //! Every name is committed twice, so half of the blobs are dead. The server then starts without a reclaim delay, and six
-//! disks report each task as done at once. The time ends when the last row of a dead blob is gone.
+//! disks report each task as done at once. Like real ones, they pause after their last task. The time ends when the last row of a dead blob is gone.
 
 use crate::Options;
 use crate::world::{FillRecord, Running, clean, fill, profile};
@@ -16,7 +16,8 @@ use types::DiskId;
 use types::wire::UpkeepService;
 
 const MOST_NAMES: u64 = 1_000_000;
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// As on a storage server.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let (folder, names) = (
@@ -42,13 +43,12 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
         running.stop().await;
         anyhow::Ok(took)
     })?;
-    // The first part of the fill has new names only.
-    let rates = (
-        names as f64 / took.as_secs_f64(),
-        FillRecord::of(&folder)?.first_rate,
-    );
+    let (reclaimed, filled) = (names as f64 / took.as_secs_f64(), FillRecord::of(&folder)?);
     let case = format!("{names} objects reclaimed, beside committed");
-    report.beside(&case, "/s", &[rates], Some(1.0));
+    report.beside(&case, "/s", &[(reclaimed, filled.rate)], Some(1.0));
+    // The first part of the fill has new names only, and a tree that needs few merges.
+    let case = "  beside the first tenth of the commits";
+    report.beside(case, "/s", &[(reclaimed, filled.first_rate)], None);
     clean(&folder)
 }
 
@@ -57,12 +57,11 @@ async fn work_off(running: &Running, disk: DiskId) -> Result<()> {
     let mut after = None;
     loop {
         let tasks = running.server.deletes(disk, after).await?;
-        let from_beginning = after.is_none();
         after = tasks.last().map(|task| task.at);
         if !tasks.is_empty() {
             let done = tasks.iter().map(|task| task.at).collect();
             running.server.deleted(disk, done).await?;
-        } else if from_beginning {
+        } else {
             if is_reclaimed(running).await? {
                 return Ok(());
             }

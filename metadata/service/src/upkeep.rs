@@ -61,6 +61,9 @@ impl MetadataServer {
                 Ok(row.transpose()?.map(|((group, _, _), _)| group))
             });
             for (group, slot) in from_group(placement.slots_of(disk), after) {
+                if tasks.len() == MAX_TASKS as usize {
+                    break;
+                }
                 if !listed.has_rows(group)? {
                     continue;
                 }

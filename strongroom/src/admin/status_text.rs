@@ -70,6 +70,9 @@ impl ClusterStatus {
                 "deleted  {} objects wait for the reclaim delay, {} slots for their disks",
                 health.waiting, health.deletes
             )?;
+            if let Some(progress) = health.reclaiming {
+                writeln!(f, "         reclaiming is catching up: {progress}")?;
+            }
         }
         Ok(())
     }

@@ -152,8 +152,11 @@ pub struct ClusterHealth {
     pub repairs: Vec<RepairBacklog>,
     /// How many delete tasks remain.
     pub deletes: u64,
-    /// Deleted blobs whose reclaim delay is not over.
+    /// Deleted blobs that are not reclaimed yet, usually because the reclaim delay is not over.
     pub waiting: u64,
+    /// Present while the oldest of them is overdue. It assumes that all of them are due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reclaiming: Option<super::usage::WalkProgress>,
     /// Whether the metadata could be restored. `None` from older builds, and from servers that write no backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,

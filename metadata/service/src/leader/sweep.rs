@@ -66,15 +66,17 @@ impl MetadataServer {
             if due.is_empty() {
                 return Ok(());
             }
-            // Most sweeps change a few rows, so they share a sync. A commit would wait too long behind several of the others.
-            let (sweeps, others): (Vec<_>, _) = due
-                .into_iter()
-                .partition(|command| matches!(command, NamespaceCommand::Sweep { .. }));
+            // Most sweeps change a few rows, and the two steps of reclaiming work on different blobs. So they share a sync.
+            // A commit would wait too long behind several of the others.
+            let (together, others): (Vec<_>, _) = due.into_iter().partition(|command| {
+                use NamespaceCommand::{Condemn, Forget, Sweep};
+                matches!(command, Sweep { .. } | Condemn { .. } | Forget { .. })
+            });
             let propose = |command| self.propose(Command::Namespace(command));
             for command in others {
                 propose(command).await?;
             }
-            for swept in join_all(sweeps.into_iter().map(propose)).await {
+            for swept in join_all(together.into_iter().map(propose)).await {
                 swept?;
             }
             if began.elapsed() > ROUND {

@@ -64,7 +64,8 @@ impl MetadataServer {
         &self,
         earlier: Option<&RepairTally>,
     ) -> Result<RepairTally, MetadataError> {
-        let mut count = TallyBuilder::new(earlier);
+        let reclaim_after_ms = self.settings.millis(Setting::RECLAIM_AFTER);
+        let mut count = TallyBuilder::new(earlier, reclaim_after_ms);
         while !count.done() {
             count = self
                 .read_placed(move |store, placement| count.page(store, placement))

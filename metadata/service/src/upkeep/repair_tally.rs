@@ -1,7 +1,9 @@
 //! Counts what is recorded for repair and for deletion, a page of rows at a time.
 
 use crate::upkeep::placement_index::PlacementIndex;
-use metadata_state::store::{Store, StoreError};
+use metadata_raft::time::millis;
+use metadata_state::queries::time::cluster_time_ms;
+use metadata_state::store::{RowCount, Store, StoreError};
 use metadata_state::tables::{BLOBS, DEAD_BLOBS, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,6 +11,7 @@ use tokio::time::Instant;
 use types::id::{BlobId, ChunkId, DiskId, GroupId};
 use types::placement::{Group, Slot};
 use types::wire::upkeep::{ClusterHealth, RepairBacklog};
+use types::wire::usage::WalkProgress;
 
 /// Most rows that one read looks at.
 pub(crate) const PAGE_ROWS: usize = 4096;
@@ -25,6 +28,9 @@ const USED_GROUPS_PER_SECOND: usize = 250;
 /// If the first this many runs of a group are dead, the group counts as having a living one. That errs on the safe
 /// side.
 const RUNS_LOOKED_AT: usize = 1024;
+
+/// Reclaiming is behind once the oldest dead blob has been due for this long.
+const OVERDUE_MS: u64 = 10_000;
 
 /// Slots of a group, one bit each. There are at most 24.
 pub(crate) type SlotSet = u32;
@@ -43,7 +49,9 @@ pub(crate) struct RepairTally {
     /// When all of them were last looked at.
     used_counted: Instant,
     deletes: u64,
-    waiting: u64,
+    waiting: RowCount,
+    /// When reclaiming was first found to be behind, and how many dead blobs had gone by then.
+    behind_since: Option<(Instant, u64)>,
 }
 
 impl RepairTally {
@@ -87,7 +95,12 @@ impl RepairTally {
             tolerates,
             repairs: repairs.into_values().collect(),
             deletes: self.deletes,
-            waiting: self.waiting,
+            waiting: self.waiting.rows,
+            reclaiming: self.behind_since.map(|(since, deleted)| {
+                let done = self.waiting.deleted.saturating_sub(deleted);
+                let took_ms = millis(self.counted.saturating_duration_since(since));
+                WalkProgress::estimate(done, done + self.waiting.rows, took_ms)
+            }),
             ..ClusterHealth::default()
         }
     }
@@ -125,6 +138,7 @@ enum TallyStage {
 pub(super) struct TallyBuilder {
     pub(super) tally: RepairTally,
     stage: TallyStage,
+    reclaim_after_ms: u64,
     /// Where to go on in the current table.
     from: Vec<u8>,
     /// The run whose repair rows are being read: its place, the slots that it lacks, its blob.
@@ -135,7 +149,8 @@ pub(super) struct TallyBuilder {
 pub(super) const END: [u8; 32] = [0xff; 32];
 
 impl TallyBuilder {
-    pub(super) fn new(earlier: Option<&RepairTally>) -> Self {
+    pub(super) fn new(earlier: Option<&RepairTally>, reclaim_after_ms: u64) -> Self {
+        let behind_since = earlier.and_then(|earlier| earlier.behind_since);
         let earlier = earlier.filter(|earlier| {
             let seconds = earlier.used.len() / USED_GROUPS_PER_SECOND;
             earlier.used_counted.elapsed() < Duration::from_secs(seconds as u64)
@@ -149,8 +164,10 @@ impl TallyBuilder {
                 used: earlier.map(|it| it.used.clone()).unwrap_or_default(),
                 used_counted: earlier.map_or_else(Instant::now, |it| it.used_counted),
                 deletes: 0,
-                waiting: 0,
+                waiting: RowCount::default(),
+                behind_since,
             },
+            reclaim_after_ms,
             stage: TallyStage::Repairs,
             from: Vec::new(),
             run: None,
@@ -169,16 +186,20 @@ impl TallyBuilder {
     ) -> Result<Self, StoreError> {
         let (rows, next) = match self.stage {
             TallyStage::Repairs => (self.repairs(store)?, TallyStage::Deletes),
-            TallyStage::Deletes => {
-                let rows = self.count_rows(SHARD_DELETIONS.range(store, &self.from, &END))?;
-                self.tally.deletes += rows as u64;
-                (rows, TallyStage::Waiting)
-            }
-            TallyStage::Waiting => {
-                let rows = self.count_rows(DEAD_BLOBS.range(store, &self.from, &END))?;
-                self.tally.waiting += rows as u64;
-                (rows, TallyStage::Groups)
-            }
+            TallyStage::Deletes => match store.count_rows(SHARD_DELETIONS.prefix())? {
+                None => return Ok(self),
+                Some(count) => {
+                    self.tally.deletes = count.rows;
+                    (0, TallyStage::Waiting)
+                }
+            },
+            TallyStage::Waiting => match store.count_rows(DEAD_BLOBS.prefix())? {
+                None => return Ok(self),
+                Some(count) => {
+                    self.note_dead_blobs(store, count)?;
+                    (0, TallyStage::Groups)
+                }
+            },
             TallyStage::Groups => (self.groups(store, placement)?, TallyStage::Done),
             TallyStage::Done => return Ok(self),
         };
@@ -188,16 +209,15 @@ impl TallyBuilder {
         Ok(self)
     }
 
-    fn count_rows<V>(
-        &mut self,
-        rows: impl Iterator<Item = Result<(Vec<u8>, V), StoreError>>,
-    ) -> Result<usize, StoreError> {
-        let mut counted = 0;
-        for row in rows.take(PAGE_ROWS) {
-            self.go_on_behind(row?.0);
-            counted += 1;
-        }
-        Ok(counted)
+    fn note_dead_blobs(&mut self, store: &Store, count: RowCount) -> Result<(), StoreError> {
+        let allowed_ms = self.reclaim_after_ms.saturating_add(OVERDUE_MS);
+        let overdue_before = cluster_time_ms(store)?.saturating_sub(allowed_ms);
+        let mut overdue = DEAD_BLOBS.range(store, &0_u64.bytes(), &overdue_before.bytes());
+        let is_behind = overdue_before > 0 && overdue.next().transpose()?.is_some();
+        let tally = &mut self.tally;
+        let since = tally.behind_since.unwrap_or((tally.counted, count.deleted));
+        (tally.waiting, tally.behind_since) = (count, is_behind.then_some(since));
+        Ok(())
     }
 
     fn go_on_behind(&mut self, row_key: Vec<u8>) {

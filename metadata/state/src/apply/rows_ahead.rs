@@ -2,10 +2,10 @@
 //!
 //! Only rows that differ from one object to the next are named. Those of the bucket and the session are in the cache.
 
-use crate::command::{Command, NamespaceCommand, Proposal};
-use crate::store::txn::Txn;
-use crate::tables::{BLOBS, HEADS, PARTS, REPLIES, VERSION_IDS};
-use types::id::RequestId;
+use crate::command::{Command, CommittedLocation, NamespaceCommand, Proposal};
+use crate::store::txn::{RowAge, Txn};
+use crate::tables::{BLOBS, GROUP_RUNS, HEADS, PARTS, REPLIES, SHARD_DELETIONS, VERSION_IDS};
+use types::id::{ChunkId, RequestId};
 
 /// Has a transaction read the rows of these proposals before they are applied. It changes no result.
 pub fn fetch_ahead<'p>(txn: &mut Txn<'_>, proposals: impl IntoIterator<Item = &'p Proposal>) {
@@ -19,27 +19,51 @@ pub fn fetch_ahead<'p>(txn: &mut Txn<'_>, proposals: impl IntoIterator<Item = &'
             _ => {}
         }
     }
-    txn.fetch_ahead(keys);
+    txn.fetch_ahead(keys, RowAge::Recent);
 }
 
 fn push_keys(command: &NamespaceCommand, keys: &mut Vec<Vec<u8>>) {
     let reply = |request: RequestId| REPLIES.key(&(request.session, request.sequence));
     match command {
-        NamespaceCommand::Commit(commit) => keys.extend([
-            reply(commit.request),
-            HEADS.key(&(commit.bucket, commit.key.clone())),
-            VERSION_IDS.key(&commit.version),
-            BLOBS.key(&commit.blob),
-        ]),
-        NamespaceCommand::CommitPart(part) => keys.extend([
-            reply(part.request),
-            PARTS.key(&(part.upload, part.number)),
-            BLOBS.key(&part.blob),
-        ]),
+        NamespaceCommand::Commit(commit) => {
+            keys.extend([
+                reply(commit.request),
+                HEADS.key(&(commit.bucket, commit.key.clone())),
+                VERSION_IDS.key(&commit.version),
+                BLOBS.key(&commit.blob),
+            ]);
+            push_runs(&commit.place, keys);
+        }
+        NamespaceCommand::CommitPart(part) => {
+            keys.extend([
+                reply(part.request),
+                PARTS.key(&(part.upload, part.number)),
+                BLOBS.key(&part.blob),
+            ]);
+            push_runs(&part.place, keys);
+        }
+        NamespaceCommand::Deleted { slots } => {
+            let tasks = slots.iter().map(|at| (at.group, at.slot, at.first_chunk));
+            keys.extend(tasks.map(|task| SHARD_DELETIONS.key(&task)));
+        }
         NamespaceCommand::DeleteObject(delete) => keys.extend([
             reply(delete.request),
             HEADS.key(&(delete.bucket, delete.key.clone())),
         ]),
         _ => {}
+    }
+}
+
+fn push_runs(place: &CommittedLocation, keys: &mut Vec<Vec<u8>>) {
+    if let CommittedLocation::Runs { runs, .. } = place {
+        // The runs are not checked yet.
+        let ends = runs.iter().filter_map(|run| {
+            let more = u64::from(run.chunks.checked_sub(1)?);
+            Some((
+                run.group,
+                ChunkId::new(run.first_chunk.get().checked_add(more)?),
+            ))
+        });
+        keys.extend(ends.map(|end| GROUP_RUNS.key(&end)));
     }
 }

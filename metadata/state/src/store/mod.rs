@@ -30,8 +30,10 @@ mod lsm;
 mod memory_engine;
 mod read_rows;
 mod row_cache;
+mod row_counts;
 mod row_format;
 mod row_sum;
+mod row_threads;
 mod shutdown_state;
 mod sled_engine;
 pub mod txn;
@@ -67,6 +69,7 @@ pub use error::{StoreError, describe};
 pub use lifetime::OpenOutcome;
 pub use memory_engine::InMemory;
 pub use row_cache::RowCacheConfig;
+pub use row_counts::RowCount;
 pub use row_sum::RowSum;
 pub use verification::VerificationStep;
 pub use views::{RowChange, RowObserver};
@@ -173,17 +176,17 @@ impl Store {
     /// When the store is broken. Then none of the changes was made, or this copy must not be used again.
     pub fn commit(&self, changes: ChangeSet, mark: &[u8]) -> Result<(), StoreError> {
         self.check_writable()?;
-        let result = self.beside_readers(changes, |changes| self.write(changes, mark));
+        let write = |changes, read| self.write(changes, read, mark);
+        let result = self.beside_readers(changes, write);
         self.record_failure(result)
     }
 
-    fn write(&self, changes: ChangeSet, mark: &[u8]) -> Result<(), StoreError> {
+    fn write(&self, changes: ChangeSet, read: ReadRows, mark: &[u8]) -> Result<(), StoreError> {
         let mut head = self.head();
         let (mut digest, mut examination) = (head.digest, head.examination.take());
         let mut journal = self.journal();
         changes.0.keys().for_each(|key| journal.note(key));
         drop(journal);
-        let read = ReadRows::left_for_commit(self);
         let mut batch = self.batch_of(changes, read, &mut digest, examination.as_mut())?;
         self.bytes_written
             .fetch_add(batch.bytes() as u64, Ordering::Relaxed);
@@ -260,6 +263,7 @@ impl Store {
         self.check_writable()?;
         self.dismiss_readers();
         let result = self.write_all(parts, mark);
+        self.forget_counts();
         if result.is_err() {
             self.broken.store(true, Ordering::SeqCst);
         }
@@ -428,6 +432,13 @@ impl ChangeSet {
         self.0
             .iter()
             .map(|(key, value)| (key.as_slice(), value.as_deref()))
+    }
+
+    /// The changes of the rows whose keys begin with this byte.
+    fn of_table(&self, table: u8) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        let later = self.0.range(vec![table]..);
+        let changes = later.take_while(move |(key, _)| key.first() == Some(&table));
+        changes.map(|(key, value)| (key.as_slice(), value.as_deref()))
     }
 }
 

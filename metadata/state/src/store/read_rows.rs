@@ -4,26 +4,12 @@
 //! One task applies all commands, so it would wait for these reads one after the other. Rows that are known in advance
 //! are read by several threads instead.
 
-use super::txn::Rows;
+use super::row_threads::side_by_side;
+use super::txn::{RowAge, Rows};
 use super::{Store, StoreError};
-use rayon::prelude::*;
-use rayon::{ThreadPool, ThreadPoolBuilder};
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
-use std::sync::{LazyLock, MutexGuard, PoisonError};
-
-/// For fewer rows, waking a thread takes longer than reading them from the cache.
-const KEYS_PER_THREAD: usize = 64;
-/// Most of them wait for the disk.
-const THREADS: usize = 8;
-
-static FETCHERS: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
-    let threads = ThreadPoolBuilder::new().num_threads(THREADS);
-    threads
-        .thread_name(|_| "rows-fetch".to_owned())
-        .build()
-        .ok()
-});
+use std::sync::{MutexGuard, PoisonError};
 
 #[derive(Default)]
 pub(super) struct ReadRows {
@@ -51,17 +37,21 @@ impl ReadRows {
     }
 
     /// A row that cannot be read is left out. The command that needs it gets the error.
-    pub(super) fn fetch(&mut self, store: &Store, mut keys: Vec<Vec<u8>>) {
-        if keys.len() < 2 * KEYS_PER_THREAD {
+    pub(super) fn fetch(&mut self, store: &Store, mut keys: Vec<Vec<u8>>, age: RowAge) {
+        // Waking a thread takes as long as reading dozens of rows from the cache.
+        let per_thread = match age {
+            RowAge::Recent => 64,
+            RowAge::Old => 16,
+        };
+        keys.retain(|key| !self.rows.contains_key(key));
+        if keys.len() < 2 * per_thread {
             return;
         }
-        let Some(threads) = &*FETCHERS else { return };
         // Neighbours share blocks.
         keys.sort_unstable();
-        let keys = keys.into_par_iter().with_min_len(KEYS_PER_THREAD);
-        let rows = keys.filter_map(|key| store.get(&key).ok().map(|value| (key, value)));
-        self.rows
-            .extend(threads.install(|| rows.collect::<Vec<_>>()));
+        let read = |key: Vec<u8>| store.get(&key).ok().map(|value| (key, value));
+        let rows = side_by_side(keys, per_thread, read);
+        self.rows.extend(rows.into_iter().flatten());
     }
 
     pub(super) fn leave_for_commit(self, store: &Store) {
@@ -77,7 +67,7 @@ impl ReadRows {
         }
     }
 
-    /// The value of a row that is about to change.
+    /// The value of a row that is about to change, for the last time.
     pub(super) fn take(
         &mut self,
         store: &Store,

@@ -29,6 +29,13 @@ pub trait Rows {
     fn scan(&self, from: Bound<Vec<u8>>, to: Bound<Vec<u8>>) -> RowIter<'_>;
 }
 
+/// When rows were probably last used. Old ones are not in the cache.
+#[derive(Clone, Copy, Debug)]
+pub enum RowAge {
+    Recent,
+    Old,
+}
+
 /// Changes over the rows of a store.
 pub struct Txn<'s> {
     store: &'s Store,
@@ -46,8 +53,9 @@ impl<'s> Txn<'s> {
     }
 
     /// Reads rows that will probably be needed, side by side if they are many. It changes no result.
-    pub fn fetch_ahead(&mut self, keys: Vec<Vec<u8>>) {
-        self.read.get_mut().fetch(self.store, keys);
+    pub fn fetch_ahead(&mut self, keys: impl IntoIterator<Item = Vec<u8>>, age: RowAge) {
+        let keys = keys.into_iter().collect();
+        self.read.get_mut().fetch(self.store, keys, age);
     }
 
     /// Sets a row.

@@ -13,6 +13,8 @@
 
 mod earlier_rows;
 
+use super::read_rows::ReadRows;
+use super::row_counts::RowCounts;
 use super::txn::{Row, RowIter, Rows};
 use super::{ChangeSet, Store, StoreError, StoreState};
 use earlier_rows::{EarlierRows, OldValues};
@@ -52,6 +54,7 @@ pub(super) struct Readers {
     views: Vec<Weak<Mutex<EarlierRows>>>,
     /// Each with the bytes of its tables.
     caches: Vec<(Vec<u8>, Weak<dyn RowObserver>)>,
+    pub(super) counts: RowCounts,
 }
 
 pub(super) struct View {
@@ -89,29 +92,28 @@ impl Store {
     pub(super) fn beside_readers(
         &self,
         changes: ChangeSet,
-        write: impl FnOnce(ChangeSet) -> Result<(), StoreError>,
+        write: impl FnOnce(ChangeSet, ReadRows) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let readers = self.readers();
+        let mut readers = self.readers();
+        let mut read = ReadRows::left_for_commit(self);
         let views: Vec<_> = readers.views.iter().filter_map(Weak::upgrade).collect();
         if !views.is_empty() {
-            let old = changes
-                .0
-                .keys()
-                .map(|key| Ok((key.clone(), self.get(key)?)));
+            let keys = changes.0.keys();
+            let old = keys.map(|key| Ok((key.clone(), read.get(self, key)?)));
             let old = Arc::new(OldValues::new(old.collect::<Result<_, StoreError>>()?));
             views.iter().for_each(|view| lock(view).add(&old));
         }
+        let existed = |key: &[u8]| Ok(read.get(self, key)?.is_some());
+        readers.counts.follow(&changes, existed)?;
         let mut cached = Vec::new();
         for (tables, cache) in &readers.caches {
-            for table in tables {
-                let from = changes.0.range(vec![*table]..);
-                for (key, new) in from.take_while(|(key, _)| key.first() == Some(table)) {
-                    let (key, old, new) = (key.clone(), self.get(key)?, new.clone());
-                    cached.push((cache, RowChange { key, old, new }));
-                }
+            for (key, new) in tables.iter().flat_map(|table| changes.of_table(*table)) {
+                let (key, old) = (key.to_vec(), read.get(self, key)?);
+                let new = new.map(<[u8]>::to_vec);
+                cached.push((cache, RowChange { key, old, new }));
             }
         }
-        write(changes)?;
+        write(changes, read)?;
         for (cache, change) in cached {
             if let Some(cache) = cache.upgrade() {
                 cache.row_changed(&change);
@@ -141,12 +143,12 @@ impl Store {
         }
     }
 
-    fn with(&self, access: Access) -> Self {
+    pub(super) fn with(&self, access: Access) -> Self {
         let state = Arc::clone(&self.state);
         Self { state, access }
     }
 
-    fn readers(&self) -> MutexGuard<'_, Readers> {
+    pub(super) fn readers(&self) -> MutexGuard<'_, Readers> {
         lock(&self.readers)
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::feature_level;
 use crate::store::StoreError;
-use crate::store::txn::Txn;
+use crate::store::txn::{RowAge, Txn};
 use crate::tables::{HeadRow, PAST_VERSIONS, PastVersionRow, TableKey, VERSION_IDS, VersionRow};
 use types::id::VersionId;
 use types::size::ByteCount;
@@ -50,6 +50,8 @@ pub(in crate::apply) fn drop_past_versions(
         .entries_between(txn, &0_u64.bytes(), &before_ms.bytes())
         .take(most)
         .collect::<Result<_, _>>()?;
+    let ids = old.iter().map(|((_, version), _)| VERSION_IDS.key(version));
+    txn.fetch_ahead(ids, RowAge::Old);
     for ((since_ms, version), _) in &old {
         PAST_VERSIONS.delete(txn, &(*since_ms, *version));
         let row = VERSION_IDS.get(txn, version)?.unwrap_or_default();

@@ -15,7 +15,7 @@ use super::{deletion_hold, past_versions, recoding};
 use crate::apply::ApplyResult;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
-use crate::store::txn::{Rows, Txn};
+use crate::store::txn::{RowAge, Rows, Txn};
 use crate::tables::{
     BLOBS, BlobRow, BlobRowLocation, CONDEMNED_BLOBS, DEAD_BLOBS, GROUP_EPOCHS, GROUP_RUNS,
     GroupRunRow, INLINE_BLOBS, LEASES, REPAIRS, SHARD_DELETIONS, SPENT_RUNS, ShardDeletionRow,
@@ -34,6 +34,8 @@ pub const BLOBS_PER_COMMAND: usize = 200;
 
 /// Rows of a condemned blob itself: the blob, its death, its inline bytes, its condemnation.
 const ROWS_OF_BLOB: usize = 4;
+/// With one run of six shards. It only decides how many rows are fetched ahead.
+const USUAL_ROWS_OF_BLOB: usize = ROWS_OF_BLOB + 7;
 
 pub(in crate::apply) fn condemn(txn: &mut Txn<'_>, died_before_ms: u64) -> ApplyResult {
     if deletion_hold::are_deletions_held(txn)? {
@@ -45,12 +47,31 @@ pub(in crate::apply) fn condemn(txn: &mut Txn<'_>, died_before_ms: u64) -> Apply
         .entries_between(txn, &0_u64.bytes(), &died_before_ms.bytes())
         .take(BLOBS_PER_COMMAND)
         .collect::<Result<_, _>>()?;
+    let likely = dead.iter().take(rows_left / USUAL_ROWS_OF_BLOB);
+    fetch_blobs_and_runs(txn, &Vec::from_iter(likely.map(|((_, blob), _)| *blob)))?;
     for ((died_ms, blob), _) in dead {
         if !condemn_blob(txn, died_ms, blob, &mut rows_left)? {
             break;
         }
     }
     Ok(Reply::Done)
+}
+
+/// Blobs die in no order, so each of these rows is a read from disk of its own.
+fn fetch_blobs_and_runs(txn: &mut Txn<'_>, blobs: &[BlobId]) -> Result<(), StoreError> {
+    txn.fetch_ahead(blobs.iter().map(|id| BLOBS.key(id)), RowAge::Old);
+    let mut keys = Vec::new();
+    for id in blobs {
+        if let Some(BlobRowLocation::Runs { runs, .. }) = BLOBS.get(txn, id)?.map(|row| row.place) {
+            keys.extend(
+                runs.iter()
+                    .map(|run| GROUP_RUNS.key(&(run.group, last_of(run)))),
+            );
+        }
+    }
+    keys.truncate(BLOBS_PER_COMMAND);
+    txn.fetch_ahead(keys, RowAge::Old);
+    Ok(())
 }
 
 /// Condemns a blob as far as the remaining rows allow. Returns whether all of it is condemned.
@@ -133,8 +154,11 @@ pub(in crate::apply) fn record_deleted_shards(txn: &mut Txn<'_>, done: &[RunSlot
         };
         SHARD_DELETIONS.delete(txn, &key);
         let mut pending = false;
-        for slot in slots(group.profile) {
-            pending |= SHARD_DELETIONS.contains(txn, &(at.group, slot, at.first_chunk))?;
+        for slot in slots(group.profile).filter(|slot| *slot != at.slot) {
+            pending = SHARD_DELETIONS.contains(txn, &(at.group, slot, at.first_chunk))?;
+            if pending {
+                break;
+            }
         }
         if !pending {
             let last = at.first_chunk.plus(u64::from(row.chunks) - 1);
@@ -175,13 +199,17 @@ pub fn forgettable_runs(rows: &impl Rows) -> Result<Vec<(GroupId, ChunkId)>, Sto
 }
 
 pub(in crate::apply) fn forget(txn: &mut Txn<'_>, died_before_ms: u64) -> ApplyResult {
-    for (group, last) in forgettable_runs(txn)? {
+    let spent = forgettable_runs(txn)?;
+    txn.fetch_ahead(spent.iter().map(|run| GROUP_RUNS.key(run)), RowAge::Old);
+    for (group, last) in spent {
         forget_run(txn, group, last)?;
     }
     let aged: Vec<_> = CONDEMNED_BLOBS
         .entries_between(txn, &0_u64.bytes(), &died_before_ms.bytes())
         .take(BLOBS_PER_COMMAND)
         .collect::<Result<_, _>>()?;
+    let blobs = aged.iter().map(|((_, blob), ())| BLOBS.key(blob));
+    txn.fetch_ahead(blobs, RowAge::Old);
     for ((died_ms, blob), ()) in aged {
         CONDEMNED_BLOBS.delete(txn, &(died_ms, blob));
         if BLOBS.get(txn, &blob)?.is_some_and(|row| has_no_bytes(&row)) {
