@@ -217,6 +217,19 @@ impl WalkProgress {
             seconds_left: seconds_left.and_then(|seconds| seconds.try_into().ok()),
         }
     }
+
+    /// The same for a walk that had done `before` when the time was started.
+    pub fn resumed(before: u64, done: u64, all: u64, took_ms: u64) -> Self {
+        let since = Self::estimate(
+            done.saturating_sub(before),
+            all.saturating_sub(before),
+            took_ms,
+        );
+        Self {
+            seconds_left: since.seconds_left,
+            ..Self::estimate(done, all, took_ms)
+        }
+    }
 }
 
 /// `41 %, 2 h 5 min left`.

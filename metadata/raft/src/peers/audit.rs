@@ -73,8 +73,14 @@ impl Auditor {
     /// Repeats audits: of its own stored rows, and of all servers while it leads.
     pub(crate) async fn run(self: Arc<Self>, every: Duration) {
         let mut last = LastExamination::default();
-        // After a crash, removals wait for this.
-        if !self.audits.store.is_verified() {
+        let interrupted_at = {
+            let _open = self.gate.read_beside().await;
+            self.audits.store.verified_bytes()
+        };
+        if let Some(bytes) = interrupted_at {
+            last.slices = self.verify_from(bytes).await;
+        } else if !self.audits.store.is_verified() {
+            // After a crash, removals wait for this.
             last.slices = self.examine().await;
         }
         loop {
@@ -100,32 +106,39 @@ impl Auditor {
     /// Verifies all stored rows while entries are applied, and condemns them if they are wrong. Returns how many slices
     /// the rows have, or 0 if they were not found right.
     pub(crate) async fn examine(&self) -> u64 {
-        let slices = self.verify_slices().await;
+        {
+            // While rows are loaded, the store would block this thread, which may have to bring them.
+            let _open = self.gate.read_beside().await;
+            self.audits.store.begin_verification();
+        }
+        self.verify_from(0).await
+    }
+
+    /// Goes on with a verification that has read so many bytes.
+    async fn verify_from(&self, bytes: u64) -> u64 {
+        let slices = self.verify_slices(bytes).await;
         self.audits.store.note_verification(None);
         slices
     }
 
-    async fn verify_slices(&self) -> u64 {
+    async fn verify_slices(&self, before: u64) -> u64 {
         // Nothing counts the bytes of the rows, but the snapshot has about as many.
         let likely = self.snapshots.current().await.map(|file| file.bytes.get());
-        let (mut slices, began) = (0, Instant::now());
+        let (mut read, began) = (before, Instant::now());
         let store = &self.audits.store;
         let mut rests = Throttle::new(&self.gate.served);
-        {
-            // While rows are loaded, the store would block this thread, which may have to bring them.
-            let _open = self.gate.read_beside().await;
-            store.begin_verification();
-        }
         while self.fetch().await.is_ok() {
             let examined = {
                 let _open = self.gate.read_beside().await;
-                store.verify_next_slice()
+                let step = store.verify_next_slice();
+                read = store.verified_bytes().unwrap_or(read);
+                step
             };
             match examined {
-                Ok(VerificationStep::Slice) => slices += 1,
+                Ok(VerificationStep::Slice) => {}
                 Ok(VerificationStep::Equal) => {
                     *self.audits.examined_at() = Some(Instant::now());
-                    return slices;
+                    return read / SLICE_BYTES as u64;
                 }
                 // The rows were loaded from a snapshot meanwhile, which was verified.
                 Ok(VerificationStep::Replaced) | Err(StoreError::Closed) => break,
@@ -139,8 +152,8 @@ impl Auditor {
                     break;
                 }
             }
-            let (read, took_ms) = (slices * SLICE_BYTES as u64, millis(began.elapsed()));
-            store.note_verification(likely.map(|all| WalkProgress::estimate(read, all, took_ms)));
+            let progress = |all| WalkProgress::resumed(before, read, all, millis(began.elapsed()));
+            store.note_verification(likely.map(progress));
             rests.pause().await;
         }
         0
@@ -151,9 +164,12 @@ impl Auditor {
         let store = Arc::clone(&self.audits.store);
         let from = {
             let _open = self.gate.read_beside().await;
-            store.verified_up_to()
+            store.unverified_from()
         };
-        self.gate.apart.run(move || store.prefetch(from)).await
+        self.gate
+            .apart
+            .run(move || store.prefetch_from_each(from))
+            .await
     }
 
     /// Has all servers compare their rows at one entry.

@@ -11,10 +11,9 @@
 //! The order in which rows are added does not change the sum.
 
 use super::digest::RowsDigest;
+use super::key_range::KeyRange;
 use super::{Store, StoreError};
-use crate::store::txn::{RowIter, Rows};
 use rayon::{Scope, ThreadPoolBuilder};
-use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// More threads than two processors need, because most of them wait for the disk.
@@ -32,11 +31,7 @@ pub(super) fn digest(store: &Store, share: usize) -> Result<RowsDigest, StoreErr
         share,
         sum: Mutex::new(Ok(RowsDigest::default())),
     };
-    let all = KeyRange {
-        from: Vec::new(),
-        to: None,
-    };
-    let mut rest = total.take_in(all);
+    let mut rest = total.take_in(KeyRange::ALL);
     if !rest.is_empty() {
         match ThreadPoolBuilder::new().num_threads(THREADS).build() {
             Ok(threads) => threads.in_place_scope(|scope| total.spread(scope, rest)),
@@ -52,20 +47,6 @@ pub(super) fn digest(store: &Store, share: usize) -> Result<RowsDigest, StoreErr
         .sum
         .into_inner()
         .unwrap_or_else(PoisonError::into_inner)
-}
-
-/// A range of rows that nobody has read yet.
-struct KeyRange {
-    from: Vec<u8>,
-    /// The first key after the range. `None`: it reaches to the last row.
-    to: Option<Vec<u8>>,
-}
-
-impl KeyRange {
-    fn rows<'s>(&self, store: &'s Store) -> RowIter<'s> {
-        let to = self.to.clone().map_or(Bound::Unbounded, Bound::Excluded);
-        store.scan(Bound::Included(self.from.clone()), to)
-    }
 }
 
 struct DigestJob<'s> {
@@ -102,81 +83,12 @@ impl DigestJob<'_> {
     }
 
     fn read(&self, range: KeyRange) -> Result<(RowsDigest, Vec<KeyRange>), StoreError> {
-        let (mut sum, mut bytes) = (RowsDigest::default(), 0);
-        for row in range.rows(self.store) {
-            let (mut key, value) = row?;
-            sum.add(&key, &value);
-            bytes += key.len() + value.len();
-            if bytes >= self.share {
-                // The least key after it.
-                key.push(0);
-                return Ok((sum, self.cut(key, range.to)));
-            }
-        }
-        Ok((sum, Vec::new()))
-    }
-
-    /// Cuts a range in two, so that the second half contains rows.
-    fn cut(&self, from: Vec<u8>, mut to: Option<Vec<u8>>) -> Vec<KeyRange> {
-        while let Some(middle) = between(&from, to.as_deref()) {
-            let second = KeyRange {
-                from: middle.clone(),
-                to,
-            };
-            to = Some(middle);
-            if second.rows(self.store).next().is_some() {
-                return vec![KeyRange { from, to }, second];
-            }
-        }
-        vec![KeyRange { from, to }]
+        let share = range.read(self.store, self.share)?;
+        let rest = share.rest.map(|rest| rest.cut(self.store));
+        Ok((share.sum, rest.unwrap_or_default()))
     }
 
     fn sum(&self) -> MutexGuard<'_, Result<RowsDigest, StoreError>> {
         self.sum.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A key about half way between two. `None` if they are too close.
-fn between(from: &[u8], to: Option<&[u8]>) -> Option<Vec<u8>> {
-    let alike = to.map_or(0, |to| {
-        from.iter().zip(to).take_while(|(a, b)| a == b).count()
-    });
-    let low = number(&from[alike..]);
-    let high = to.map_or(u64::MAX, |to| number(&to[alike..]));
-    let half = high.checked_sub(low)? / 2;
-    (half > 0).then(|| [&from[..alike], &(low + half).to_be_bytes()].concat())
-}
-
-/// The first eight bytes as a number, padded with zeros.
-fn number(bytes: &[u8]) -> u64 {
-    let mut first = [0; 8];
-    for (to, from) in first.iter_mut().zip(bytes) {
-        *to = *from;
-    }
-    u64::from_be_bytes(first)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    proptest! {
-        /// A middle key lies after the first key and before the second.
-        #[test]
-        fn a_middle_is_between(a in key(), b in key()) {
-            let (from, to) = (a.clone().min(b.clone()), a.max(b));
-            if let Some(middle) = between(&from, Some(&to)) {
-                prop_assert!(from < middle && middle < to);
-            }
-            if let Some(middle) = between(&from, None) {
-                prop_assert!(from < middle);
-            }
-        }
-    }
-
-    /// Keys that often begin with the same bytes.
-    fn key() -> impl Strategy<Value = Vec<u8>> {
-        proptest::collection::vec(prop_oneof![Just(0), Just(1), Just(0xff)], 0..20)
     }
 }

@@ -15,6 +15,7 @@ use super::generation_folder::sync_all;
 use super::row_cache::AsFound;
 use super::row_format::{MARK, strip_frame};
 use super::shutdown_state::ShutdownState;
+use super::verification_file::SavedVerification;
 use super::{Store, StoreHead};
 use std::fs::{self, File};
 use std::io;
@@ -147,8 +148,10 @@ impl Store {
         last: &ShutdownState,
         let_go: Duration,
     ) -> Result<Self, StoreError> {
+        let saved = SavedVerification::take(&rows_folder(folder));
         let engine = start.start(&rows_folder(folder), let_go)?;
-        let head = read_head(&*engine)?;
+        let mut head = read_head(&*engine)?;
+        head.examination = saved.and_then(|saved| saved.resume(head.digest));
         let store = Self::new(folder, engine, head.clone());
         let size = store.engine.size_on_disk()?;
         let as_it_was_left = *last == ShutdownState::Clean(head.digest);
@@ -185,6 +188,7 @@ impl Store {
         if self.digest()? != self.running_digest() {
             return Err(StoreError::DigestMismatch);
         }
+        self.head().examination = None;
         self.verified.store(true, Ordering::SeqCst);
         Ok(())
     }
@@ -284,7 +288,8 @@ impl Store {
     }
 
     /// Closes the store and records that it was closed cleanly, so that the next start may trust it. After a failure,
-    /// or before a verification has ended, the next start treats it as after a crash. No commit succeeds afterwards.
+    /// or before a verification has ended, the next start treats it as after a crash, though the LSM tree goes on with
+    /// that verification. No commit succeeds afterwards.
     ///
     /// # Errors
     /// When its files cannot be made durable.
@@ -296,6 +301,8 @@ impl Store {
         self.engine.flush()?;
         if !self.survives_power_cuts() {
             sync_all(&rows_folder(&self.folder))?;
+        } else if let Some(scan) = &head.examination {
+            SavedVerification::write(&rows_folder(&self.folder), head.digest, scan)?;
         }
         if !self.is_verified() {
             return Ok(());

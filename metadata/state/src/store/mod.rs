@@ -25,6 +25,7 @@ mod error;
 mod full_digest;
 mod generation_folder;
 mod generations;
+mod key_range;
 mod lifetime;
 mod lsm;
 mod memory_engine;
@@ -38,6 +39,7 @@ mod shutdown_state;
 mod sled_engine;
 pub mod txn;
 mod verification;
+mod verification_file;
 mod views;
 mod write_buffer;
 

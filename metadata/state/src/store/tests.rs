@@ -456,3 +456,43 @@ fn tools_choose_the_engine_by_size_and_keep_it() {
         assert_eq!((opened, found), (OpenOutcome::Intact, engine));
     }
 }
+
+/// A verification goes on after a clean stop, and still finds a wrong row. After a crash it begins again.
+#[test]
+fn a_verification_goes_on_after_a_clean_stop() {
+    for is_wrong in [false, true] {
+        let (folder, config, mut dice) = (scratch(), small(RowEngine::Lsm), Dice(1));
+        let open = || Store::open_with(&config, folder.path()).unwrap().0;
+        let store = open();
+        for number in 0..400_usize {
+            commit(&store, &number.to_be_bytes(), Some(&dice.bytes(8000)));
+        }
+        if is_wrong {
+            let mut batch = WriteBatch::default();
+            batch.remove(row_key(&3_usize.to_be_bytes()));
+            store.engine.apply(batch).unwrap();
+        }
+        store.begin_verification();
+        while store.unverified_from().len() < 3 {
+            assert_eq!(store.verify_next_slice().unwrap(), VerificationStep::Slice);
+        }
+        let read = store.verified_bytes();
+        store.close_clean().unwrap();
+        drop(store);
+
+        let store = open();
+        assert_eq!(store.verified_bytes(), read);
+        commit(
+            &store,
+            &0_usize.to_be_bytes(),
+            Some(b"read before the stop"),
+        );
+        let mut steps = std::iter::repeat_with(|| store.verify_next_slice().unwrap());
+        let found = steps.find(|step| *step != VerificationStep::Slice);
+        assert_eq!(found == Some(VerificationStep::Equal), !is_wrong);
+        store.begin_verification();
+        store.verify_next_slice().unwrap();
+        drop(store);
+        assert_eq!(open().verified_bytes(), None);
+    }
+}

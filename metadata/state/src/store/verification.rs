@@ -1,32 +1,41 @@
 //! Compares the stored rows with the digest that was updated as they were written, a slice at a time.
 //!
 //! ```text
-//! rows  | read, and in the sum | not read yet |
-//!                              ^ position; a write on the left changes the sum in the same way as the digest
+//! rows  | read | not read yet | read | not read yet |
+//!        a write to a row that was read changes the sum in the same way as the digest
 //! ```
 //!
+//! Many rows are read in several ranges side by side.
 //! After the last slice the sum equals the digest, whatever was written meanwhile. They differ only if a stored row was
 //! never written, or a written row is missing.
 
 use super::digest::RowsDigest;
+use super::key_range::KeyRange;
+use super::row_threads::side_by_side;
 use super::{SLICE_BYTES, Store, StoreError, StoreHead};
-use crate::store::txn::Rows;
 use std::ops::Bound;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use types::wire::usage::WalkProgress;
 
+/// Most ranges that are read side by side. A batch waits for the slices of all of them.
+const RANGES: usize = 4;
+/// Fewer rows are read in one range.
+const SPREAD_AFTER_BYTES: u64 = 1 << 20;
+
 /// The progress of a verification.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct VerificationScan {
-    /// The last key that was read.
-    up_to: Option<Vec<u8>>,
-    sum: RowsDigest,
+    /// They do not overlap.
+    pub(super) unread: Vec<KeyRange>,
+    pub(super) sum: RowsDigest,
+    /// Of the rows that were read.
+    pub(super) bytes: u64,
 }
 
 impl VerificationScan {
     fn has_read(&self, key: &[u8]) -> bool {
-        self.up_to.as_deref().is_some_and(|up_to| key <= up_to)
+        !self.unread.iter().any(|range| range.contains(key))
     }
 
     /// A row is added, removed or changed.
@@ -59,7 +68,11 @@ pub enum VerificationStep {
 impl Store {
     /// Begins a verification of all rows.
     pub fn begin_verification(&self) {
-        self.head().examination = Some(VerificationScan::default());
+        self.head().examination = Some(VerificationScan {
+            unread: vec![KeyRange::ALL],
+            sum: RowsDigest::default(),
+            bytes: 0,
+        });
     }
 
     /// Keeps how far a verification has come, for operators. `None`: it has ended.
@@ -77,17 +90,24 @@ impl Store {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The position: [`Store::verify_next_slice`] goes on after it.
-    pub fn verified_up_to(&self) -> Bound<Vec<u8>> {
-        let head = self.head();
-        let up_to = head
-            .examination
-            .as_ref()
-            .and_then(|examination| examination.up_to.clone());
-        up_to.map_or(Bound::Unbounded, Bound::Excluded)
+    /// How many bytes of rows the verification under way has read, perhaps before the last clean stop.
+    pub fn verified_bytes(&self) -> Option<u64> {
+        self.head().examination.as_ref().map(|scan| scan.bytes)
     }
 
-    /// Verifies the next slice of the rows. The caller makes sure that nothing is committed meanwhile.
+    /// The keys at which [`Store::verify_next_slice`] goes on.
+    pub fn unverified_from(&self) -> Vec<Vec<u8>> {
+        let head = self.head();
+        let unread = head.examination.iter().flat_map(|scan| &scan.unread);
+        unread.map(|range| range.from.clone()).collect()
+    }
+
+    /// [`Store::prefetch`] for several keys, side by side.
+    pub fn prefetch_from_each(&self, keys: Vec<Vec<u8>>) {
+        side_by_side(keys, 1, |from| self.prefetch(Bound::Included(from)));
+    }
+
+    /// Verifies the next slice of each range. The caller makes sure that nothing is committed meanwhile.
     ///
     /// # Errors
     /// When a row is damaged.
@@ -95,20 +115,20 @@ impl Store {
         let Some(mut examination) = self.head().examination.take() else {
             return Ok(VerificationStep::Replaced);
         };
-        let from = examination.up_to.take();
-        let mut bytes = 0;
-        for row in self.scan(
-            from.map_or(Bound::Unbounded, Bound::Excluded),
-            Bound::Unbounded,
-        ) {
-            let (key, value) = row?;
-            bytes += key.len() + value.len();
-            examination.sum.add(&key, &value);
-            examination.up_to = Some(key);
-            if bytes >= SLICE_BYTES {
-                self.head().examination = Some(examination);
-                return Ok(VerificationStep::Slice);
+        let unread = std::mem::take(&mut examination.unread);
+        for share in side_by_side(unread, 1, |range| range.read(self, SLICE_BYTES)) {
+            let share = share?;
+            examination.sum.join(share.sum);
+            examination.bytes += share.bytes as u64;
+            examination.unread.extend(share.rest);
+        }
+        if !examination.unread.is_empty() {
+            if examination.bytes >= SPREAD_AFTER_BYTES && examination.unread.len() < RANGES {
+                let halves = examination.unread.remove(0).cut(self);
+                examination.unread.extend(halves);
             }
+            self.head().examination = Some(examination);
+            return Ok(VerificationStep::Slice);
         }
         if self.head().digest != examination.sum {
             return Ok(VerificationStep::Differs);
