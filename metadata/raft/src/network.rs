@@ -396,6 +396,11 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        // The peer may have confirmed the destruction already. Raft tries again, and the merge needs no peer.
+        if snapshot.snapshot.has_destroyed_rows() {
+            let why = "this server's snapshot is not yet cleared of destroyed rows";
+            return Err(openraft::errors::Unreachable::from_string(why).into());
+        }
         either!(self, full_snapshot(vote, snapshot, cancel, option))
     }
 }

@@ -165,6 +165,13 @@ impl SnapshotFile {
         (self.manifest.as_ref()).is_some_and(|manifest| self.rows.has_damage_in(manifest))
     }
 
+    /// Whether a merge is still to remove rows that were deleted before a destruction.
+    pub(crate) fn has_destroyed_rows(&self) -> bool {
+        self.manifest
+            .as_ref()
+            .is_some_and(Manifest::has_destroyed_rows)
+    }
+
     fn continues_from(&self) -> Option<u64> {
         let is_usable = self.manifest.is_some() && !self.is_damaged();
         self.label.applied.filter(|_| is_usable).map(|at| at.index)
