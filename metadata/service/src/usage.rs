@@ -88,10 +88,9 @@ fn bucket_usages(store: &Store, prefix: &[u8]) -> Result<Vec<BucketUsage>, Store
 fn bucket_usage(store: &Store, bucket: Bucket) -> Result<BucketUsage, StoreError> {
     let row = BUCKET_USAGE.get(store, &bucket.id)?;
     let counted = row.as_ref().filter(|row| row.counted.is_none());
-    let versions = counted.map(|row| row.used.versions + row.used.delete_markers);
     let now_ms = cluster_time_ms(store)?;
     Ok(BucketUsage {
-        resealing: reseal_walk::progress(store, bucket.id, versions.unwrap_or(0))?,
+        resealing: reseal_walk::progress(store, bucket.id)?,
         usage: counted.map_or(UsageCount::Counting, |row| UsageCount::Counted(row.used)),
         quota: row.map(|row| row.quota).unwrap_or_default(),
         key: key_versions(store, bucket.id)?.unwrap_or_default(),

@@ -62,6 +62,7 @@ mod tests {
                 bytes: ByteCount::new(gibibytes << 30),
                 verified,
                 verifying: Some(WalkProgress::estimate(1, 4, 60_000)),
+                rewriting: None,
             };
             assert_eq!(cache.is_notable(), expected.is_some(), "{cache:?}");
             let Some(expected) = expected else { continue };

@@ -194,6 +194,13 @@ fn targets_text(targets: &[DestructionTarget]) -> String {
 }
 
 fn state(one: &Destruction) -> String {
+    match one.progress {
+        Some(walk) => format!("{}; the slowest is at {walk}", stage_text(one)),
+        None => stage_text(one),
+    }
+}
+
+fn stage_text(one: &Destruction) -> String {
     match &one.stage {
         DestructionStage::Waiting { left_ms } => {
             format!("begins in {}", readable_duration(*left_ms))

@@ -8,6 +8,7 @@ use super::copies::{CopyHolder, CopyPage, CopyPosition};
 use super::metadata::WallTime;
 use super::recovery::RecoveryKeyId;
 use super::service::service;
+use super::usage::WalkProgress;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId};
 use crate::name::{BucketName, ObjectKey};
@@ -175,6 +176,9 @@ pub struct Destruction {
     pub approved: WallTime,
     /// How far it is.
     pub stage: DestructionStage,
+    /// The slowest walk of this stage: over a bucket's rows for a new key, or over a server's rows for new files.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub progress: Option<WalkProgress>,
     /// What was deleted before this time is destroyed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub begun: Option<WallTime>,

@@ -57,6 +57,9 @@ pub struct RowCacheState {
     /// Present while it verifies them, after a crash or as a routine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verifying: Option<WalkProgress>,
+    /// Present while it writes them into new files for a destruction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rewriting: Option<WalkProgress>,
 }
 
 impl RowCacheState {

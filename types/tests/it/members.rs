@@ -78,6 +78,7 @@ fn messages_stay_the_same() {
             bytes: types::ByteCount::new(9 << 30),
             verified: true,
             verifying: None,
+            rewriting: None,
         }),
         ..member.clone()
     };

@@ -59,6 +59,11 @@ impl StateMachine {
 }
 
 impl RaftNode {
+    /// About how many bytes the rows have: nothing counts them, but the snapshot has about as many.
+    pub fn likely_row_bytes(&self) -> BoxFuture<'_, Option<ByteCount>> {
+        Box::pin(async { self.snapshots.current().await.map(|file| file.bytes) })
+    }
+
     /// Works towards files of snapshot and log that have no row which is deleted or replaced by now. Returns whether they
     /// are reached within `limit`. The work goes on in the background, and calls for the same destruction share it.
     /// Below feature level 8 this does nothing.

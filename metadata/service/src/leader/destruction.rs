@@ -16,6 +16,7 @@
 
 use super::destruction_targets::{TargetSearch, UnsealedTarget, unsealed_targets};
 use crate::server::MetadataServer;
+use futures::future::join_all;
 use metadata_state::command::{ClusterCommand, Command, DeleteTarget, DestructionCommand};
 use metadata_state::queries::datasets::find_dataset;
 use metadata_state::queries::removals::removals_are_held;
@@ -86,8 +87,10 @@ impl MetadataServer {
             return Ok(false);
         }
         let has_more = buckets.len() == BUCKETS_AT_ONCE;
-        for (bucket, version) in buckets {
-            self.leave_old_ring(bucket, version).await?;
+        let leaving = buckets.into_iter();
+        let leaving = leaving.map(|(bucket, version)| self.leave_old_ring(bucket, version));
+        for left in join_all(leaving).await {
+            left?;
         }
         for old in rows {
             match self.keys.reseal_account(&old) {

@@ -11,7 +11,7 @@ use metadata_state::feature_level;
 use metadata_state::queries::stale_rows::{self, ResealPosition};
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BucketRow, RESEAL_WALKS, ResealWalkRow};
+use metadata_state::tables::{BUCKET_USAGE, BucketRow, RESEAL_WALKS, ResealWalkRow};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -136,12 +136,24 @@ impl ResealWalk {
     }
 }
 
-/// What an operator sees of a walk that is under way, in a bucket with this many versions and delete markers.
+/// All walks that are under way.
+pub(crate) fn resealing_walks(store: &Store) -> Result<Vec<WalkProgress>, StoreError> {
+    let mut walks = Vec::new();
+    for row in RESEAL_WALKS.entries(store, &[]) {
+        walks.extend(progress(store, row?.0)?.map(|pass| pass.walk));
+    }
+    Ok(walks)
+}
+
+/// What an operator sees of a walk that is under way.
 pub(crate) fn progress(
     store: &Store,
     bucket: BucketId,
-    all: u64,
 ) -> Result<Option<ResealProgress>, StoreError> {
+    let counted = BUCKET_USAGE
+        .get(store, &bucket)?
+        .filter(|row| row.counted.is_none());
+    let all = counted.map_or(0, |row| row.used.versions + row.used.delete_markers);
     let walk = RESEAL_WALKS.get(store, &bucket)?;
     Ok(walk.filter(|walk| walk.position.is_some()).map(|walk| {
         let took_ms = walk.at_ms.saturating_sub(walk.began_ms);

@@ -10,11 +10,13 @@ use crate::peer_calls::{ERASED_PATH, RingErasure};
 use crate::server::{MetadataServer, unavailable};
 use metadata_raft::BackupDescription;
 use metadata_raft::replicated_log::ReplicatedLog;
+use metadata_raft::time::millis;
 use metadata_state::command::DestructionCommand;
 use metadata_state::queries::ring_seals::{is_clear_before, is_ready_to_erase, open_destruction};
-use metadata_state::store::{Store, StoreError, describe};
+use metadata_state::store::{SLICE_BYTES, Store, StoreError, describe};
 use metadata_state::tables::{DestructionRow, NODES, RECOVERY, RING_KEY, RingRow};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::NodeId;
@@ -23,6 +25,7 @@ use types::wire::admin::ServerRole;
 use types::wire::destruction::ErasedBy;
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::KeptKeys;
+use types::wire::usage::WalkProgress;
 
 /// How long a new ring key is in use before the earlier ones go. What was sealed before is in the log by then, or lost.
 const SETTLED: Duration = Duration::from_secs(15);
@@ -58,14 +61,22 @@ impl RingKeyAge {
     }
 }
 
+/// How far this server has written its rows into new files.
+#[derive(Default)]
+pub(super) struct RowRewrite {
+    /// The last destruction for which that is done.
+    done_for: Option<u64>,
+    /// When the present attempt began, and how many slices it has written.
+    attempt: Option<(Instant, u64)>,
+}
+
 impl Registrar {
-    /// Takes the next step that is due on this server. `rewritten_for` is the destruction for which it has written its rows
-    /// into new files.
+    /// Takes the next step that is due on this server.
     pub(super) async fn continue_destruction(
         &self,
         config: &RegistrarConfig,
         age: &mut RingKeyAge,
-        rewritten_for: &mut Option<u64>,
+        rewrite: &mut RowRewrite,
     ) -> Result<(), MetadataError> {
         let (ring, open) = self.applied(|rows| {
             let ring = RING_KEY.get(rows, &())?.unwrap_or_default();
@@ -101,10 +112,10 @@ impl Registrar {
                 self.server.propose_destruction(erase).await?;
             }
         } else if !has_old && !row.erased.iter().any(|by| by.node == own) {
-            if *rewritten_for != Some(number) && !self.rewrite_rows().await? {
+            if rewrite.done_for != Some(number) && !self.rewrite_rows(rewrite).await? {
                 return Ok(());
             }
-            *rewritten_for = Some(number);
+            rewrite.done_for = Some(number);
             let forgotten = self.node().forget_deleted_rows(number, REWRITING).await;
             if !forgotten.map_err(|error| MetadataError::Unavailable(describe(&error)))? {
                 return Ok(());
@@ -139,23 +150,27 @@ impl Registrar {
     }
 
     /// Writes the rows into new files for a while. Returns whether the old files are gone.
-    async fn rewrite_rows(&self) -> Result<bool, MetadataError> {
+    async fn rewrite_rows(&self, rewrite: &mut RowRewrite) -> Result<bool, MetadataError> {
         let store = self.node().applied_rows();
-        let rewrite = move || {
-            let began = std::time::Instant::now();
-            while began.elapsed() < REWRITING {
-                if store.rewrite_next_slice()? {
-                    return Ok(true);
-                }
-                // Lets a batch in that waits for the slice.
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            Ok::<_, StoreError>(false)
+        let (began, before) = rewrite.attempt.take().unwrap_or((Instant::now(), 0));
+        let rows = Arc::clone(&store);
+        let written = match tokio::task::spawn_blocking(move || rewrite_slices(&rows)).await {
+            Ok(written) => written.map_err(|error| describe(&error)),
+            Err(error) => Err(error.to_string()),
         };
-        match tokio::task::spawn_blocking(rewrite).await {
-            Ok(done) => done.map_err(|error| MetadataError::Unavailable(describe(&error))),
-            Err(error) => Err(MetadataError::Unavailable(error.to_string())),
+        let mut progress = None;
+        if let Ok(Some(slices)) = written {
+            rewrite.attempt = Some((began, before + slices));
+            let (done, took_ms) = (
+                (before + slices) * SLICE_BYTES as u64,
+                millis(began.elapsed()),
+            );
+            let all = self.node().likely_row_bytes().await;
+            progress = all.map(|all| WalkProgress::estimate(done, all.get(), took_ms));
         }
+        store.note_rewriting(progress);
+        let written = written.map_err(MetadataError::Unavailable)?;
+        Ok(written.is_none())
     }
 
     fn erase_rings(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {
@@ -208,6 +223,20 @@ impl Registrar {
         }
         Ok(missing)
     }
+}
+
+/// Returns how many slices it has written. `None`: the old files are gone.
+fn rewrite_slices(store: &Store) -> Result<Option<u64>, StoreError> {
+    let (began, mut slices) = (std::time::Instant::now(), 0);
+    while began.elapsed() < REWRITING {
+        if store.rewrite_next_slice()? {
+            return Ok(None);
+        }
+        slices += 1;
+        // Lets a batch in that waits for the slice.
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    Ok(Some(slices))
 }
 
 /// The metadata servers that have joined with a token, and are or are not removed.

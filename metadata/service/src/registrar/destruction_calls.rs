@@ -4,6 +4,7 @@ use super::CallingOperator;
 use super::destruction::metadata_nodes;
 use crate::keyring::KeyError;
 use crate::keyring::targets::DestroyedTarget;
+use crate::leader::reseal_walk::resealing_walks;
 use crate::server::unexpected_reply;
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::DestructionCommand;
@@ -130,6 +131,19 @@ impl CallingOperator {
 
     async fn destructions(&self) -> Result<Vec<Destruction>, MetadataError> {
         let mut all = self.server().read(read_destructions).await?;
+        for one in &mut all {
+            let walks = match one.stage {
+                DestructionStage::Replacing { .. } => self.server().read(resealing_walks).await?,
+                DestructionStage::Erasing => {
+                    let members = self.registrar.node().members();
+                    let caches = members.into_iter().filter_map(|member| member.row_cache);
+                    caches.filter_map(|cache| cache.rewriting).collect()
+                }
+                _ => continue,
+            };
+            one.progress =
+                (walks.into_iter()).max_by_key(|walk| walk.seconds_left.unwrap_or(u64::MAX));
+        }
         for one in all.iter_mut().filter(|one| one.targets.is_empty()) {
             let sealed = self.sealed_targets(one.number).await?;
             one.targets = sealed.into_iter().map(|sealed| sealed.target).collect();
@@ -228,6 +242,7 @@ fn read_destructions(store: &Store) -> Result<Vec<Destruction>, StoreError> {
         Ok(Destruction {
             number,
             stage: stage(store, number, &row)?,
+            progress: None,
             reason: row.reason,
             operators: row.operators,
             approved: row.approved,

@@ -11,7 +11,7 @@
 //! could not become leader. Servers keep older keys, since rows are sealed under them, until a destruction
 //! (`destruction.rs`).
 
-use super::destruction::RingKeyAge;
+use super::destruction::{RingKeyAge, RowRewrite};
 use super::{Registrar, RegistrarConfig};
 use crate::peer_calls::send_ring_key;
 use crate::server::unexpected_reply;
@@ -51,7 +51,7 @@ struct RingKeyDistribution {
 pub(super) async fn follow(registrar: Weak<Registrar>) {
     let mut sent = RingKeyDistribution::default();
     let mut age = RingKeyAge::default();
-    let mut rewritten_for = None;
+    let mut rewrite = RowRewrite::default();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(registrar) = registrar.upgrade() else {
@@ -67,7 +67,7 @@ pub(super) async fn follow(registrar: Weak<Registrar>) {
             tracing::debug!(%error, "the kept keys cannot be read now");
         }
         if let Err(error) = registrar
-            .continue_destruction(&config, &mut age, &mut rewritten_for)
+            .continue_destruction(&config, &mut age, &mut rewrite)
             .await
         {
             tracing::warn!(%error, "what was deleted is not destroyed yet");

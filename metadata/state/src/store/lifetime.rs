@@ -14,6 +14,7 @@ use super::error::{StoreError, at, describe};
 use super::generation_folder::sync_all;
 use super::row_cache::AsFound;
 use super::row_format::{MARK, strip_frame};
+use super::row_walks::RowWalks;
 use super::shutdown_state::ShutdownState;
 use super::verification_file::SavedVerification;
 use super::{Store, StoreHead};
@@ -228,11 +229,16 @@ impl Store {
 
     /// What operators are shown. `None` if the engine is none of a server's.
     pub fn cache_state(&self) -> Option<RowCacheState> {
+        let RowWalks {
+            verifying,
+            rewriting,
+        } = *self.progress();
         Some(RowCacheState {
             engine: self.engine.config()?.engine,
             bytes: ByteCount::new(self.engine.size_on_disk().ok()?),
             verified: self.is_verified(),
-            verifying: self.verification_progress(),
+            verifying,
+            rewriting,
         })
     }
 

@@ -35,6 +35,7 @@ mod row_counts;
 mod row_format;
 mod row_sum;
 mod row_threads;
+mod row_walks;
 mod shutdown_state;
 mod sled_engine;
 pub mod txn;
@@ -51,11 +52,11 @@ use row_format::{
     FRAME_BYTES, MARK, ROW, add_frame, continuation_key, count_continuations, insert_row, row_key,
     strip_frame,
 };
+use row_walks::RowWalks;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use types::wire::usage::WalkProgress;
 use verification::VerificationScan;
 use views::{Access, Readers};
 
@@ -90,7 +91,7 @@ pub struct StoreState {
     head: Mutex<StoreHead>,
     broken: AtomicBool,
     verified: AtomicBool,
-    verifying: Mutex<Option<WalkProgress>>,
+    progress: Mutex<RowWalks>,
     /// Rises after each change of the rows.
     changes: AtomicU64,
     last_read: Mutex<ReadRows>,
@@ -119,7 +120,7 @@ impl Store {
             head: Mutex::new(head),
             broken: AtomicBool::new(false),
             verified: AtomicBool::new(true),
-            verifying: Mutex::default(),
+            progress: Mutex::default(),
             changes: AtomicU64::new(0),
             last_read: Mutex::default(),
             condemned: OnceLock::new(),

@@ -14,9 +14,7 @@ use super::key_range::KeyRange;
 use super::row_threads::side_by_side;
 use super::{SLICE_BYTES, Store, StoreError, StoreHead};
 use std::ops::Bound;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
-use types::wire::usage::WalkProgress;
 
 /// Most ranges that are read side by side. A batch waits for the slices of all of them.
 const RANGES: usize = 4;
@@ -73,21 +71,6 @@ impl Store {
             sum: RowsDigest::default(),
             bytes: 0,
         });
-    }
-
-    /// Keeps how far a verification has come, for operators. `None`: it has ended.
-    pub fn note_verification(&self, progress: Option<WalkProgress>) {
-        *self
-            .verifying
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = progress;
-    }
-
-    pub(super) fn verification_progress(&self) -> Option<WalkProgress> {
-        *self
-            .verifying
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How many bytes of rows the verification under way has read, perhaps before the last clean stop.
