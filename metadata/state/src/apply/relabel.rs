@@ -11,7 +11,7 @@
 //! not write any more. Multipart uploads end for the same reason. What is stored is sealed again in the background, as
 //! when a key is replaced. Until then, the row says which label a version of the key belongs to.
 
-use super::namespace::{sessions, uploads};
+use super::namespace::uploads;
 use super::{ApplyResult, cluster, level_checks};
 use crate::command::RelabelBucket;
 use crate::feature_level;

@@ -13,7 +13,7 @@
 //! Invariants: a head is kept exactly while a version shows it that its key does not show any more. A version's data
 //! stays until neither its bucket nor a kept head has it.
 
-use super::{allocate_ids, next_revision, sessions, usage, versions};
+use super::{allocate_ids, next_revision, usage, versions};
 use crate::apply::namespace::kept_heads::add_to;
 use crate::apply::{ApplyError, ApplyResult, level_checks};
 use crate::feature_level;
