@@ -2,6 +2,7 @@
 
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_raft::time::millis;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{RowCount, Store, StoreError};
 use metadata_state::tables::{BLOBS, DEAD_BLOBS, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey};
@@ -213,7 +214,9 @@ impl TallyBuilder {
         let allowed_ms = self.reclaim_after_ms.saturating_add(OVERDUE_MS);
         let overdue_before = cluster_time_ms(store)?.saturating_sub(allowed_ms);
         let mut overdue = DEAD_BLOBS.range(store, &0_u64.bytes(), &overdue_before.bytes());
-        let is_behind = overdue_before > 0 && overdue.next().transpose()?.is_some();
+        let is_behind = overdue_before > 0
+            && !removals_are_held(store)?
+            && overdue.next().transpose()?.is_some();
         let tally = &mut self.tally;
         let since = tally.behind_since.unwrap_or((tally.counted, count.deleted));
         (tally.waiting, tally.behind_since) = (count, is_behind.then_some(since));
@@ -304,4 +307,57 @@ fn is_living(store: &Store, blob: BlobId) -> Result<bool, StoreError> {
     Ok(BLOBS
         .get(store, &blob)?
         .is_some_and(|row| row.references > 0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use metadata_state::store::txn::Txn;
+    use metadata_state::tables::{CLOCK, ClockRow, DeadBlobRow};
+
+    /// The time left is shown only while dead blobs are overdue, and follows from how fast they have gone.
+    #[tokio::test(start_paused = true)]
+    async fn reclaiming_that_is_behind_shows_its_time_left() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open(folder.path()).unwrap();
+        let write = |change: &dyn Fn(&mut Txn<'_>)| {
+            let mut txn = store.begin();
+            change(&mut txn);
+            store.commit(txn.into_changes(), b"mark").unwrap();
+        };
+        let set_time = |now_ms| {
+            let clock = ClockRow {
+                now_ms,
+                ..ClockRow::default()
+            };
+            write(&|txn| CLOCK.put(txn, &(), &clock));
+        };
+        let (placement, mut earlier) = (PlacementIndex::default(), None);
+        let mut shown = || {
+            let mut builder = TallyBuilder::new(earlier.as_ref(), 60_000);
+            while !builder.done() {
+                builder = builder.page(&store, &placement).unwrap();
+            }
+            let health = earlier
+                .insert(builder.tally)
+                .health(&placement, &BTreeSet::new());
+            (
+                health.waiting,
+                health.reclaiming.map(|walk| walk.to_string()),
+            )
+        };
+        let dead = |ids: std::ops::Range<u64>| ids.map(|id| (1000, BlobId::new(id)));
+        write(&|txn| {
+            dead(0..4000).for_each(|key| DEAD_BLOBS.put(txn, &key, &DeadBlobRow { born: 1 }))
+        });
+        set_time(65_000);
+        assert_eq!(shown(), (4000, None));
+        set_time(75_000);
+        assert_eq!(shown(), (4000, Some("0 %".into())));
+        tokio::time::advance(Duration::from_secs(60)).await;
+        write(&|txn| dead(0..1000).for_each(|key| DEAD_BLOBS.delete(txn, &key)));
+        assert_eq!(shown(), (3000, Some("25 %, 3 min 0 s left".into())));
+        write(&|txn| dead(1000..4000).for_each(|key| DEAD_BLOBS.delete(txn, &key)));
+        assert_eq!(shown(), (0, None));
+    }
 }
