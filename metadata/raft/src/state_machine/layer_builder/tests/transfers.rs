@@ -131,3 +131,35 @@ async fn an_own_snapshot_is_continued() {
         receiver.assert_whole().await;
     }
 }
+
+/// A leader keeps its snapshot to itself until the rows of a destruction are merged away.
+/// Method: the peer does not exist, so an error that is not about the rows shows that it was looked for.
+#[tokio::test]
+async fn destroyed_rows_are_sent_to_no_peer() {
+    use openraft::network::{RPCOption, v2::RaftNetworkV2};
+
+    let sender = Server::with_rows(70).await;
+    let is_withheld = async || {
+        let file = sender.builder.snapshots.current().await.unwrap();
+        let mut link = crate::network::Network::new().links_of(1).to(2, "");
+        let sent = link.full_snapshot(
+            crate::type_config::Vote::new_committed(1, 1),
+            crate::state_machine::into_openraft_snapshot(file),
+            std::future::pending(),
+            RPCOption::new(std::time::Duration::from_secs(1)),
+        );
+        let error = sent.await.unwrap_err().to_string();
+        error.contains("destroyed rows")
+    };
+    sender.snapshot().await.unwrap();
+    assert!(!is_withheld().await);
+    let ring = RingRow {
+        oldest: 2,
+        ..RingRow::default()
+    };
+    sender.commit(|txn| RING_KEY.put(txn, &(), &ring)).await;
+    sender.snapshot().await.unwrap();
+    assert!(is_withheld().await);
+    sender.merger().merge_all().await.unwrap();
+    assert!(!is_withheld().await);
+}
