@@ -429,7 +429,7 @@ fn rows_are_read_once_and_never_stale() {
     let key = |number: u32| number.to_be_bytes().to_vec();
     commit(&store, &key(7), Some(b"first"));
     let mut txn = store.begin();
-    txn.fetch_ahead((0..200).map(key).collect());
+    txn.fetch_ahead((0..200).map(key), txn::RowAge::Recent);
     assert_eq!(store.rows_read(), 200);
     for number in (0..300).chain(0..300) {
         let expected = (number == 7).then(|| b"first".to_vec());
