@@ -14,6 +14,20 @@ from strongroom.batch import entries, request_line
 from strongroom.errors import BrokenAnswerError
 
 
+class Trickle(io.BytesIO):
+    """Delivers at most so many bytes at a time."""
+
+    def __init__(self, content, most):
+        super().__init__(content)
+        self.most = most
+
+    def read1(self, most):
+        return super().read1(min(most, self.most))
+
+    def readinto(self, target):
+        return super().readinto(target[: self.most])
+
+
 @pytest.mark.parametrize(
     ("item", "document"),
     [
@@ -22,6 +36,7 @@ from strongroom.errors import BrokenAnswerError
         (Item("a", (5, 7)), {"key": "a", "range": [5, 7]}),
         (Item("a.tar", member="b.txt"), {"key": "a.tar", "member": "b.txt"}),
         (Item("a", bucket="other", version="v"), {"key": "a", "bucket": "other", "version": "v"}),
+        (Item("a", etag="5f-2"), {"key": "a", "etag": "5f-2"}),
         # A short name saves a header in the answer.
         ("ä", {"key": "ä", "name": "item"}),
         ("k" * 101, {"key": "k" * 101, "name": "item"}),
@@ -44,23 +59,28 @@ def test_answers_are_read_as_they_were_written(seed: int) -> None:
     choose = random.Random(seed)
     wanted: list[bytes | Missing] = []
     for _ in range(choose.randrange(200)):
-        length = choose.choice([0, 1, 511, 512, 513, 10_000, 300_000 if seed % 10 == 0 else 7])
+        length = choose.choice([0, 1, 511, 512, 513, 10_000, 70_001, 300_000 if seed % 10 == 0 else 7])
         missing = Missing(404, "NoSuchKey")
         wanted.append(missing if choose.random() < 0.1 else choose.randbytes(length))
     names = [choose.choice(["a", "b" * 200, "ö"]) for _ in wanted]
-    answer = io.BytesIO(to_tar(list(zip(names, wanted, strict=True))))
     most = choose.choice([1, 600, 100_000, 10_000_000]) if len(wanted) < 20 else 100_000
-    assert list(entries(lambda length: answer.read(min(length, most)))) == wanted
+    answer = Trickle(to_tar(list(zip(names, wanted, strict=True))), most)
+    assert list(entries(answer)) == wanted
     assert not answer.read()
+    answer.seek(0)
+    places = {}
+    found = entries(answer, lambda at, size: places.setdefault(at, memoryview(bytearray(size))))
+    assert list(found) == wanted
+    assert places == {at: body for at, body in enumerate(wanted) if isinstance(body, bytes)}
 
 
 @pytest.mark.parametrize("length", [0, 100, 512, 700, 1024, 1536])
 def test_an_answer_that_ends_early_is_an_error(length: int) -> None:
     answer = io.BytesIO(to_tar([("a", b"1"), ("b", b"2" * 600)])[:length])
     with pytest.raises(BrokenAnswerError):
-        list(entries(answer.read))
+        list(entries(answer))
 
 
 def test_an_answer_that_is_no_tar_is_an_error() -> None:
     with pytest.raises(BrokenAnswerError):
-        list(entries(io.BytesIO(b"<html>" * 200).read))
+        list(entries(io.BytesIO(b"<html>" * 200)))

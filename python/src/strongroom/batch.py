@@ -8,12 +8,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from json.encoder import encode_basestring as quote
-from typing import NamedTuple
+from functools import partial
+from typing import NamedTuple, Protocol
 
+from strongroom.buffers import filled_bytes
 from strongroom.errors import BrokenAnswerError
 from strongroom.tar import BLOCK, GLOBAL_PAX, PAX, records
 
 READ_BYTES = 256 << 10
+"""Small items are cut out of pieces of up to this length."""
+LARGE = 64 << 10
+"""After an item of this size, only the next header is read ahead. So nothing of a large item that
+follows has to be copied."""
 SHORT_NAME = 100
 """Longer names of entries need a header more."""
 
@@ -28,6 +34,8 @@ class Item(NamedTuple):
     bucket: str | None = None
     """If it is not the bucket of the request."""
     version: str | None = None
+    etag: str | None = None
+    """Without quotes. An object with another ETag counts as missing."""
 
 
 class Missing(NamedTuple):
@@ -37,11 +45,25 @@ class Missing(NamedTuple):
     code: str
 
 
+class Source(Protocol):
+    """The bytes of an answer. Both methods deliver none only at its end."""
+
+    def read1(self, most: int, /) -> bytes: ...
+    def readinto(self, target: memoryview, /) -> int: ...
+
+
+def address(bucket: str, item: str | Item) -> str:
+    """How messages name an item."""
+    item = Item(item) if isinstance(item, str) else item
+    whole = f"s3://{item.bucket or bucket}/{item.key}"
+    return whole if item.member is None else f"{whole}, member {item.member}"
+
+
 def request_line(item: str | Item) -> str:
     """The JSON document for an item."""
     if isinstance(item, str):
         item = Item(item)
-    key, range, member, bucket, version = item
+    key, range, member, bucket, version, etag = item
     line = '{"key":' + quote(key)
     if range is not None:
         line += f',"range":[{range[0]},{range[1]}]'
@@ -56,6 +78,8 @@ def request_line(item: str | Item) -> str:
         line += ',"bucket":' + quote(bucket)
     if version is not None:
         line += ',"version":' + quote(version)
+    if etag is not None:
+        line += ',"etag":' + quote(etag)
     name = member or key
     if len(name) > SHORT_NAME or not name.isascii():
         # Nobody reads the names in the answer.
@@ -63,16 +87,20 @@ def request_line(item: str | Item) -> str:
     return line + "}"
 
 
-def entries(read: Callable[[int], bytes]) -> Iterator[bytes | Missing]:
-    """The items of an answer. `read` returns up to so many bytes, and none at its end."""
-    buffer, at = b"", 0
+def entries(
+    source: Source, memory: Callable[[int, int], memoryview] | None = None
+) -> Iterator[bytes | memoryview | Missing]:
+    """The items of an answer. They are `bytes`, or lie in `memory(number, size)`."""
+    buffer, at, ahead = b"", 0, READ_BYTES
     pax: dict[str, str] = {}
+    number = 0
     while True:
+        # `at` is beyond the buffer while the padding of the last item has not arrived.
         while len(buffer) - at < BLOCK:
-            more = read(READ_BYTES)
+            more = source.read1(at + ahead - len(buffer) if ahead == BLOCK else ahead)
             if not more:
                 raise BrokenAnswerError("the answer of a batch ends early")
-            buffer, at = buffer[at:] + more, 0
+            buffer, at = buffer[at:] + more, max(at - len(buffer), 0)
         if not buffer[at]:
             break
         kind = buffer[at + 156]
@@ -80,39 +108,47 @@ def entries(read: Callable[[int], bytes]) -> Iterator[bytes | Missing]:
             # Only entries from 8 GiB on have their size in the pax header.
             size = int(pax["size"]) if "size" in pax else int(buffer[at + 124 : at + 135], 8)
         except ValueError:
-            raise BrokenAnswerError("the answer of a batch is no tar") from None
-        at += BLOCK
-        end = at + size
-        padded = end + -size % BLOCK
-        if padded <= len(buffer):
-            body, at = buffer[at:end], padded
+            size = -1
+        if size < 0:
+            raise BrokenAnswerError("the answer of a batch is no tar")
+        begin = at + BLOCK
+        at = end = begin + size
+        is_data = kind != PAX and kind != GLOBAL_PAX and "STRONGROOM.status" not in pax
+        body: bytes | memoryview
+        if memory and is_data:
+            body = memory(number, size)
+            _fill(source, memoryview(buffer)[begin:end], body)
+        elif end <= len(buffer):
+            body = buffer[begin:end]
         else:
-            known = buffer[at:end]
-            body = known + _exactly(read, size - len(known))
-            _exactly(read, padded - max(end, len(buffer)))
+            body = filled_bytes(size, partial(_fill, source, memoryview(buffer)[begin:]))
+        if end > len(buffer):
             buffer, at = b"", 0
+        at += -size % BLOCK
+        ahead = READ_BYTES if size < LARGE else BLOCK
         if kind == PAX:
             try:
-                pax = records(body)
+                pax = records(bytes(body))
             except ValueError:
                 raise BrokenAnswerError("the answer of a batch has a damaged header") from None
-        elif "STRONGROOM.status" in pax:
-            yield Missing(int(pax["STRONGROOM.status"]), pax.get("STRONGROOM.error", ""))
-            pax = {}
         elif kind != GLOBAL_PAX:
-            yield body
-            pax = {}
+            if is_data:
+                yield body
+            else:
+                yield Missing(int(pax["STRONGROOM.status"]), pax.get("STRONGROOM.error", ""))
+            # The caller alone decides how long a large item stays in memory.
+            pax, number, body = {}, number + 1, b""
     # The connection can be used again only when the answer has been read to its end.
-    while read(READ_BYTES):
+    while source.read1(READ_BYTES):
         pass
 
 
-def _exactly(read: Callable[[int], bytes], length: int) -> bytes:
-    pieces = []
-    while length > 0:
-        piece = read(length)
-        if not piece:
+def _fill(source: Source, known: memoryview, target: memoryview) -> None:
+    """Writes the bytes that have arrived already, and reads the others in place."""
+    filled = len(known)
+    target[:filled] = known
+    while filled < len(target):
+        count = source.readinto(target[filled:])
+        if not count:
             raise BrokenAnswerError("the answer of a batch ends early")
-        pieces.append(piece)
-        length -= len(piece)
-    return b"".join(pieces)
+        filled += count

@@ -7,31 +7,31 @@ objects one by one from stores that do not know the call.
 
 from __future__ import annotations
 
-import functools
 import os
-import re
+import threading
 import time
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
-from datetime import datetime
+from collections.abc import Callable, Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
-from itertools import islice
-from pathlib import Path
-from typing import Any, Literal, NamedTuple, TypeVar, cast, overload
-from urllib.parse import urlsplit
+from typing import Any, Literal, NamedTuple, TypeAlias, TypeVar, overload
 
-import botocore.session
-from botocore.config import Config
 from botocore.exceptions import ClientError
-from botocore.loaders import create_loader
-from botocore.utils import parse_timestamp
 
-from strongroom.batch import Item, Missing, entries, request_line
-from strongroom.errors import BrokenAnswerError, MissingItemError
+from strongroom.ahead import in_order
+from strongroom.batch import Item, Missing, address, entries, request_line
+from strongroom.call import TOO_MANY, Body, Call, Items, Part, read_ahead_of_use
+from strongroom.call import missing_error as missing_error
+from strongroom.errors import BrokenAnswerError
 from strongroom.outage import Outage, may_pass, status
+from strongroom.response import Response
+from strongroom.session import models as models
+from strongroom.session import open_s3
+from strongroom.targets import Into, Targets
 
 T = TypeVar("T")
+Raise: TypeAlias = Literal["raise"]
+Mark: TypeAlias = Literal["mark"]
 MOST_ITEMS = 5_000
 """Items in one request. With the longest names, its lines stay below the limit of 16 MiB."""
 PATIENCE = 120.0
@@ -41,23 +41,14 @@ UNKNOWN_CALL = {400, 404, 405, 411, 412, 415, 501}
 """How S3 stores answer a call that they do not know."""
 ASKED_AGAIN = 600.0
 """Seconds after which a store without batches is asked again: it may have been upgraded."""
-ADVICE = {
-    "NoSuchKey": ". It does not exist, or this access key may not read it",
-    "UnreadableMember": ". It is a sparse file or a link out of the shard, or the shard is "
-    "compressed or damaged. strongroom.Shards reads sparse files, and names the other faults",
-}
-"""What an error adds to the code of a missing item."""
 
 JOB_VARIABLES = ("AWS_SDK_UA_APP_ID", "SLURM_JOB_NAME", "PBS_JOBNAME", "LSB_JOBNAME")
 """Where the name of the job is looked for, in this order."""
 
 _without_batches: dict[str, float] = {}
 """By endpoint, the time until which it is not asked for batches."""
-
-
-def models() -> Path:
-    """The folder that gives boto3 and awscli the batch call, if `AWS_DATA_PATH` names it."""
-    return Path(__file__).parent / "models"
+_without_etags: dict[str, float] = {}
+"""The same for batches with ETags, which gateways of earlier releases refuse."""
 
 
 class _Opened(NamedTuple):
@@ -73,6 +64,9 @@ class Client:
     `AWS_CA_BUNDLE` and so on, and the files in `~/.aws`.
     """
 
+    _connections = 1
+    """For a client that an earlier release has pickled."""
+
     def __init__(
         self,
         *,
@@ -83,10 +77,15 @@ class Client:
         threads: int = THREADS,
         patience: float = PATIENCE,
         job: str | None = None,
+        connections: int = 1,
     ) -> None:
         """`threads` read single objects, `patience` is how many seconds the store may be away.
-        `job` is the name under which operators see the requests.
+        `job` is the name under which operators see the requests. `connections` requests share the
+        items of one `get`, or those that a `stream` reads ahead.
         """
+        if connections < 1:
+            raise ValueError(f"connections={connections}: at least 1")
+        self._connections = connections
         self._job = job or next(filter(None, map(os.environ.get, JOB_VARIABLES)), None)
         self._profile = profile_name
         self._options = {
@@ -113,49 +112,76 @@ class Client:
         return self._open().threads
 
     @overload
-    def get(
-        self, bucket: str, items: Iterable[str | Item], *, missing: Literal["raise"] = "raise"
-    ) -> list[bytes]: ...
+    def get(self, bucket: str, items: Items, *, missing: Raise = ...) -> list[bytes]: ...
+    @overload
+    def get(self, bucket: str, items: Items, *, missing: Mark) -> list[bytes | Missing]: ...
     @overload
     def get(
-        self, bucket: str, items: Iterable[str | Item], *, missing: Literal["mark"]
-    ) -> list[bytes | Missing]: ...
+        self, bucket: str, items: Items, *, missing: Raise | Mark = ..., into: Into | None
+    ) -> list[Any]: ...
     def get(
         self,
         bucket: str,
-        items: Iterable[str | Item],
+        items: Items,
         *,
-        missing: Literal["raise", "mark"] = "raise",
-    ) -> list[bytes] | list[bytes | Missing]:
-        """Reads all items, in their order. A missing one is an error, or a `Missing` in its
-        place.
+        missing: Raise | Mark = "raise",
+        into: Into | None = None,
+    ) -> list[Any]:
+        """Reads all items, in their order. A missing one is an error, or a `Missing` in its place.
+
+        Items are `bytes`. With `into`, they are `memoryview`s of the caller's memory: of a buffer
+        for each item, or of what a function such as `Buffers()` returns for the item's size.
         """
-        if missing == "mark":
-            return list(self.stream(bucket, items, missing="mark"))
-        return list(self.stream(bucket, items))
+        ahead = 0
+        if self._connections > 1 and not isinstance(items, str):
+            items = list(items)
+            ahead = len(items)
+        return list(self.stream(bucket, items, missing=missing, into=into, read_ahead=ahead))
 
     @overload
     def stream(
-        self, bucket: str, items: Iterable[str | Item], *, missing: Literal["raise"] = "raise"
+        self, bucket: str, items: Items, *, missing: Raise = ..., read_ahead: int = ...
     ) -> Iterator[bytes]: ...
     @overload
     def stream(
-        self, bucket: str, items: Iterable[str | Item], *, missing: Literal["mark"]
+        self, bucket: str, items: Items, *, missing: Mark, read_ahead: int = ...
     ) -> Iterator[bytes | Missing]: ...
+    @overload
     def stream(
         self,
         bucket: str,
-        items: Iterable[str | Item],
+        items: Items,
         *,
-        missing: Literal["raise", "mark"] = "raise",
-    ) -> Iterator[bytes] | Iterator[bytes | Missing]:
-        """The same one after the other, as they arrive. There may be any number of them."""
+        missing: Raise | Mark = ...,
+        into: Into | None,
+        read_ahead: int = ...,
+    ) -> Iterator[Any]: ...
+    def stream(
+        self,
+        bucket: str,
+        items: Items,
+        *,
+        missing: Raise | Mark = "raise",
+        into: Into | None = None,
+        read_ahead: int = 0,
+    ) -> Iterator[Any]:
+        """The same one after the other, as they arrive. There may be any number of them.
+
+        Threads read up to `read_ahead` further items while the caller uses the earlier ones.
+        """
         if missing not in ("raise", "mark"):
             raise ValueError(f"missing={missing!r}: it is 'raise' or 'mark'")
         if isinstance(items, str):
             raise TypeError("items is a string: a single item needs a list around it")
-        found = self._found(bucket, items)
-        return (body for _, body in found) if missing == "mark" else _present(bucket, found)
+        if read_ahead < 0:
+            raise ValueError(f"read_ahead={read_ahead}: at least 0 items")
+        targets = None if into is None else Targets(bucket, into)
+        call = Call(bucket, targets, marks_missing=missing == "mark", ended=threading.Event())
+        if not read_ahead:
+            return (body for part in call.parts(items, MOST_ITEMS) for body in self._resumed(part))
+        requests = min(self._connections, read_ahead)
+        parts = call.parts(items, min(-(-read_ahead // requests), MOST_ITEMS))
+        return read_ahead_of_use(call, map(self._resumed, parts), requests)
 
     def keys(self, bucket: str, prefix: str = "") -> Iterator[str]:
         """The keys below a prefix, in their order."""
@@ -204,74 +230,50 @@ class Client:
         """
         opened = self._opened
         if opened is None or opened.process != os.getpid():
-            session = botocore.session.Session(profile=self._profile)
-            session.register_component("data_loader", _loader(os.environ.get("AWS_DATA_PATH")))
-            parsers = session.get_component("response_parser_factory")
-            parsers.set_parser_defaults(timestamp_parser=_parse_time)
-            config = Config(max_pool_connections=self._threads)
-            if self._job:
-                config = config.merge(Config(user_agent_appid=self._job))
-            s3 = session.create_client("s3", config=config, **self._options)
-            self._check_endpoint(s3.meta.endpoint_url)
+            connections = max(self._threads, self._connections)
+            s3 = open_s3(self._profile, self._job, connections, self._options)
             opened = _Opened(os.getpid(), s3, ThreadPoolExecutor(self._threads, "strongroom"))
             self._opened = opened
         return opened
 
-    def _check_endpoint(self, found: str) -> None:
-        """Without an address, botocore sends everything to AWS. Nobody's data leaves by mistake."""
-        variables = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
-        given = self._options["endpoint_url"] or any(map(os.environ.get, variables))
-        host = urlsplit(found).hostname or ""
-        if not given and re.search(r"\.amazonaws\.com(\.cn)?$", host):
-            raise ValueError(
-                "there is no address of a store: set AWS_ENDPOINT_URL. For S3 of AWS, it is "
-                f"{found}"
-            )
-
-    def _found(
-        self, bucket: str, items: Iterable[str | Item]
-    ) -> Iterator[tuple[str | Item, bytes | Missing]]:
-        """Every item with what was found, from as many requests as are necessary."""
-        rest = iter(items)
-        while part := list(islice(rest, MOST_ITEMS)):
-            most = MOST_ITEMS
-            outage = Outage()
-            while part:
-                asked, arrived = part[:most], 0
-                try:
-                    for body in self._read(bucket, asked):
-                        yield asked[arrived], body
+    def _resumed(self, part: Part) -> Iterator[Body]:
+        """What was found for each item, from as many requests as are necessary."""
+        call, most, outage = part.call, MOST_ITEMS, Outage()
+        while part.items and not call.ended.is_set():
+            asked, arrived = part._replace(items=part.items[:most]), 0
+            try:
+                with closing(self._read(asked)) as bodies:
+                    for body in bodies:
+                        if isinstance(body, Missing) and not call.marks_missing:
+                            raise missing_error(call.bucket, asked.items[arrived], body)
+                        yield body
                         arrived += 1
-                except Exception as error:
-                    if arrived:
-                        outage = Outage()
-                    if arrived < len(asked):
-                        what = _address(bucket, asked[arrived])
-                        outage.wait(error, what, self._patience_now)
-                part = part[arrived:]
-                # An item that cannot be read breaks the answer. Asked for alone, it has the cause
-                # as its status.
-                most = 8 * most if arrived else 1
+            except Exception as error:
+                if arrived:
+                    outage = Outage()
+                if arrived < len(asked.items):
+                    what = address(call.bucket, asked.items[arrived])
+                    outage.wait(error, what, self._patience_now)
+            part = Part(call, part.first + arrived, part.items[arrived:])
+            # An item that cannot be read breaks the answer. Asked for alone, it has the cause as
+            # its status.
+            most = 8 * most if arrived else 1
 
-    def _read(self, bucket: str, items: list[str | Item]) -> Iterator[bytes | Missing]:
+    def _read(self, part: Part) -> Generator[Body, None, None]:
         """What one request answers."""
-        answer = self._ask(bucket, items)
+        answer = self._ask(part.call.bucket, part.items)
         if answer is None:
-            yield from self._one_by_one(bucket, items)
+            yield from self._one_by_one(part)
             return
         self._was_reached = True
         count = 0
-        try:
-            # Unlike `read`, `read1` waits for no more bytes than there are. So the first items come
-            # sooner, and those that have arrived are not lost if the connection breaks.
-            for body in entries(getattr(answer._raw_stream, "read1", answer.read)):
+        with closing(Response(answer)) as response:
+            for body in entries(response, part.memory if part.call.targets else None):
                 count += 1
-                if count > len(items):
-                    raise RuntimeError("a batch was answered with too many items")
+                if count > len(part.items):
+                    raise RuntimeError(TOO_MANY)
                 yield body
-        finally:
-            answer.close()
-        if count < len(items):
+        if count < len(part.items):
             raise BrokenAnswerError("a batch was answered with too few items")
 
     def _ask(self, bucket: str, items: list[str | Item]) -> Any:
@@ -279,11 +281,18 @@ class Client:
         endpoint = self.s3.meta.endpoint_url
         if time.monotonic() < _without_batches.get(endpoint, 0):
             return None
+        if time.monotonic() < _without_etags.get(endpoint, 0) and any(
+            not isinstance(item, str) and item.etag is not None for item in items
+        ):
+            return None
         try:
             return self._ask_batch(bucket, items)
         except ClientError as error:
             if may_pass(error):
                 raise
+            if _code(error) == "InvalidRequest" and "unknown field `etag`" in str(error):
+                _without_etags[endpoint] = time.monotonic() + ASKED_AGAIN
+                return None
             refusal = error
         # Either the store does not know the call, or something is wrong with an item. Nothing is
         # wrong with this one, whether it exists or not.
@@ -313,24 +322,16 @@ class Client:
             raise ClientError(refusal, "BatchGetObjects")
         return answer["Body"]
 
-    def _one_by_one(self, bucket: str, items: list[str | Item]) -> Iterator[bytes | Missing]:
+    def _one_by_one(self, part: Part) -> Iterator[Body]:
         """Single requests, several at a time. Memory holds twice as many items as there are
         threads.
         """
-        if len(items) == 1:
-            yield self._get_one(bucket, items[0])
+        tasks = [partial(self._get_one, part.call.bucket, item) for item in part.items]
+        if len(tasks) == 1:
+            yield part.placed(0, tasks[0]())
             return
-        running: deque[Future[bytes | Missing]] = deque()
-        try:
-            for item in items:
-                running.append(self.threads.submit(self._get_one, bucket, item))
-                if len(running) == 2 * self._threads:
-                    yield running.popleft().result()
-            while running:
-                yield running.popleft().result()
-        finally:
-            for body in running:
-                body.cancel()
+        with closing(in_order(self.threads, tasks, 2 * self._threads - 1)) as bodies:
+            yield from map(part.placed, range(len(tasks)), bodies)
 
     def _get_one(self, bucket: str, item: str | Item) -> bytes | Missing:
         item = Item(item) if isinstance(item, str) else item
@@ -347,49 +348,19 @@ class Client:
             options["Range"] = f"bytes={offset}-{offset + length - 1}"
         if item.version is not None:
             options["VersionId"] = item.version
+        if item.etag is not None:
+            options["IfMatch"] = f'"{item.etag}"'
 
         def read() -> bytes:
             body: bytes = self.s3.get_object(**options)["Body"].read()
             return body
 
         try:
-            return self._insist(read, _address(bucket, item))
+            return self._insist(read, address(bucket, item))
         except ClientError as error:
-            if status(error) in (404, 416) or _code(error) == "AccessDenied":
+            if status(error) in (404, 412, 416) or _code(error) == "AccessDenied":
                 return Missing(status(error), _code(error))
             raise
-
-
-@functools.cache
-def _loader(data_path: str | None) -> Any:
-    """Reads the models of botocore once for all clients, and ours."""
-    loader = create_loader(data_path)
-    loader.search_paths.insert(0, str(models()))
-    return loader
-
-
-def _parse_time(text: Any) -> datetime:
-    """botocore guesses the format, which takes most of the time of a long listing."""
-    try:
-        return datetime.fromisoformat(text.replace("Z", "+00:00"))
-    except (AttributeError, ValueError):
-        return cast(datetime, parse_timestamp(text))
-
-
-def _present(bucket: str, found: Iterator[tuple[str | Item, bytes | Missing]]) -> Iterator[bytes]:
-    for item, body in found:
-        if isinstance(body, Missing):
-            what = _address(bucket, item)
-            item = Item(item) if isinstance(item, str) else item
-            message = f"{what} cannot be read: {body.code}{ADVICE.get(body.code, '')}"
-            raise MissingItemError(message, item.bucket or bucket, item.key, body.code)
-        yield body
-
-
-def _address(bucket: str, item: str | Item) -> str:
-    item = Item(item) if isinstance(item, str) else item
-    address = f"s3://{item.bucket or bucket}/{item.key}"
-    return address if item.member is None else f"{address}, member {item.member}"
 
 
 def _code(error: ClientError) -> str:

@@ -1,0 +1,109 @@
+"""One call of `get` or `stream`: how its items are divided among requests, and read ahead."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from functools import partial
+from itertools import islice
+from typing import NamedTuple, TypeAlias
+
+from strongroom.ahead import in_order
+from strongroom.batch import Item, Missing, address
+from strongroom.errors import MissingItemError
+from strongroom.targets import Targets
+
+Items: TypeAlias = Iterable[str | Item]
+Body: TypeAlias = bytes | memoryview | Missing
+TOO_MANY = "a batch was answered with too many items"
+ADVICE = {
+    "NoSuchKey": ". It does not exist, or this access key may not read it",
+    "UnreadableMember": ". It is a sparse file or a link out of the shard, or the shard is "
+    "compressed or damaged. strongroom.Shards reads sparse files, and names the other faults",
+    "StaleIndex": ". The index beside the shard is stale, cut short or of another shard. Write it "
+    "again: python -m strongroom index",
+}
+"""What an error adds to the code of a missing item."""
+
+
+class Call(NamedTuple):
+    """What all requests of a call have in common."""
+
+    bucket: str
+    targets: Targets | None
+    marks_missing: bool
+    ended: threading.Event
+    """The caller wants no more items."""
+
+    def parts(self, items: Items, length: int) -> Iterator[Part]:
+        rest, first = iter(items), 0
+        while taken := list(islice(rest, length)):
+            if self.targets:
+                self.targets.check(first + len(taken))
+            yield Part(self, first, taken)
+            first += len(taken)
+
+
+class Part(NamedTuple):
+    """The items of one request."""
+
+    call: Call
+    first: int
+    """The number of its first item in the call."""
+    items: list[str | Item]
+
+    def memory(self, number: int, size: int) -> memoryview:
+        """Where the item with this number in the part goes, if the call has targets."""
+        assert self.call.targets
+        if number >= len(self.items):
+            raise RuntimeError(TOO_MANY)
+        return self.call.targets.memory(self.first + number, self.items[number], size)
+
+    def placed(self, number: int, body: bytes | Missing) -> Body:
+        """Copies an item that was not read in place."""
+        if isinstance(body, Missing) or not self.call.targets:
+            return body
+        memory = self.memory(number, len(body))
+        memory[:] = body
+        return memory
+
+
+def missing_error(bucket: str, item: str | Item, found: Missing) -> MissingItemError:
+    """The error for an item that was marked as missing."""
+    item = Item(item) if isinstance(item, str) else item
+    message = f"{address(bucket, item)} cannot be read: {found.code}{ADVICE.get(found.code, '')}"
+    return MissingItemError(message, item.bucket or bucket, item.key, found.code)
+
+
+def read_ahead_of_use(call: Call, parts: Iterable[Iterator[Body]], requests: int) -> Iterator[Body]:
+    """The items of all parts, of which threads read the next `requests`. An error comes in the
+    place of its item, as it does without threads.
+    """
+
+    def whole(part: Iterator[Body]) -> tuple[list[Body], Exception | None]:
+        found: list[Body] = []
+        try:
+            for body in part:
+                if call.ended.is_set():
+                    break
+                found.append(body)
+        except Exception as error:
+            return found, error
+        return found, None
+
+    # Not the client's threads: with other stores, a part waits for those.
+    with (
+        ThreadPoolExecutor(requests, "strongroom-read") as threads,
+        closing(in_order(threads, (partial(whole, part) for part in parts), requests)) as results,
+    ):
+        try:
+            for found, error in results:
+                found.reverse()
+                while found:
+                    yield found.pop()
+                if error:
+                    raise error
+        finally:
+            call.ended.set()

@@ -1,0 +1,73 @@
+"""Makes the client of botocore, which has the settings of awscli and boto3."""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+from datetime import datetime
+from pathlib import Path
+from typing import Any, cast
+from urllib.parse import urlsplit
+
+import botocore.session
+from botocore.config import Config
+from botocore.loaders import create_loader
+from botocore.utils import parse_timestamp
+
+CRC_HEADER = "x-amz-checksum-crc32"
+
+
+def models() -> Path:
+    """The folder that gives boto3 and awscli the batch call, if `AWS_DATA_PATH` names it."""
+    return Path(__file__).parent / "models"
+
+
+def open_s3(profile: str | None, job: str | None, connections: int, options: dict[str, Any]) -> Any:
+    """A client that knows the batch call. `options` are those of `create_client`."""
+    session = botocore.session.Session(profile=profile)
+    session.register_component("data_loader", _loader(os.environ.get("AWS_DATA_PATH")))
+    parsers = session.get_component("response_parser_factory")
+    parsers.set_parser_defaults(timestamp_parser=_parse_time)
+    config = Config(max_pool_connections=connections)
+    if job:
+        config = config.merge(Config(user_agent_appid=job))
+    s3 = session.create_client("s3", config=config, **options)
+    _check_endpoint(options["endpoint_url"], s3.meta.endpoint_url)
+    s3.meta.events.register("before-sign.s3.UploadPart", _declare_checksum)
+    return s3
+
+
+def _check_endpoint(given: str | None, found: str) -> None:
+    """Without an address, botocore sends everything to AWS. Nobody's data leaves by mistake."""
+    variables = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
+    is_given = given or any(map(os.environ.get, variables))
+    if not is_given and re.search(r"\.amazonaws\.com(\.cn)?$", urlsplit(found).hostname or ""):
+        raise ValueError(
+            f"there is no address of a store: set AWS_ENDPOINT_URL. For S3 of AWS, it is {found}"
+        )
+
+
+def _declare_checksum(request: Any, **_: Any) -> None:
+    """Over https, botocore computes no SHA-256 of a body that has a checksum. It overlooks a
+    checksum that the caller has computed, unless it is told.
+    """
+    if CRC_HEADER in request.headers:
+        algorithm = {"algorithm": "crc32", "in": "header", "name": CRC_HEADER}
+        request.context.setdefault("checksum", {}).setdefault("request_algorithm", algorithm)
+
+
+@functools.cache
+def _loader(data_path: str | None) -> Any:
+    """Reads the models of botocore once for all clients, and ours."""
+    loader = create_loader(data_path)
+    loader.search_paths.insert(0, str(models()))
+    return loader
+
+
+def _parse_time(text: Any) -> datetime:
+    """botocore guesses the format, which takes most of the time of a long listing."""
+    try:
+        return datetime.fromisoformat(text.replace("Z", "+00:00"))
+    except (AttributeError, ValueError):
+        return cast(datetime, parse_timestamp(text))
