@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import io
 from collections import deque
@@ -11,6 +12,7 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from strongroom.client import Client
+from strongroom.crc import crc32
 
 PART_BYTES = 32 << 20
 PARTS_OF_A_SIZE = 1000
@@ -27,10 +29,12 @@ class Upload(io.RawIOBase):
         self._object = {"Bucket": bucket, "Key": key}
         self._part_bytes = PART_BYTES
         self._buffer = bytearray()
+        self._filled = 0
+        """Of the buffer. Beyond that, it may hold an earlier part."""
         self._written = 0
         self._upload: dict[str, Any] | None = None
         self._parts: list[Future[dict[str, Any]]] = []
-        self._running: deque[Future[dict[str, Any]]] = deque()
+        self._running: deque[tuple[Future[dict[str, Any]], bytearray]] = deque()
 
     def writable(self) -> bool:
         return True
@@ -42,10 +46,14 @@ class Upload(io.RawIOBase):
         rest = memoryview(data).cast("B")
         length = len(rest)
         while rest:
-            room = self._part_bytes - len(self._buffer)
-            self._buffer += rest[:room]
-            rest = rest[room:]
-            if len(self._buffer) == self._part_bytes:
+            piece = rest[: self._part_bytes - self._filled]
+            begin, self._filled = self._filled, self._filled + len(piece)
+            rest = rest[len(piece) :]
+            if begin < len(self._buffer):
+                memoryview(self._buffer)[begin : self._filled] = piece
+            else:
+                self._buffer += piece
+            if self._filled == self._part_bytes:
                 self._send()
         self._written += length
         return length
@@ -55,16 +63,17 @@ class Upload(io.RawIOBase):
         if self._upload is None:
             self._client.call("put_object", **self._object, Body=self._buffer)
             return
-        if self._buffer:
+        if self._filled:
+            del self._buffer[self._filled :]
             self._send()
         parts = {"Parts": [part.result() for part in self._parts]}
         self._client.call("complete_multipart_upload", **self._upload, MultipartUpload=parts)
 
     def abort(self) -> None:
         """Removes what was sent."""
-        for part in self._running:
+        for part, _ in self._running:
             part.cancel()
-        for part in self._running:
+        for part, _ in self._running:
             if not part.cancelled():
                 part.exception()
         if self._upload is not None:
@@ -81,12 +90,16 @@ class Upload(io.RawIOBase):
         number = len(self._parts) + 1
         part = self._client.threads.submit(self._send_part, number, self._buffer)
         self._parts.append(part)
-        self._running.append(part)
-        self._buffer = bytearray()
+        self._running.append((part, self._buffer))
+        self._buffer, self._filled = bytearray(), 0
         if number % PARTS_OF_A_SIZE == 0:
             self._part_bytes *= 2
         if len(self._running) > IN_FLIGHT:
-            self._running.popleft().result()
+            oldest, buffer = self._running.popleft()
+            oldest.result()
+            # New memory costs more than the copy into it.
+            if len(buffer) == self._part_bytes:
+                self._buffer = buffer
 
     def _send_part(self, number: int, body: bytearray) -> dict[str, Any]:
         sent = self._client.call(
@@ -95,6 +108,7 @@ class Upload(io.RawIOBase):
             PartNumber=number,
             Body=body,
             ChecksumAlgorithm="CRC32",
+            ChecksumCRC32=base64.b64encode(crc32(body).to_bytes(4, "big")).decode(),
         )
         # Stores without checksums return none.
         known = {name: sent[name] for name in ("ETag", "ChecksumCRC32") if name in sent}

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import io
 import zipfile
-from collections import deque
 from collections.abc import Generator, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from functools import partial
+from itertools import chain
 from typing import NamedTuple
-from zlib import crc32
 
+from strongroom.ahead import in_order
 from strongroom.batch import Item
+from strongroom.buffers import Buffers
 from strongroom.checkpoint.location import Location
 from strongroom.client import Client
+from strongroom.crc import crc32
 from strongroom.errors import DamagedCheckpointError
 
 
@@ -38,48 +42,44 @@ class _Piece(NamedTuple):
     of: Range
     offset: int
     length: int
+    content: memoryview
+    """The memory of the whole range."""
 
 
 def read(
     client: Client, ranges: Iterable[Range], limits: Limits
-) -> Generator[tuple[Range, bytes], None, None]:
+) -> Generator[tuple[Range, memoryview], None, None]:
     """Each range with its verified content, in this order."""
-    bodies: list[bytes] = []
-    readers = ThreadPoolExecutor(limits.requests, "strongroom-load")
-    running: deque[tuple[list[_Piece], Future[list[bytes]]]] = deque()
-
-    def first() -> Iterator[tuple[Range, bytes]]:
-        request, answer = running.popleft()
-        for piece, body in zip(request, answer.result(), strict=True):
-            bodies.append(body)
+    buffers = Buffers(keep=2 * limits.requests * limits.request_bytes)
+    requests = _requests(_pieces(ranges, limits, buffers), limits)
+    tasks = (partial(_get, client, request) for request in requests)
+    arrived = 0
+    with (
+        ThreadPoolExecutor(limits.requests, "strongroom-load") as readers,
+        closing(in_order(readers, tasks, limits.requests)) as answers,
+    ):
+        for piece, length in chain.from_iterable(answers):
+            arrived += length
             if piece.offset + piece.length == piece.of.offset + piece.of.length:
-                content = b"".join(bodies)
-                bodies.clear()
-                _verify(piece.of, content)
-                yield piece.of, content
-
-    try:
-        for request in _requests(_pieces(ranges, limits), limits):
-            running.append((request, readers.submit(_get, client, request)))
-            if len(running) == limits.requests:
-                yield from first()
-        while running:
-            yield from first()
-    finally:
-        readers.shutdown(cancel_futures=True)
+                _verify(piece.of, piece.content, arrived)
+                arrived = 0
+                yield piece.of, piece.content
 
 
-def _get(client: Client, request: list[_Piece]) -> list[bytes]:
-    items = [Item(each.of.file.key, (each.offset, each.length)) for each in request if each.length]
-    bodies = iter(client.get(request[0].of.file.bucket, items))
-    return [next(bodies) if each.length else b"" for each in request]
+def _get(client: Client, request: list[_Piece]) -> list[tuple[_Piece, int]]:
+    """Reads each piece into its place, and tells how many of its bytes exist."""
+    wanted = [each for each in request if each.length]
+    items = [Item(each.of.file.key, (each.offset, each.length)) for each in wanted]
+    places = [each.content[each.offset - each.of.offset :][: each.length] for each in wanted]
+    bodies = iter(client.get(request[0].of.file.bucket, items, into=places))
+    return [(each, len(next(bodies)) if each.length else 0) for each in request]
 
 
-def _pieces(ranges: Iterable[Range], limits: Limits) -> Iterator[_Piece]:
+def _pieces(ranges: Iterable[Range], limits: Limits, buffers: Buffers) -> Iterator[_Piece]:
     for each in ranges:
-        end = each.offset + each.length
+        end, content = each.offset + each.length, buffers(each.length)
         for at in range(each.offset, end, limits.request_bytes) or [end]:
-            yield _Piece(each, at, min(limits.request_bytes, end - at))
+            yield _Piece(each, at, min(limits.request_bytes, end - at), content)
 
 
 def _requests(pieces: Iterable[_Piece], limits: Limits) -> Iterator[list[_Piece]]:
@@ -96,9 +96,9 @@ def _requests(pieces: Iterable[_Piece], limits: Limits) -> Iterator[list[_Piece]
         yield request
 
 
-def _verify(stored: Range, content: bytes) -> None:
-    if len(content) != stored.length:
-        fault = f"only {len(content)} exist"
+def _verify(stored: Range, content: memoryview, arrived: int) -> None:
+    if arrived != stored.length:
+        fault = f"only {arrived} exist"
     elif not (_zip_is_intact(content) if stored.crc32 is None else crc32(content) == stored.crc32):
         fault = "they fail their checksum"
     else:
@@ -109,9 +109,9 @@ def _verify(stored: Range, content: bytes) -> None:
     )
 
 
-def _zip_is_intact(content: bytes) -> bool:
+def _zip_is_intact(content: memoryview) -> bool:
     """`torch.save` writes a zip archive with checksums, which `torch.load` does not check."""
-    if not content.startswith(b"PK\x03\x04"):
+    if content[:4] != b"PK\x03\x04":
         return True
     try:
         archive = zipfile.ZipFile(io.BytesIO(content))

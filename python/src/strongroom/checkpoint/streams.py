@@ -9,14 +9,15 @@ import os
 from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Any
-from zlib import crc32
 
 from torch.distributed.checkpoint.filesystem import FileSystemBase
 
+from strongroom import buffers
 from strongroom.checkpoint import metadata_file
 from strongroom.checkpoint.location import Location, locate
 from strongroom.checkpoint.ranges import Range
 from strongroom.client import Client
+from strongroom.crc import crc32
 from strongroom.upload import Upload
 
 
@@ -107,7 +108,7 @@ class Memory(Store):
 class OneRange(Store):
     """Has one range of one file, and refuses to read anything else."""
 
-    def __init__(self, client: Client, stored: Range, content: bytes) -> None:
+    def __init__(self, client: Client, stored: Range, content: memoryview) -> None:
         super().__init__(client)
         self._stored = stored
         self._content = content
@@ -143,8 +144,8 @@ class _SummedUpload(Upload):
 class _Window(io.RawIOBase):
     """A file of which only one range is known."""
 
-    def __init__(self, offset: int, content: bytes) -> None:
-        self._offset, self._content, self._at = offset, memoryview(content), offset
+    def __init__(self, offset: int, content: memoryview) -> None:
+        self._offset, self._content, self._at = offset, content, offset
 
     def readable(self) -> bool:
         return True
@@ -166,6 +167,6 @@ class _Window(io.RawIOBase):
         if not 0 <= begin <= len(self._content):
             raise io.UnsupportedOperation("PyTorch reads outside the item that it asked for")
         piece = self._content[begin : begin + len(buffer)]
-        buffer[: len(piece)] = piece
+        buffers.copy(memoryview(buffer)[: len(piece)], piece)
         self._at += len(piece)
         return len(piece)
