@@ -125,7 +125,7 @@ class Handler(BaseHTTPRequestHandler):
             self._answer(200, b"<ListMultipartUploadsResult/>")
             return
         self.store.requests["GET"] += 1
-        found = self._find(path, self.headers.get("Range"))
+        found = self._find(path, self.headers.get("Range"), self.headers["If-Match"])
         if isinstance(found, tuple):
             self._refuse(*found)
         else:
@@ -171,13 +171,14 @@ class Handler(BaseHTTPRequestHandler):
         self.store.items.append(len(items))
         entries: list[tuple[str, bytes | tuple[int, str]]] = []
         for item in items:
-            assert item.keys() <= {"key", "range", "member", "bucket", "version", "name"}
+            assert item.keys() <= {"key", "range", "member", "bucket", "version", "name", "etag"}
             path = f"{item.get('bucket', bucket)}/{item['key']}"
             if path in self.store.damaged:
                 break
             span = item.get("range")
             span = span and f"bytes={span[0]}-{span[0] + span[1] - 1}"
-            entries.append((item.get("name", item["key"]), self._find(path, span)))
+            found = self._find(path, span, item.get("etag"))
+            entries.append((item.get("name", item["key"]), found))
         if not entries:
             self._refuse(500, "InternalError")
             return
@@ -212,7 +213,7 @@ class Handler(BaseHTTPRequestHandler):
         else:
             self._answer(200, b"<DeleteResult/>" if self.command == "POST" else b"")
 
-    def _find(self, path: str, span: str | None) -> bytes | tuple[int, str]:
+    def _find(self, path: str, span: str | None, tag: str | None) -> bytes | tuple[int, str]:
         body = self.store.objects.get(path)
         if body is None or path in self.store.withheld:
             bucket = path.partition("/")[0] + "/"
@@ -220,6 +221,8 @@ class Handler(BaseHTTPRequestHandler):
             return 404, "NoSuchKey" if known else "NoSuchBucket"
         if path in self.store.damaged:
             return 500, "InternalError"
+        if tag and tag.strip('"') != self.store.tag(path):
+            return 412, "PreconditionFailed"
         if not span:
             return body
         first, last = map(int, span.removeprefix("bytes=").split("-"))
