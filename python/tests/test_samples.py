@@ -86,7 +86,7 @@ def test_an_index_replaces_the_shards(store: Store) -> None:
     read = Shards("corpus", "shards/")
     command = [sys.executable, "-m", "strongroom", "index", "s3://corpus/shards"]
     said = subprocess.run(command, check=True, capture_output=True, text=True).stdout
-    assert said == "s3://corpus/shards/shards.jsonl: 5 samples in 2 shards\n"
+    assert said == "s3://corpus/shards/shards.srindex: 5 samples in 2 shards\n"
     store.requests.clear()
     indexed = Shards("corpus", "shards/")
     assert store.requests == {"batch": 1}
@@ -97,18 +97,9 @@ def test_an_index_replaces_the_shards(store: Store) -> None:
 def test_shards_that_the_index_does_not_know_are_read(store: Store) -> None:
     put_shards(store)
     write_index()
-    store.put("corpus", "shards/0.tar", shard({"a/9.jpg": b"nine"}))
     store.put("corpus", "shards/2.tar", shard({"c/1.jpg": b"new"}))
-    store.requests.clear()
     samples = Shards("corpus", "shards/")
-    assert store.requests == {"batch": 3}
-    assert [sample["__key__"] for sample in samples.read(range(5))] == [
-        "a/9",
-        "b/3",
-        LONG,
-        "ä",
-        "c/1",
-    ]
+    assert samples.read(range(6)) == [*SAMPLES, {"__key__": "c/1", "jpg": b"new"}]
 
 
 @pytest.mark.parametrize(
@@ -173,7 +164,7 @@ def test_an_index_has_the_members_that_lie_apart(store: Store, s3: Client) -> No
         {"__key__": "b", "jpg": b"2", "\udcff": b"3", "cls": b"5"},
         {"__key__": "a", "jpg": b"1", "cls": b"4", "\udcff": b"6"},
     ]
-    assert store.items == [1, 5]
+    assert store.items == [1, 2, 2, 5], "catalog, rows, further rows, members"
 
 
 def test_no_index_is_written_if_a_shard_is_refused(store: Store) -> None:
@@ -181,7 +172,7 @@ def test_no_index_is_written_if_a_shard_is_refused(store: Store) -> None:
     store.put("corpus", "shards/2.tar", shard(FIRST)[:1536])
     with pytest.raises(SystemExit, match="s3://corpus/shards/2.tar: the tar has no end mark"):
         write_index()
-    assert "corpus/shards/shards.jsonl" not in store.objects
+    assert "corpus/shards/shards.srindex" not in store.objects
 
 
 @pytest.mark.parametrize(

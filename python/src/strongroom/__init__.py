@@ -3,12 +3,17 @@
 strongroom.Client       reads many objects in one request
 strongroom.Objects      samples that are objects
 strongroom.Shards       samples that are members of tar shards
+strongroom.Tokens       samples that are windows of token files
+strongroom.Lines        samples that are lines of JSONL
+strongroom.Rows         samples that are rows of Parquet
+strongroom.Mixture      samples of several data sets, by weight
 strongroom.torch        data sets for PyTorch
 strongroom.checkpoint   checkpoints of torch.distributed.checkpoint
 strongroom.filesystem   strongroom:// for fsspec
 """
 
 from strongroom.batch import Item, Missing
+from strongroom.buffers import Buffers
 from strongroom.client import Client, models
 from strongroom.errors import (
     ChangedDataError,
@@ -17,20 +22,31 @@ from strongroom.errors import (
     StaleIndexError,
     UnavailableError,
 )
-from strongroom.samples import Object, Objects, Samples, Shards
+from strongroom.lines import Lines
+from strongroom.mixture import Mixture
+from strongroom.rows import Rows
+from strongroom.samples import Object, Objects
+from strongroom.shards import Shards
+from strongroom.source import Samples
+from strongroom.tokens import Tokens
 
 __all__ = [
+    "Buffers",
     "ChangedDataError",
     "Client",
     "DamagedCheckpointError",
     "Item",
+    "Lines",
     "Missing",
     "MissingItemError",
+    "Mixture",
     "Object",
     "Objects",
+    "Rows",
     "Samples",
     "Shards",
     "StaleIndexError",
+    "Tokens",
     "UnavailableError",
     "models",
 ]

@@ -1,5 +1,5 @@
 """python -m strongroom models                      the folder for AWS_DATA_PATH
-python -m strongroom index s3://BUCKET/PREFIX       writes the index of the tar shards below PREFIX
+python -m strongroom index s3://BUCKET/PREFIX       writes the index of the data set below PREFIX
 """
 
 from __future__ import annotations
@@ -7,9 +7,16 @@ from __future__ import annotations
 import argparse
 import sys
 
-from strongroom.client import Client, models
-from strongroom.shard_index import INDEX, index_line
-from strongroom.shard_listing import ShardListing
+from strongroom.client import models
+from strongroom.index.build import catalog_name, listed, write_index
+from strongroom.index.kind import Folder, Kind
+from strongroom.index.opening import as_folder
+from strongroom.lines import LineKind
+from strongroom.reads import Origin
+from strongroom.rows import RowKind
+from strongroom.samples import ObjectKind
+from strongroom.shards import TarKind
+from strongroom.token_files import TokenKind
 
 
 def main() -> None:
@@ -18,8 +25,15 @@ def main() -> None:
     commands.add_parser(
         "models", help="print the folder that gives boto3 and awscli the batch call"
     )
-    index = commands.add_parser("index", help="write the index of tar shards beside them")
+    index = commands.add_parser("index", help="write the index of a data set beside it")
     index.add_argument("shards", metavar="s3://BUCKET/PREFIX/")
+    index.add_argument(
+        "--kind",
+        choices=("shards", "tokens", "lines", "rows", "objects"),
+        default="shards",
+        help="the samples: members of tar shards (the default), tokens, JSONL, Parquet, objects",
+    )
+    index.add_argument("--dtype", help="of token files without a header, such as uint16")
     arguments = parser.parse_args()
     if arguments.command == "models":
         print(models())
@@ -28,20 +42,23 @@ def main() -> None:
     bucket, _, prefix = rest.partition("/")
     if scheme != "s3" or not bucket:
         parser.error(f"{arguments.shards} is no address such as s3://BUCKET/PREFIX/")
-    if prefix and not prefix.endswith("/"):
-        prefix += "/"
-    client = Client()
+    if arguments.dtype and arguments.kind != "tokens":
+        parser.error("--dtype needs --kind tokens")
     try:
-        shards = list(ShardListing(client, bucket, prefix).shards(need_checksums=True))
+        print(_index(bucket, as_folder(prefix), arguments.kind, arguments.dtype))
+    except FileNotFoundError as error:
+        sys.exit(f"{error}. For other samples, pass --kind")
     except ValueError as error:
         sys.exit(str(error))
-    samples = sum(len(shard.key) for shard in shards)
-    if not samples:
-        sys.exit(f"s3://{bucket}/{prefix} has no tar shards with samples")
-    client.s3.put_object(
-        Bucket=bucket, Key=prefix + INDEX, Body="".join(map(index_line, shards)).encode()
-    )
-    print(f"s3://{bucket}/{prefix}{INDEX}: {samples} samples in {len(shards)} shards")
+
+
+def _index(bucket: str, prefix: str, name: str, dtype: str | None) -> str:
+    kinds: list[Kind] = [TarKind(), TokenKind(dtype), LineKind(), RowKind(), ObjectKind(prefix)]
+    [kind] = (each for each in kinds if each.name == name)
+    folder = Folder(Origin(bucket, None), prefix)
+    head = write_index(kind, folder, listed(folder, folder.origin.client.listing(bucket, prefix)))
+    units = f"{head.root.units} {'tokens' if name == 'tokens' else 'samples'}"
+    return f"{folder.address(catalog_name(kind))}: {units} in {head.shards} shards"
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ class BrokenAnswerError(ConnectionError):
 
 
 class StaleIndexError(ValueError):
-    """Tar shards have changed since their index was written."""
+    """A shard has changed since it was indexed, or its index is damaged or of another shard."""
 
 
 class ChangedDataError(ValueError):

@@ -25,6 +25,8 @@ class RankFinder:
     world_size: int | None = None
     group: Ranks | None = None
     """The process group as it was last seen. Spawned workers have no group of their own."""
+    ranks_per_replica: int = 1
+    """So many consecutive ranks read the same samples, and count as one."""
 
     def find(self, variables: Mapping[str, str]) -> Ranks:
         rank, world_size = self.rank, self.world_size
@@ -37,7 +39,14 @@ class RankFinder:
                 f"there is no rank={rank} of world_size={world_size}: "
                 "pass both to StreamingDataset, or neither"
             )
-        return Ranks(rank, world_size)
+        replicas, rest = divmod(world_size, self.ranks_per_replica)
+        # Before a launcher has started the ranks, there seems to be one.
+        if rest and (world_size > 1 or self.group):
+            raise ValueError(
+                f"{world_size} ranks are no whole replicas of "
+                f"ranks_per_replica={self.ranks_per_replica}"
+            )
+        return Ranks(rank and rank // self.ranks_per_replica, replicas or 1)
 
 
 def _launched(variables: Mapping[str, str]) -> Ranks:

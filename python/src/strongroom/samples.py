@@ -1,49 +1,23 @@
-"""What the samples of a data set are: objects, or members of tar shards.
-
-len(samples)             their number
-samples.read([7, 42])    reads some of them in one request
-samples.fingerprint      changes when they are others, or in another order
-"""
+"""Samples that are whole objects."""
 
 from __future__ import annotations
 
 import hashlib
-import io
-import logging
-from collections.abc import Iterable, Iterator, Sequence
+import tempfile
+from collections.abc import Iterable, Sequence
 from functools import cached_property
-from itertools import islice
-from typing import NamedTuple, Protocol, TypeVar
-from zlib import crc32
+from typing import Any, NamedTuple
 
-from strongroom import unchecked_index
-from strongroom.batch import Item
 from strongroom.client import Client
-from strongroom.errors import StaleIndexError
+from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
+from strongroom.index.lookup import Index
+from strongroom.index.opening import stored_index
 from strongroom.names import Names
-from strongroom.shard_index import INDEX, Shard, ShardIndex, add_to_checksum, key_hash, split_name
-from strongroom.shard_listing import ShardListing, changed, read_ranges
-from strongroom.tar import BLOCK, Kind, Member, members
+from strongroom.reads import Origin, Reads, run
+from strongroom.shards import Shards
+from strongroom.source import Samples, Source
 
-S = TypeVar("S")
-LISTED_PER_REQUEST = 20
-"""About so many entries of a listing cost as much as one more request."""
-
-_log = logging.getLogger(__name__)
-
-
-class Samples(Protocol[S]):
-    """What a data set reads."""
-
-    def __len__(self) -> int: ...
-    def read(self, indices: Sequence[int]) -> list[S]:
-        """These samples, in this order, from one request."""
-        ...
-
-    @property
-    def fingerprint(self) -> str:
-        """Differs if there are other samples or if their order is another."""
-        ...
+__all__ = ["Object", "ObjectKind", "Objects", "Samples", "Shards"]
 
 
 class Object(NamedTuple):
@@ -53,10 +27,11 @@ class Object(NamedTuple):
     body: bytes
 
 
-class Objects:
+class Objects(Source[Object]):
     """Every object below a prefix is a sample, in the order of the keys.
 
-    The bucket is listed once, here. `keys` names the objects instead, if you know them already.
+    Without an index, the bucket is listed once, here. `keys` names the objects instead, if you know
+    them already. `into` gives the memory for each body, as for `Client.get`.
     """
 
     def __init__(
@@ -66,167 +41,76 @@ class Objects:
         *,
         keys: Iterable[str] | None = None,
         client: Client | None = None,
+        into: Any = None,
     ) -> None:
-        self.bucket = bucket
-        self.client = client or Client()
+        self._origin = Origin(bucket, client, into)
+        self.bucket, self.client = bucket, self._origin.client
+        self._index: Index | None = None
         if keys is None:
-            # Some programs make empty objects that stand for folders.
-            found = self.client.listing(bucket, prefix)
-            keys = (each["Key"] for each in found if each["Size"] or each["Key"][-1] != "/")
-        self.keys = Names(keys)
-        if not self.keys:
-            raise FileNotFoundError(f"s3://{bucket}/{prefix} has no objects")
+            kind = ObjectKind(prefix)
+            self._index, listing = stored_index(kind, Folder(self._origin.plain(), prefix))
+            keys = (prefix + each.name for each in listing if kind.is_shard(each))
+        if self._index is None:
+            self.keys = Names(keys)
+            if not self.keys:
+                raise FileNotFoundError(f"s3://{bucket}/{prefix} has no objects")
+
+    @cached_property
+    def keys(self) -> Names:
+        """All keys. With an index, this reads all of it."""
+        assert self._index is not None
+        return Names(map(self._index.key, run(self._index.first_entries(len(self)))))
 
     def __len__(self) -> int:
-        return len(self.keys)
+        return len(self.keys if self._index is None else self._index)
 
-    def read(self, indices: Sequence[int]) -> list[Object]:
-        keys = [self.keys[index] for index in indices]
-        return list(map(Object, keys, self.client.get(self.bucket, keys)))
+    def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
+        origin, index = self._origin, self._index
+        if index is None:
+            items = [origin.item(self.keys[each]) for each in indices]
+        else:
+            places = yield from index.locate(indices)
+            items = [origin.item(index.key(entry), None, entry.etag) for entry, _ in places]
+        bodies = yield from origin.read(items)
+        return [Object(item.key, body) for item, body in zip(items, bodies, strict=True)]
 
     @cached_property
     def fingerprint(self) -> str:
-        return _hash(self.keys.text, self.keys.ends.tobytes())
+        if self._index is not None:
+            return self._index.head.fingerprint
+        digest = hashlib.blake2b(self.keys.text, digest_size=16)
+        digest.update(self.keys.ends)
+        return digest.hexdigest()
 
 
-class Shards:
-    """The members of tar shards, grouped by their names as webdataset does.
+class ObjectKind(Kind):
+    name = "objects"
+    description = "objects"
+    suffixes = ()
 
-    A sample is a dictionary: `{"__key__": "000042", "jpg": b"…", "cls": b"7"}`. `python -m
-    strongroom index s3://BUCKET/PREFIX/` finds the samples once and for all. Without it, every data
-    set reads all shards from front to back when it is made.
-    """
+    def __init__(self, prefix: str) -> None:
+        self._prefix = prefix
+        self._end = 0
 
-    def __init__(self, bucket: str, prefix: str = "", *, client: Client | None = None) -> None:
-        self.bucket = bucket
-        # Shards lie in a folder, with the index.
-        self.prefix = prefix = prefix if prefix.endswith("/") or not prefix else prefix + "/"
-        self.client = client or Client()
-        listing = ShardListing(self.client, bucket, prefix)
-        self._listed = len(listing)
-        self.index = ShardIndex(listing.shards())
-        if not self.index:
-            raise FileNotFoundError(f"s3://{bucket}/{prefix} has no tar shards with samples")
-        if any(shard.checksum is None for shard in self.index.shards):
-            _log.warning(
-                "s3://%s/%s%s has no checksums, which makes reading slower. %s",
-                bucket,
-                prefix,
-                INDEX,
-                self._write_again,
-            )
+    @cached_property
+    def _ends(self) -> tempfile.SpooledTemporaryFile[bytes]:
+        return tempfile.SpooledTemporaryFile(64 << 20)
 
-    def __len__(self) -> int:
-        return len(self.index)
+    def is_shard(self, listed: Listed) -> bool:
+        # Some programs make empty objects that stand for folders.
+        is_folder = not listed.size and (self._prefix + listed.name).endswith("/")
+        return not is_folder and not listed.name.endswith(SUFFIX)
 
-    def read(self, indices: Sequence[int]) -> list[dict[str, str | bytes]]:
-        places = [self.index[index] for index in indices]
-        wanted = [_ranges(*place) for place in places]
-        items = [
-            Item(self.prefix + shard.name, span)
-            for (shard, _), spans in zip(places, wanted, strict=True)
-            for span in spans
-        ]
-        bodies = iter(read_ranges(self.client, self.bucket, items))
-        self._check_etags(shard for shard, _ in places if shard.checksum is None)
-        return [
-            self._sample(shard, number, list(islice(bodies, len(spans))))
-            for (shard, number), spans in zip(places, wanted, strict=True)
-        ]
+    def identify(self, identity: Identity, entry: Entry, summary: bytes) -> None:
+        """The same fingerprint as without an index: of all keys, and then of where they end."""
+        key = (self._prefix + entry.name).encode()
+        identity.samples.update(key)
+        self._end += len(key)
+        self._ends.write(self._end.to_bytes(8, "little"))
 
-    @property
-    def fingerprint(self) -> str:
-        return self.index.fingerprint
-
-    @property
-    def contents(self) -> str:
-        """Tells shards apart that have the same fingerprint: they have the same bytes if their
-        `contents` have a word in common.
-        """
-        return self.index.contents
-
-    def _sample(self, shard: Shard, number: int, bodies: list[bytes]) -> dict[str, str | bytes]:
-        """The sample in the bytes of its ranges, if it is the one that the index describes."""
-        if shard.checksum is None and not unchecked_index.is_whole(shard, number, bodies):
-            raise self._wrong_index(shard)
-        try:
-            key, files = _files(bodies, [extension for extension, _ in shard.apart.of(number)])
-        except ValueError:
-            raise changed(self.bucket, self.prefix + shard.name) from None
-        sample: dict[str, str | bytes] = {"__key__": key}
-        checksum = 0
-        for extension, file, stored in files:
-            checksum = add_to_checksum(checksum, extension, file, crc32(stored))
-            sample[extension] = file.sparse.expand(stored) if file.sparse else stored
-        is_named = key_hash(key) == shard.key[number]
-        if shard.checksum is None:
-            if not is_named:
-                raise self._wrong_index(shard)
-        elif not is_named or checksum != shard.checksum[number]:
-            raise changed(self.bucket, self.prefix + shard.name)
-        return sample
-
-    def _check_etags(self, shards: Iterable[Shard]) -> None:
-        """Without checksums, only the ETag after a read tells that the shard was the same."""
-        etags = {self.prefix + shard.name: shard.etag for shard in shards}
-        if not etags:
-            return
-        prefixes = [self.prefix] if self._listed < LISTED_PER_REQUEST * len(etags) else list(etags)
-        listings = self.client.threads.map(
-            lambda prefix: list(self.client.listing(self.bucket, prefix)), prefixes
-        )
-        found = {entry["Key"]: entry["ETag"] for listing in listings for entry in listing}
-        for key, etag in etags.items():
-            if found.get(key) != etag:
-                raise changed(self.bucket, key)
-
-    def _wrong_index(self, shard: Shard) -> StaleIndexError:
-        return StaleIndexError(
-            f"s3://{self.bucket}/{self.prefix}{shard.name} has links, sparse files or other "
-            f"members that an earlier release indexed wrongly. {self._write_again}"
-        )
-
-    @property
-    def _write_again(self) -> str:
-        return f"Write the index again: python -m strongroom index s3://{self.bucket}/{self.prefix}"
-
-
-def _ranges(shard: Shard, number: int) -> list[tuple[int, int]]:
-    """Offset and length of what is read for a sample."""
-    if shard.checksum is None:
-        return unchecked_index.ranges(shard, number)
-    together = shard.begin[number] * BLOCK, shard.blocks[number] * BLOCK
-    return [together, *(span for _, span in shard.apart.of(number))]
-
-
-def _files(bodies: list[bytes], apart: list[str]) -> tuple[str, list[tuple[str, Member, bytes]]]:
-    """The key of a sample, and its files with their extensions and their bytes in the tar.
-
-    The first body has the members that follow each other. The next ones have a file each, for the
-    extensions in `apart`.
-    """
-    keys, files = [], []
-    for member in _members(bodies[0]):
-        key, extension = split_name(member.name)
-        if extension and member.kind is not Kind.FOLDER:
-            keys.append(key)
-            if member.kind is Kind.FILE:
-                files.append((extension, member, bodies[0]))
-    for extension, body in zip(apart, bodies[1:], strict=False):
-        [member] = _members(body)
-        files.append((extension, member, body))
-    key, *_ = keys
-    return key, [
-        (name, file, body[file.data : file.data + file.size]) for name, file, body in files
-    ]
-
-
-def _members(body: bytes) -> Iterator[Member]:
-    return members(io.BytesIO(body), len(body), has_end=False)
-
-
-def _hash(*blocks: bytes | bytearray) -> str:
-    digest = hashlib.blake2b(digest_size=16)
-    for block in blocks:
-        digest.update(block)
-    return digest.hexdigest()
+    def fingerprint(self, identity: Identity) -> str:
+        with self._ends as ends:
+            ends.seek(0)
+            while piece := ends.read(1 << 20):
+                identity.samples.update(piece)
+        return identity.samples.hexdigest()

@@ -1,6 +1,6 @@
 """Where the samples of tar shards lie, so that any of them can be read at once.
 
-The object `shards.jsonl` beside the shards has a line for each of them:
+Earlier releases stored this as `shards.jsonl` beside the shards, with a line for each of them:
 
     {"shard":"000007.tar","etag":"…","begin":[0,21,…],"blocks":[21,30,…],"key":[3052450511,…],
      "checksum":[771566984,…],"apart":[[1,"cls",2,2],…]}
@@ -12,7 +12,7 @@ up to the end of the members that follow each other there. `key` is the CRC-32 o
 `apart` has the members whose bytes lie elsewhere, because they are links or the tar is not sorted:
 the number of the sample in the shard, the extension, and begin and blocks of the file.
 
-Lines of earlier releases have neither `checksum` nor `apart`; see `unchecked_index`.
+Lines of the first release have neither `checksum` nor `apart`; see `unchecked_index`.
 """
 
 from __future__ import annotations
@@ -133,16 +133,6 @@ def add_to_checksum(checksum: int, extension: str, file: Member, stored: int) ->
     if file.sparse:
         text += f"{file.sparse.size} " + "".join(f"{at}+{size} " for at, size in file.sparse.pieces)
     return crc32(text.encode("utf-8", "surrogateescape"), checksum)
-
-
-def index_line(shard: Shard) -> str:
-    """A line of the index."""
-    fields: dict[str, object] = {"shard": shard.name, "etag": shard.etag}
-    for name in ("begin", "blocks", "key", "checksum"):
-        fields[name] = getattr(shard, name).tolist()
-    if apart := list(shard.apart):
-        fields["apart"] = apart
-    return json.dumps(fields, separators=(",", ":")) + "\n"
 
 
 def parse_index(lines: Iterable[bytes], address: str) -> Iterator[Shard]:

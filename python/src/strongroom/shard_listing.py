@@ -1,132 +1,125 @@
-"""The tar shards below a prefix: from their index where it is current, else from the shards."""
+"""Tar shards with a `shards.jsonl`, the index of earlier releases. Each process reads all of it.
+
+Shards that have changed since it was written, or are not in it, are read from front to back.
+"""
 
 from __future__ import annotations
 
-import io
-import re
-from collections.abc import Iterator
+import logging
+from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
 
 from strongroom import unchecked_index
-from strongroom.batch import Item
-from strongroom.client import Client
-from strongroom.errors import MissingItemError, StaleIndexError
-from strongroom.shard_index import INDEX, Shard, parse_index
+from strongroom.errors import StaleIndexError
+from strongroom.index.build import READERS
+from strongroom.index.kind import Folder, Listed
+from strongroom.reads import Reads, changed
+from strongroom.shard_index import INDEX, Shard, ShardIndex, key_hash, parse_index
 from strongroom.shard_scan import scan
+from strongroom.tar import BLOCK
+from strongroom.tar_sample import Sample, tar_sample
 
-READERS = 4
-PIECE_BYTES = 8 << 20
-COMPRESSED = re.compile(
-    r"\.(tar\.(gz|gzip|bz2?|xz|zstd?|lz[4o]?|lzma|br|sz|z|zip)|t(gz|az|bz2?|b2|xz|zst|lz|z2?))\Z",
-    re.IGNORECASE,
-)
+LISTED_PER_REQUEST = 20
+"""About so many entries of a listing cost as much as one more request."""
 
-
-class ShardListing:
-    """One listing of the folder that has the shards."""
-
-    def __init__(self, client: Client, bucket: str, prefix: str) -> None:
-        self._client, self._bucket, self._prefix = client, bucket, prefix
-        self._found = {
-            entry["Key"][len(prefix) :]: (entry["ETag"], entry["Size"])
-            for entry in client.listing(bucket, prefix)
-        }
-
-    def __len__(self) -> int:
-        """The number of objects, also of those that are no shards."""
-        return len(self._found)
-
-    def shards(self, *, need_checksums: bool = False) -> Iterator[Shard]:
-        """All objects `*.tar`. Those that have changed since the index was written, or are not in
-        it, are read from front to back.
-        """
-        self._refuse_compressed()
-        known = {}
-        if INDEX in self._found:
-            lines = parse_index(self._open(INDEX), self._address(INDEX))
-            known = {shard.name: shard for shard in lines}
-
-        def find(name: str) -> Shard:
-            etag, size = self._found[name]
-            if name in known and known[name].etag == etag:
-                shard = known[name]._replace(size=size)
-                if shard.checksum is not None:
-                    return shard
-                if not need_checksums and unchecked_index.is_usable(shard):
-                    return shard
-            try:
-                return scan(self._open(name), name, etag, size)
-            except StaleIndexError:
-                raise
-            except ValueError as error:
-                raise ValueError(f"{self._address(name)}: {error}") from None
-
-        names = (name for name in self._found if name.lower().endswith(".tar"))
-        with ThreadPoolExecutor(READERS, "strongroom-index") as readers:
-            yield from readers.map(find, names)
-
-    def _refuse_compressed(self) -> None:
-        """Their samples would be missing, unless each has its decompressed form beside it."""
-        for name in filter(COMPRESSED.search, self._found):
-            plain = COMPRESSED.sub(".tar", name)
-            if plain not in self._found:
-                raise ValueError(
-                    f"{self._address(name)} is compressed, so no sample can be read by itself. "
-                    f"Upload it decompressed as {self._address(plain)}, or move it elsewhere"
-                )
-
-    def _open(self, name: str) -> io.BufferedReader:
-        file = _File(self._client, self._bucket, self._prefix + name, self._found[name][1])
-        return io.BufferedReader(file, PIECE_BYTES)
-
-    def _address(self, name: str) -> str:
-        return f"s3://{self._bucket}/{self._prefix}{name}"
+_log = logging.getLogger(__name__)
 
 
-class _File(io.RawIOBase):
-    """An object as a file. Only the pieces that are read are asked for."""
+class ListedShards:
+    def __init__(self, folder: Folder, found: dict[str, Listed]) -> None:
+        self._origin, self.prefix = folder
+        self.bucket, self.client = self._origin.bucket, self._origin.client
+        self._listed = len(found)
+        self.index = ShardIndex(_shards(folder, found))
+        if not self.index:
+            raise FileNotFoundError(f"{folder.address('')} has no tar shards with samples")
+        if any(shard.checksum is None for shard in self.index.shards):
+            text = "%s has no checksums, which makes reading slower. %s"
+            _log.warning(text, folder.address(INDEX), self._write_again)
 
-    def __init__(self, client: Client, bucket: str, key: str, size: int) -> None:
-        self._client, self._bucket, self._key = client, bucket, key
-        self._size = size
-        self._at = 0
+    def reads(self, indices: Sequence[int]) -> Reads[list[Sample]]:
+        places = [self.index[index] for index in indices]
+        wanted = [_ranges(*place) for place in places]
+        items = [
+            self._origin.item(self.prefix + shard.name, span)
+            for (shard, _), spans in zip(places, wanted, strict=True)
+            for span in spans
+        ]
+        bodies = iter((yield from self._origin.read(items)))
+        self._check_etags(shard for shard, _ in places if shard.checksum is None)
+        return [
+            self._sample(shard, number, list(islice(bodies, len(spans))))
+            for (shard, number), spans in zip(places, wanted, strict=True)
+        ]
 
-    def readable(self) -> bool:
-        return True
+    def _sample(self, shard: Shard, number: int, bodies: list[bytes]) -> Sample:
+        """The sample in the bytes of its ranges, if it is the one that the index describes."""
+        if shard.checksum is None and not unchecked_index.is_whole(shard, number, bodies):
+            raise self._wrong_index(shard)
+        try:
+            key, checksum, sample = tar_sample(bodies, [name for name, _ in shard.apart.of(number)])
+        except ValueError:
+            raise changed(self.bucket, self.prefix + shard.name) from None
+        is_named = key_hash(key) == shard.key[number]
+        if shard.checksum is None:
+            if not is_named:
+                raise self._wrong_index(shard)
+        elif not is_named or checksum != shard.checksum[number]:
+            raise changed(self.bucket, self.prefix + shard.name)
+        return sample
 
-    def seekable(self) -> bool:
-        return True
+    def _check_etags(self, shards: Iterable[Shard]) -> None:
+        """Without checksums, only the ETag after a read tells that the shard was the same."""
+        etags = {self.prefix + shard.name: shard.etag for shard in shards}
+        if not etags:
+            return
+        prefixes = [self.prefix] if self._listed < LISTED_PER_REQUEST * len(etags) else list(etags)
+        listings = self.client.threads.map(
+            lambda prefix: list(self.client.listing(self.bucket, prefix)), prefixes
+        )
+        found = {entry["Key"]: entry["ETag"] for listing in listings for entry in listing}
+        for key, etag in etags.items():
+            if found.get(key, "").strip('"') != etag.strip('"'):
+                raise changed(self.bucket, key)
 
-    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
-        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._at, io.SEEK_END: self._size}[whence]
-        self._at = base + offset
-        return self._at
+    def _wrong_index(self, shard: Shard) -> StaleIndexError:
+        return StaleIndexError(
+            f"s3://{self.bucket}/{self.prefix}{shard.name} has links, sparse files or other "
+            f"members that an earlier release indexed wrongly. {self._write_again}"
+        )
 
-    def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
-        length = min(len(buffer), max(self._size - self._at, 0))
-        if length:
-            item = Item(self._key, (self._at, length))
-            [buffer[:length]] = read_ranges(self._client, self._bucket, [item])
-            self._at += length
-        return length
-
-
-def read_ranges(client: Client, bucket: str, items: list[Item]) -> list[bytes]:
-    """Ranges that their objects had when they were listed."""
-    try:
-        bodies = client.get(bucket, items)
-    except MissingItemError as error:
-        if error.code == "InvalidRange":
-            raise changed(bucket, error.key) from None
-        raise
-    for item, body in zip(items, bodies, strict=True):
-        if item.range and len(body) != item.range[1]:
-            raise changed(bucket, item.key)
-    return bodies
+    @property
+    def _write_again(self) -> str:
+        return f"Write the index again: python -m strongroom index s3://{self.bucket}/{self.prefix}"
 
 
-def changed(bucket: str, key: str) -> StaleIndexError:
-    return StaleIndexError(
-        f"s3://{bucket}/{key} has changed since this data set was made. Make the data set again, "
-        "or read a version of it, in which nothing can change"
-    )
+def _ranges(shard: Shard, number: int) -> list[tuple[int, int]]:
+    """Offset and length of what is read for a sample."""
+    if shard.checksum is None:
+        return unchecked_index.ranges(shard, number)
+    together = shard.begin[number] * BLOCK, shard.blocks[number] * BLOCK
+    return [together, *(span for _, span in shard.apart.of(number))]
+
+
+def _shards(folder: Folder, found: dict[str, Listed]) -> Iterator[Shard]:
+    lines = parse_index(folder.open(found[INDEX], is_bound=False), folder.address(INDEX))
+    known = {shard.name: shard for shard in lines}
+
+    def find(listed: Listed) -> Shard:
+        # Saved states have a hash of the ETags with their quotes.
+        name, etag, size = listed.name, f'"{listed.etag}"', listed.size
+        if name in known and known[name].etag.strip('"') == listed.etag:
+            shard = known[name]._replace(etag=etag, size=size)
+            if shard.checksum is not None or unchecked_index.is_usable(shard):
+                return shard
+        try:
+            return scan(folder.open(listed, is_bound=False), name, etag, size).shard
+        except StaleIndexError:
+            raise
+        except ValueError as error:
+            raise ValueError(f"{folder.address(name)}: {error}") from None
+
+    shards = (each for name, each in found.items() if name.lower().endswith(".tar"))
+    with ThreadPoolExecutor(READERS, "strongroom-index") as readers:
+        yield from readers.map(find, shards)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from array import array
 from dataclasses import dataclass, field
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 from zlib import crc32
 
 from strongroom.shard_index import Apart, Shard, add_to_checksum, key_hash, split_name
@@ -32,8 +32,14 @@ class _Sample:
     """Links, and members after those of another sample."""
 
 
-def scan(file: BinaryIO, name: str, etag: str, size: int) -> Shard:
-    """The line of the index for a shard."""
+class Scanned(NamedTuple):
+    shard: Shard
+    named_at: list[tuple[int, int]]
+    """For each of `shard.apart`, begin and blocks of the member that has its name."""
+    tree: Tree
+
+
+def scan(file: BinaryIO, name: str, etag: str, size: int) -> Scanned:
     if size >= MOST_BYTES:
         raise ValueError("a shard must be smaller than 2 TiB. Divide it")
     tree, stored = Tree(), {}
@@ -61,11 +67,13 @@ def scan(file: BinaryIO, name: str, etag: str, size: int) -> Shard:
         (sample.together if is_together else sample.apart)[extension] = member
 
     begins, blocks, keys, checksums = (array("I") for _ in range(4))
-    apart = []
+    apart, named_at = [], []
     for number, sample in enumerate(samples.values()):
         files = {extension: _file(member, tree) for extension, member in sample.apart.items()}
         for extension, found in files.items():
             apart.append((number, extension, *_blocks(found.begin, found.data + found.size)))
+            named = sample.apart[extension]
+            named_at.append(_blocks(named.begin, named.data + named.size))
         checksum = 0
         for extension, found in (sample.together | files).items():
             checksum = add_to_checksum(checksum, extension, found, stored[found.begin])
@@ -74,7 +82,8 @@ def scan(file: BinaryIO, name: str, etag: str, size: int) -> Shard:
         blocks.append(length)
         keys.append(key_hash(sample.key))
         checksums.append(checksum)
-    return Shard(name, etag, begins, blocks, keys, checksums, Apart(apart), size)
+    shard = Shard(name, etag, begins, blocks, keys, checksums, Apart(apart), size)
+    return Scanned(shard, named_at, tree)
 
 
 def _check_unique(member: Member, tree: Tree) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import ItemsView
+
 from strongroom.tar import Kind, Member
 
 MOST_LINKS = 40
@@ -20,6 +22,9 @@ class Tree:
 
     def __init__(self) -> None:
         self._members: dict[str, Member] = {}
+
+    def items(self) -> ItemsView[str, Member]:
+        return self._members.items()
 
     def get(self, name: str) -> Member | None:
         return self._members.get(plain_name(name))

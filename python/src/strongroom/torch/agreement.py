@@ -37,13 +37,13 @@ class Agreement:
         self._revision += 1
         self._is_checked = False
 
-    def is_due(self, world_size: int) -> bool:
-        """Whether all ranks of the process group divide the data set, and have yet to compare."""
+    def is_due(self, world_size: int, has_replicas: bool) -> bool:
+        """Whether all ranks of the process group read the data set, and have yet to compare."""
         # A forked worker shares the connection to the store with its rank, and must not use it.
-        if self._is_checked or world_size == 1 or get_worker_info():
+        if self._is_checked or (world_size == 1 and not has_replicas) or get_worker_info():
             return False
         has_group = dist.is_available() and dist.is_initialized()
-        return bool(has_group and dist.get_world_size() == world_size)
+        return bool(has_group and (has_replicas or dist.get_world_size() == world_size))
 
     def check(self, settings: dict[str, object]) -> None:
         # The store of torchrun outlives the ranks that it restarts.

@@ -8,7 +8,8 @@ from typing import Any, Generic, TypeVar
 import torch.utils.data
 
 from strongroom.samples import Samples
-from strongroom.torch.reading import as_it_is, transformed
+from strongroom.torch.decoding import transformed
+from strongroom.torch.reading import as_it_is
 
 T = TypeVar("T")
 

@@ -15,7 +15,7 @@ from torch.utils.data import default_collate
 from strongroom.cursor import Cursor, Place
 from strongroom.torch.callers import call_of
 from strongroom.torch.mailbox import Slot
-from strongroom.torch.reading import kept_random_numbers, read_batches
+from strongroom.torch.reading import kept_random_numbers
 
 if TYPE_CHECKING:
     from strongroom.torch.streaming import StreamingDataset
@@ -150,7 +150,7 @@ class WorkerBatches(_Batches[T]):
         plan = dataset._plan(start)
         dataset._loaded_order = None
         dataset._mailbox.put(Slot.BEGUN, True, self._worker)
-        batches = read_batches(dataset.samples, dataset.transform, plan, turn, workers)
+        batches = dataset._read(plan, turn, workers)
         return (
             (Place(start.epoch, plan.share.after(start.position, turn + own * workers + 1)), batch)
             for own, batch in enumerate(batches)

@@ -13,7 +13,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, get_args
 
 import torch
 import torch.distributed
@@ -21,16 +21,18 @@ import torch.utils.data
 from torch.utils.data import get_worker_info
 
 from strongroom.cursor import Cursor, Loop, Place, check_share
+from strongroom.epoch import Plan
 from strongroom.errors import ChangedDataError
 from strongroom.ranks import RankFinder, Ranks
-from strongroom.samples import Samples, Shards
 from strongroom.share import Share
+from strongroom.source import Samples, contents_of
 from strongroom.torch import with_accelerate, with_lightning
 from strongroom.torch.agreement import Agreement, digest
 from strongroom.torch.callers import call_of, calls_from
+from strongroom.torch.decoding import Decoder, OnError
 from strongroom.torch.mailbox import Mailbox, Slot
 from strongroom.torch.other_loaders import CountedBatches, WorkerBatches, check_batching
-from strongroom.torch.reading import Plan, as_it_is, read_batches
+from strongroom.torch.reading import READ_AHEAD, as_it_is, read_batches
 
 T = TypeVar("T")
 
@@ -47,7 +49,11 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     says that they do not wait for each other.
 
     Rank and number of ranks are by default those of `torch.distributed`, of `torchrun` or of
-    `srun`, at the time when a loop begins.
+    `srun`, at the time when a loop begins. Under tensor or pipeline parallelism, the ranks of one
+    replica need the same samples: pass the data-parallel `group`, or `ranks_per_replica`.
+
+    `on_error` says what becomes of a sample that fails to decode: "raise", "skip" it in its batch,
+    or "replace" it with a random one. All other samples keep their positions.
     """
 
     def __init__(
@@ -63,15 +69,30 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         uneven: bool = False,
         rank: int | None = None,
         world_size: int | None = None,
+        group: Any = None,
+        ranks_per_replica: int = 1,
+        on_error: OnError = "raise",
+        read_ahead: int = READ_AHEAD,
     ) -> None:
-        if batch_size < 1:
-            raise ValueError(f"batch_size={batch_size}: at least 1")
+        counts = {"batch_size": batch_size, "read_ahead": read_ahead}
+        for name, count in (counts | {"ranks_per_replica": ranks_per_replica}).items():
+            if count < 1:
+                raise ValueError(f"{name}={count}: at least 1")
+        if on_error not in get_args(OnError):
+            raise ValueError(f"on_error={on_error!r}: it is one of {get_args(OnError)}")
+        is_named = rank is not None or world_size is not None
+        if is_named + (group is not None) + (ranks_per_replica > 1) > 1:
+            raise ValueError("pass only one of group, ranks_per_replica, and rank with world_size")
+        if group is not None:
+            rank, world_size = _place_in(group)
+        self.on_error, self.read_ahead = on_error, read_ahead
+        self._has_replicas = group is not None or ranks_per_replica > 1
         self.samples = samples
         self.transform = transform or as_it_is
         self.restart = restart
         self.uneven = uneven
         self._whole = Share(len(samples), batch_size, drop_last=drop_last)
-        self._finder = RankFinder(rank, world_size)
+        self._finder = RankFinder(rank, world_size, ranks_per_replica=ranks_per_replica)
         self._agreement = Agreement()
         self._cursor = Cursor()
         self._loop: Loop | None = None
@@ -148,7 +169,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
             "seed": self.seed,
             "shuffle": self.shuffle,
             "samples": len(self.samples),
-            "fingerprint": "\n".join([self.samples.fingerprint, *self._contents()]),
+            "fingerprint": "\n".join([self.samples.fingerprint, *contents_of(self.samples)]),
         }
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
@@ -237,7 +258,11 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         worker = get_worker_info()
         turn, workers = (worker.id, worker.num_workers) if worker else (0, 1)
         plan = self._mailbox.get(Slot.PLAN)
-        yield from read_batches(self.samples, self.transform, plan, turn, workers)
+        yield from self._read(plan, turn, workers)
+
+    def _read(self, plan: Plan, turn: int, workers: int) -> Iterator[list[T]]:
+        decoder = Decoder(self.transform, self.on_error)
+        return read_batches(self.samples, decoder, plan, turn, workers, self.read_ahead)
 
     def _plan(self, start: Place) -> Plan:
         rank, world_size = self._ranks()
@@ -253,13 +278,14 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
 
     def _compare_ranks(self) -> None:
         share = self.share
-        if self._agreement.is_due(share.world_size):
+        if self._agreement.is_due(share.world_size, self._has_replicas):
             seed, shuffle = self._order()
             self._agreement.check(
                 {
                     "len(samples)": share.length,
                     "a hash of samples.fingerprint": digest(str(self.samples.fingerprint)),
                     "batch_size": share.batch_size,
+                    "world_size": share.world_size,
                     "drop_last": share.drop_last,
                     "shuffle": shuffle,
                     "seed": seed if shuffle else None,
@@ -301,12 +327,20 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
                 "strongroom.torch.DataLoader to accelerator.prepare"
             )
 
-    def _contents(self) -> list[str]:
-        return self.samples.contents.split() if isinstance(self.samples, Shards) else []
-
     def _has_samples_of(self, state: dict[str, Any]) -> bool:
         saved, own = state["fingerprint"], self.samples.fingerprint
         if saved == own:
             return True
         fingerprint, *contents = saved.split("\n")
-        return fingerprint == own and not set(contents).isdisjoint(self._contents())
+        return fingerprint == own and not set(contents).isdisjoint(contents_of(self.samples))
+
+
+def _place_in(group: Any) -> tuple[int, int]:
+    """Rank and size in a process group or a device mesh. Neither can be passed to a worker."""
+    if hasattr(group, "get_coordinate"):
+        # With hybrid sharding, the data-parallel ranks fill two dimensions.
+        members = group.mesh.flatten().tolist()
+        return members.index(torch.distributed.get_rank()), len(members)
+    if (rank := torch.distributed.get_rank(group)) < 0:
+        raise ValueError("this rank is not in the group: pass its own data-parallel group")
+    return rank, torch.distributed.get_world_size(group)

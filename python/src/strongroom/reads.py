@@ -1,0 +1,167 @@
+"""Reads that take several rounds, and share their requests with others.
+
+A sample may need a page of a catalog, then a row of an index, and then its bytes. Such a read is a
+generator: it yields what it wants next, and is sent what was found. So reads can be combined:
+
+    together    the sources of a mixture share each round
+    pipeline    the bytes of one batch share a round with the index of the next ones
+
+A round is one request for each client in it. Only `_fetch` does I/O.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections import deque
+from collections.abc import Generator, Hashable, Iterable, Iterator, Sequence
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from strongroom.batch import Item, Missing
+from strongroom.client import Client, missing_error
+from strongroom.errors import StaleIndexError
+
+T = TypeVar("T")
+Found = list[bytes | Missing]
+Reads = Generator[list["Wanted"], list[Found], T]
+"""A read whose result is a `T`."""
+CHANGED = ("PreconditionFailed", "InvalidRange")
+
+
+class Origin:
+    """A bucket, and the client that reads it."""
+
+    def __init__(self, bucket: str, client: Client | None, into: Any = None) -> None:
+        self.bucket = bucket
+        self.client = client or Client()
+        self.into = into
+        """Gives the memory for each body, as for `Client.get`."""
+        self.channel: Hashable = client or self.client.s3.meta.endpoint_url
+        """Origins with the same channel share requests. Default clients are all alike."""
+
+    def plain(self) -> Origin:
+        """The same, with bodies that are `bytes`."""
+        other = copy.copy(self)
+        other.into = None
+        return other
+
+    def address(self, key: str) -> str:
+        return f"s3://{self.bucket}/{key}"
+
+    def item(self, key: str, span: tuple[int, int] | None = None, etag: str | None = None) -> Item:
+        return Item(key, span, None, self.bucket, None, etag)
+
+    def find(self, items: list[Item]) -> Reads[Found]:
+        """The items, with a mark for each one that is missing."""
+        if not items:
+            return []
+        [found] = yield [Wanted(self, items)]
+        return found
+
+    def read(self, items: list[Item]) -> Reads[list[bytes]]:
+        """The items, as their objects had them when they were indexed."""
+        found = yield from self.find(items)
+        bodies = []
+        for item, body in zip(items, found, strict=True):
+            if isinstance(body, Missing):
+                if body.code in CHANGED:
+                    raise changed(self.bucket, item.key)
+                raise missing_error(self.bucket, item, body)
+            if item.range and len(body) != item.range[1]:
+                raise changed(self.bucket, item.key)
+            bodies.append(body)
+        return bodies
+
+
+class Wanted(NamedTuple):
+    origin: Origin
+    items: list[Item]
+
+
+def changed(bucket: str, key: str) -> StaleIndexError:
+    return StaleIndexError(
+        f"s3://{bucket}/{key} has changed since this data set was made or indexed. Write its index "
+        "again, if it has one, and make the data set again. Or read a version of it, in which "
+        "nothing can change"
+    )
+
+
+def run(reads: Reads[T]) -> T:
+    """Carries out one read."""
+    return next(pipeline([reads]))
+
+
+def together(all_reads: Sequence[Reads[T]]) -> Reads[list[T]]:
+    """The results of several reads, in as many rounds as the longest takes."""
+    jobs = [_Job(reads) for reads in all_reads]
+    while waiting := [job for job in jobs if job.wanted]:
+        _hand_out((yield _all_wanted(waiting)), waiting)
+    return [job.result() for job in jobs]
+
+
+def pipeline(all_reads: Iterable[Reads[T]]) -> Generator[T, None, None]:
+    """The results in order. Each round begins one more read, so a read costs one round.
+
+    The error of a read is raised at its turn, after the results before it.
+    """
+    upcoming: Iterator[Reads[T]] = iter(all_reads)
+    jobs: deque[_Job[T]] = deque()
+    while True:
+        if (reads := next(upcoming, None)) is not None:
+            jobs.append(_Job(reads))
+        if not jobs:
+            return
+        if jobs[0].wanted:
+            waiting = [job for job in jobs if job.wanted]
+            _hand_out(_fetch(_all_wanted(waiting)), waiting)
+        while jobs and not jobs[0].wanted:
+            yield jobs.popleft().result()
+
+
+class _Job(Generic[T]):
+    """A read that has begun. It has ended when it wants nothing."""
+
+    def __init__(self, reads: Reads[T]) -> None:
+        self._reads = reads
+        self._error: Exception | None = None
+        self.advance(None)
+
+    def advance(self, found: Any) -> None:
+        self.wanted: list[Wanted] = []
+        try:
+            self.wanted = self._reads.send(found)
+        except StopIteration as end:
+            self._result: T = end.value
+        except Exception as error:
+            self._error = error
+
+    def result(self) -> T:
+        if self._error:
+            raise self._error
+        return self._result
+
+
+def _all_wanted(jobs: Sequence[_Job[T]]) -> list[Wanted]:
+    return [wanted for job in jobs for wanted in job.wanted]
+
+
+def _hand_out(found: list[Found], jobs: Sequence[_Job[T]]) -> None:
+    rest = iter(found)
+    for job in jobs:
+        job.advance([next(rest) for _ in job.wanted])
+
+
+def _fetch(all_wanted: list[Wanted]) -> list[Found]:
+    """One request for each channel. An item that is wanted several times is read once."""
+    requests: dict[Hashable, tuple[Origin, dict[Item, Any]]] = {}
+    for origin, items in all_wanted:
+        requests.setdefault((origin.channel, id(origin.into)), (origin, {}))[1].update(
+            dict.fromkeys(items)
+        )
+    for origin, found in requests.values():
+        items = list(found)
+        bodies = origin.client.get(origin.bucket, items, missing="mark", into=origin.into)
+        found.update(zip(items, bodies, strict=True))
+    return [
+        list(map(requests[origin.channel, id(origin.into)][1].__getitem__, items))
+        for origin, items in all_wanted
+    ]

@@ -1,0 +1,163 @@
+"""Samples that are members of tar shards.
+
+The table of a shard has a row for each sample: begin and blocks of the members that follow each
+other, a check of its key and bytes, and the first and the number of its further rows. A further row
+stands for a link, or a member that lies apart: where its name is, and where its bytes are.
+"""
+
+from __future__ import annotations
+
+import struct
+import sys
+from array import array
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Any
+from zlib import crc32
+
+from strongroom import tar
+from strongroom.client import Client
+from strongroom.index.build import refuse_compressed
+from strongroom.index.kind import Entry, Folder, Identity, Kind, Listed, Scan
+from strongroom.index.lookup import Index
+from strongroom.index.opening import as_folder, index_in_memory, stored_index
+from strongroom.reads import Origin, Reads, changed
+from strongroom.shard_index import INDEX, key_hash
+from strongroom.shard_listing import ListedShards
+from strongroom.shard_scan import scan
+from strongroom.source import Source
+from strongroom.tar import BLOCK
+from strongroom.tar_sample import Sample, extension_in, tar_sample
+from strongroom.tar_tree import Tree
+
+ROW = struct.Struct(">5I")
+SPARSE, NO_TARGET, NO_FILE = 1, 2, 3
+"""Why a gateway cannot read a member."""
+
+
+class Shards(Source[Sample]):
+    """The members of tar shards, grouped by their names as webdataset does.
+
+    A sample is a dictionary: `{"__key__": "000042", "jpg": b"…", "cls": b"7"}`. `python -m
+    strongroom index s3://BUCKET/PREFIX/` finds the samples once and for all. Without it, every data
+    set reads all shards from front to back when it is made.
+    """
+
+    def __init__(self, bucket: str, prefix: str = "", *, client: Client | None = None) -> None:
+        kind, folder = TarKind(), Folder(Origin(bucket, client), as_folder(prefix))
+        self.bucket, self.prefix, self.client = bucket, folder.prefix, folder.origin.client
+        index, listing = stored_index(kind, folder)
+        self._shards: Index | ListedShards
+        if index is None and INDEX in (found := {each.name: each for each in listing}):
+            refuse_compressed(kind, folder, found)
+            self._shards = ListedShards(folder, found)
+            earlier = self._shards.index
+            self._identity = len(earlier), earlier.fingerprint, earlier.contents
+            return
+        if index is None:
+            index = index_in_memory(kind, folder, iter(found.values()))
+        self._shards = index
+        self._identity = len(index), index.head.fingerprint, index.head.contents
+
+    def __len__(self) -> int:
+        return self._identity[0]
+
+    @property
+    def fingerprint(self) -> str:
+        return self._identity[1]
+
+    @property
+    def contents(self) -> str:
+        return self._identity[2]
+
+    def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
+        index = self._shards
+        if isinstance(index, ListedShards):
+            return (yield from index.reads(indices))
+        places = yield from index.locate(indices)
+        rows = list(map(ROW.unpack, (yield from index.rows(places))))
+        further = [
+            (entry, first + each)
+            for (entry, _), (*_, first, count) in zip(places, rows, strict=True)
+            for each in range(count)
+        ]
+        apart = map(ROW.unpack, (yield from index.rows(further)))
+        origin, items = index.folder.origin, []
+        for (entry, _), (begin, blocks, _, _, count) in zip(places, rows, strict=True):
+            # Checksums suffice, and stay valid if a shard is uploaded again. Only a stored index
+            # must not outlive its ETag.
+            key, etag = index.key(entry), entry.etag if index.is_stored else None
+            items.append(origin.item(key, (begin * BLOCK, blocks * BLOCK), etag))
+            for row in islice(apart, count):
+                for at in (0, 2):
+                    items.append(origin.item(key, (row[at] * BLOCK, row[at + 1] * BLOCK), etag))
+        bodies = iter((yield from origin.read(items)))
+        return [
+            self._sample(index.key(entry), check, list(islice(bodies, 1 + 2 * count)))
+            for (entry, _), (_, _, check, _, count) in zip(places, rows, strict=True)
+        ]
+
+    def _sample(self, shard: str, check: int, bodies: list[bytes]) -> Sample:
+        try:
+            key, checksum, sample = tar_sample(bodies[::2], list(map(extension_in, bodies[1::2])))
+        except ValueError:
+            raise changed(self.bucket, shard) from None
+        if _check(key_hash(key), checksum) != check:
+            raise changed(self.bucket, shard)
+        return sample
+
+
+class TarKind(Kind):
+    name = "shards"
+    description = "tar shards with samples"
+    suffixes = (".tar",)
+    has_tables = has_checksums = True
+
+    def is_shard(self, listed: Listed) -> bool:
+        return listed.name.lower().endswith(self.suffixes)
+
+    def scan(self, folder: Folder, shard: Listed, companion: Listed | None, is_kept: bool) -> Scan:
+        found, named_at, tree = scan(folder.open(shard, is_bound=is_kept), *shard)
+        assert found.checksum is not None
+        apart = list(found.apart)
+        counts = Counter(sample for sample, *_ in apart)
+        rows, first = bytearray(), len(found.key)
+        columns = found.begin, found.blocks, found.key, found.checksum
+        for number, (begin, blocks, key, checksum) in enumerate(zip(*columns, strict=True)):
+            rows += ROW.pack(begin, blocks, _check(key, checksum), first, counts[number])
+            first += counts[number]
+        for named, (_, _, begin, blocks) in zip(named_at, apart, strict=True):
+            rows += ROW.pack(*named, begin, blocks, 0)
+        summary = b"".join(map(_little_endian, columns))
+        members = list(_members(tree)) if is_kept else None
+        return Scan(len(found.key), rows=bytes(rows), summary=summary, members=members)
+
+    def identify(self, identity: Identity, entry: Entry, summary: bytes) -> None:
+        """The same words as `ShardIndex` has for these shards, so that saved states stay valid."""
+        checksums_at = 3 * 4 * entry.units
+        identity.samples.update(f"{entry.name} {entry.units} ".encode() + summary[:checksums_at])
+        identity.bytes.update(summary[checksums_at:])
+
+
+def _check(key: int, checksum: int) -> int:
+    """Without the bytes of a sample, this says nothing about its key."""
+    return crc32(key.to_bytes(4, "big"), checksum)
+
+
+def _little_endian(numbers: array[int]) -> bytes:
+    if sys.byteorder == "big":
+        numbers = array("I", numbers)
+        numbers.byteswap()
+    return numbers.tobytes()
+
+
+def _members(tree: Tree) -> Iterator[tuple[bytes, int, int]]:
+    for name, member in tree.items():
+        if member.kind is tar.Kind.FOLDER:
+            continue
+        if (file := tree.file(name)) is None:
+            place = 0, NO_FILE if member.kind is tar.Kind.OTHER else NO_TARGET
+        else:
+            place = (0, SPARSE) if file.sparse else (file.data, file.size)
+        yield name.encode("utf-8", "surrogateescape"), *place

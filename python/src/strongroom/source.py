@@ -1,0 +1,95 @@
+"""What a data set reads: any `Samples`, and the `Source`s of this package, which share requests."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
+
+from strongroom.order import Permutation
+from strongroom.reads import Reads, run
+
+S = TypeVar("S")
+Order = Callable[[int], Any]
+"""From a position in an epoch to what `reads` takes for the sample there."""
+
+
+class Samples(Protocol[S]):
+    """What a data set reads."""
+
+    def __len__(self) -> int: ...
+    def read(self, indices: Sequence[int]) -> list[S]:
+        """These samples, in this order, from one request."""
+        ...
+
+    @property
+    def fingerprint(self) -> str:
+        """Differs if there are other samples or if their order is another."""
+        ...
+
+
+class Undecodable(NamedTuple):
+    """Stands for a sample whose bytes have arrived, and are not what its format needs."""
+
+    error: Exception
+
+
+class Source(ABC, Generic[S]):
+    """Samples whose reads can be combined with others."""
+
+    @abstractmethod
+    def __len__(self) -> int: ...
+
+    @abstractmethod
+    def reads(self, indices: Sequence[Any]) -> Reads[list[S | Undecodable]]: ...
+
+    @property
+    @abstractmethod
+    def fingerprint(self) -> str:
+        """Differs if there are other samples or if their order is another."""
+
+    @property
+    def contents(self) -> str:
+        """Tells sources apart that have the same fingerprint: they have the same bytes if their
+        `contents` have a word in common.
+        """
+        return ""
+
+    def read(self, indices: Sequence[int]) -> list[S]:
+        """These samples, in this order."""
+        samples = []
+        for sample in run(self.reads(indices)):
+            if isinstance(sample, Undecodable):
+                raise sample.error
+            samples.append(sample)
+        return samples
+
+    def order(self, seed: int | None, epoch: int) -> Order:
+        """The order of an epoch. Without a seed, it is not shuffled."""
+        return _plain_order(len(self), seed, epoch)
+
+
+def order_of(samples: Samples[Any], seed: int | None, epoch: int) -> Order:
+    if isinstance(samples, Source):
+        return samples.order(seed, epoch)
+    return _plain_order(len(samples), seed, epoch)
+
+
+def reads_of(samples: Samples[Any], indices: Sequence[Any]) -> Reads[list[Any]]:
+    if isinstance(samples, Source) and shares_requests(samples):
+        return (yield from samples.reads(indices))
+    return samples.read(indices)
+
+
+def shares_requests(samples: Samples[Any]) -> bool:
+    """A class with a `read` of its own makes its own requests, also if it is a subclass."""
+    return getattr(samples.read, "__func__", None) is Source.read
+
+
+def contents_of(samples: Samples[Any]) -> list[str]:
+    return samples.contents.split() if isinstance(samples, Source) else []
+
+
+def _plain_order(length: int, seed: int | None, epoch: int) -> Order:
+    order = range(length) if seed is None else Permutation(length, seed, epoch)
+    return order.__getitem__

@@ -1,0 +1,152 @@
+"""What a file of tokens holds: Megatron's `.bin` with its `.idx`, `.npy`, or only tokens.
+
+The details of an entry are the dtype of the file, and the offset of its first token.
+
+A `.idx` says where documents begin, but only a search finds those of a window in it. So the table
+of such a file has a row for each block of tokens, which points to the beginnings in that block.
+"""
+
+from __future__ import annotations
+
+import io
+import math
+import struct
+from typing import Any
+from zlib import crc32
+
+from strongroom.index.kind import Entry, Folder, Identity, Kind, Listed, Scan
+from strongroom.index.table import SPAN
+
+BLOCK_TOKENS = 4096
+NPY_MAGIC = b"\x93NUMPY"
+NPY_HEADER_BYTES = 4096
+MEGATRON_HEADER = struct.Struct("<9sQBQQ")
+"""Magic, version, code of the dtype, sequences, and entries in the list of documents."""
+MEGATRON_MAGIC = b"MMIDIDX\0\0"
+MEGATRON_TYPES = {1: "u1", 2: "i1", 3: "i2", 4: "i4", 5: "i8", 8: "u2"}
+
+
+def token_type(dtype: Any) -> str:
+    """As numpy writes it, such as `<u2`."""
+    import numpy
+
+    found = numpy.dtype(dtype)
+    if found.kind not in "iu":
+        raise ValueError(f"tokens are whole numbers, not {found}")
+    return str(found.str)
+
+
+class TokenKind(Kind):
+    name = "tokens"
+    suffixes = (".bin", ".npy", ".raw", ".tok", ".tokens", ".ds", ".dat")
+    description = f"token files ({', '.join(suffixes)})"
+
+    def __init__(self, dtype: Any = None, *, with_documents: bool = True) -> None:
+        self._dtype = None if dtype is None else token_type(dtype)
+        self.has_tables = with_documents
+        self._first: Entry | None = None
+        self._undivided: str | None = None
+        self._raw: str | None = None
+
+    def companion(self, name: str) -> str | None:
+        return name[:-4] + ".idx" if name.endswith(".bin") else None
+
+    def scan(self, folder: Folder, shard: Listed, companion: Listed | None, is_kept: bool) -> Scan:
+        if companion:
+            return _megatron(folder, shard, companion, self.has_tables)
+        if shard.name.lower().endswith(".npy"):
+            start = folder.piece(shard, 0, NPY_HEADER_BYTES)
+            # `numpy.memmap` writes no header, whatever the file is called.
+            if start.startswith(NPY_MAGIC):
+                return _npy(start, shard.size)
+        if self._dtype is None:
+            raise ValueError(
+                'nothing says which type its tokens have. Pass one, such as dtype="uint16", or '
+                "--dtype to the command"
+            )
+        tokens, rest = divmod(shard.size, int(self._dtype[2:]))
+        if rest:
+            raise ValueError(f"its {shard.size} bytes are no whole tokens of {self._dtype}")
+        return Scan(tokens, [self._dtype, 0])
+
+    def identify(self, identity: Identity, entry: Entry, summary: bytes) -> None:
+        first = self._first = self._first or entry
+        if entry.details[0][1:] != first.details[0][1:]:
+            raise ValueError(
+                f"{first.name} has tokens of {first.details[0]}, and {entry.name} of "
+                f"{entry.details[0]}. Put them into two folders, and make a Mixture"
+            )
+        if not entry.companion:
+            self._undivided = self._undivided or entry.name
+            self._raw = self._raw if entry.details[1] else entry.details[0]
+        identity.samples.update(f"{entry.name} {entry.units} {entry.details[0]} ".encode())
+
+    def facts(self) -> dict[str, Any]:
+        assert self._first is not None
+        return {"dtype": self._first.details[0][1:], "raw": self._raw, "undivided": self._undivided}
+
+
+def _npy(start: bytes, size: int) -> Scan:
+    from numpy.lib import format
+
+    file = io.BytesIO(start)
+    is_first = format.read_magic(file) == (1, 0)
+    read_header = format.read_array_header_1_0 if is_first else format.read_array_header_2_0
+    shape, is_fortran, dtype = read_header(file)
+    if is_fortran and sum(side > 1 for side in shape) > 1:
+        raise ValueError("its array is in Fortran order. Save numpy.ascontiguousarray(tokens)")
+    details, tokens = [token_type(dtype), file.tell()], math.prod(shape)
+    if size != file.tell() + tokens * dtype.itemsize:
+        raise ValueError(f"its {size} bytes are not an array of shape {shape}. Upload it again")
+    return Scan(tokens, details)
+
+
+def _megatron(folder: Folder, shard: Listed, index: Listed, with_documents: bool) -> Scan:
+    import numpy
+
+    def numbers(offset: int, dtype: str, count: int) -> Any:
+        length = count * int(dtype[2:])
+        return numpy.frombuffer(folder.piece(index, offset, length), dtype).astype("i8")
+
+    size = MEGATRON_HEADER.size
+    header = folder.piece(index, 0, size).ljust(size, b"\0")
+    magic, version, code, sequences, documents = MEGATRON_HEADER.unpack(header)
+    if (magic, version) != (MEGATRON_MAGIC, 1) or code not in MEGATRON_TYPES:
+        raise ValueError(f"{index.name} is no index of Megatron for whole numbers")
+    pointers_at, documents_at = size + 4 * sequences, size + 12 * sequences
+    if index.size < documents_at + 8 * documents:
+        raise ValueError(f"{index.name} is cut short. Upload it again")
+    dtype = MEGATRON_TYPES[code]
+    width = int(dtype[1:])
+    # Only the header has a fixed byte order. The arrays have that of the machine that wrote them.
+    for order in "<>":
+        end = 0
+        if sequences:
+            end = int(numbers(documents_at - 8, order + "i8", 1)[0])
+            end += int(numbers(pointers_at - 4, order + "i4", 1)[0]) * width
+        if end == shard.size:
+            break
+    else:
+        raise ValueError(f"{index.name} describes another file, or this one is cut short")
+    scan = Scan(shard.size // width, [token_type(order + dtype), 0])
+    if not with_documents or not scan.units:
+        return scan
+    pointers = numbers(pointers_at, order + "i8", sequences)
+    first_sequences = numbers(documents_at, order + "i8", documents)
+    is_within = (first_sequences >= 0) & (first_sequences <= sequences)
+    if not is_within.all() or pointers[0] or (numpy.diff(pointers) < 0).any():
+        raise ValueError(f"{index.name} is damaged. Upload it again")
+    starts = pointers[first_sequences[first_sequences < sequences]] // width
+    return _with_starts(scan, numpy.unique(starts[starts < scan.units]))
+
+
+def _with_starts(scan: Scan, starts: Any) -> Scan:
+    import numpy
+
+    data = (starts % BLOCK_TOKENS).astype(">u2").tobytes()
+    borders = numpy.arange(0, scan.units + BLOCK_TOKENS, BLOCK_TOKENS)
+    offsets = (2 * numpy.searchsorted(starts, borders)).tolist()
+    rows = bytearray()
+    for begin, end in zip(offsets, offsets[1:], strict=False):
+        rows += SPAN.pack(begin, end - begin, crc32(data[begin:end]))
+    return scan._replace(rows=bytes(rows), data=data)

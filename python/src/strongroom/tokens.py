@@ -1,0 +1,172 @@
+"""Samples that are windows of token files.
+
+The files are one sequence of tokens, in the order of their keys. Documents are packed: a window
+goes on across the end of a document and of a file, and nothing is padded. The index counts tokens,
+so one index serves windows of any length.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+from zlib import crc32
+
+from strongroom.client import Client
+from strongroom.index.kind import Entry
+from strongroom.index.opening import open_index
+from strongroom.index.table import SPAN, row_offset
+from strongroom.reads import Reads, together
+from strongroom.source import Source
+from strongroom.token_files import BLOCK_TOKENS, TokenKind, token_type
+
+
+class _Piece(NamedTuple):
+    """The part of a window that lies in one file."""
+
+    window: int
+    at: int
+    """In the window."""
+    file: Entry
+    first: int
+    """In the file."""
+    tokens: int
+
+
+class Tokens(Source[Any]):
+    """Windows of `length` tokens as arrays of numpy. One begins every `stride` tokens.
+
+    `prefix` is a folder, or one file. `dtype` is needed for files that have only tokens.
+
+    With `documents`, a sample is `{"tokens": …, "positions": …}`. Positions count from 0 in each
+    document and in each window. A document ends with the token `eos`; without it, Megatron's `.idx`
+    says where.
+    """
+
+    def __init__(
+        self,
+        bucket: str,
+        prefix: str = "",
+        *,
+        length: int,
+        dtype: Any = None,
+        stride: int | None = None,
+        documents: bool = False,
+        eos: int | None = None,
+        client: Client | None = None,
+    ) -> None:
+        self.length, self.stride = length, length if stride is None else stride
+        if self.length < 1 or self.stride < 1:
+            raise ValueError(f"length={length}, stride={stride}: both are at least 1")
+        if eos is not None and not documents:
+            raise ValueError("eos divides documents: pass documents=True with it")
+        self.documents, self.eos = documents, eos
+        self._reads_starts = documents and eos is None
+        kind = TokenKind(dtype, with_documents=self._reads_starts)
+        self._index = open_index(kind, bucket, prefix, client)
+        self.dtype: str = self._index.head.facts["dtype"]
+        """Of the arrays, such as `u2`. They have the byte order of this machine."""
+        self._check(f"s3://{bucket}/{prefix}", None if dtype is None else token_type(dtype))
+
+    def __len__(self) -> int:
+        return (len(self._index) - self.length) // self.stride + 1
+
+    @property
+    def fingerprint(self) -> str:
+        return f"{self._index.head.fingerprint}/{self.length}/{self.stride}"
+
+    @property
+    def contents(self) -> str:
+        return self._index.head.contents
+
+    def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
+        import numpy
+
+        pieces = yield from self._pieces(indices)
+        windows = numpy.empty((len(indices), self.length), self.dtype)
+        if not self.documents:
+            yield from self._fill(windows, pieces)
+            return list(windows)
+        begins = numpy.zeros(windows.shape, bool)
+        if self._reads_starts:
+            yield from together([self._fill(windows, pieces), self._mark(begins, pieces)])
+        else:
+            yield from self._fill(windows, pieces)
+            begins[:, 1:] = windows[:, :-1] == self.eos
+        counted = numpy.arange(self.length)
+        positions = counted - numpy.maximum.accumulate(begins * counted, axis=1)
+        return [
+            {"tokens": tokens, "positions": own}
+            for tokens, own in zip(windows, positions, strict=True)
+        ]
+
+    def _pieces(self, indices: Sequence[int]) -> Reads[list[_Piece]]:
+        firsts = range(0, len(self) * self.stride, self.stride)
+        rest = [(window, 0, firsts[index]) for window, index in enumerate(indices)]
+        pieces = []
+        while rest:
+            places = yield from self._index.locate([token for _, _, token in rest])
+            located, rest = rest, []
+            for (window, at, token), (file, first) in zip(located, places, strict=True):
+                tokens = min(self.length - at, file.units - first)
+                pieces.append(_Piece(window, at, file, first, tokens))
+                if at + tokens < self.length:
+                    rest.append((window, at + tokens, token + tokens))
+        return pieces
+
+    def _fill(self, windows: Any, pieces: list[_Piece]) -> Reads[None]:
+        import numpy
+
+        (origin, prefix), width = self._index.folder, windows.itemsize
+        items = [
+            origin.item(
+                prefix + file.name, (file.details[1] + first * width, tokens * width), file.etag
+            )
+            for _, _, file, first, tokens in pieces
+        ]
+        bodies = yield from origin.read(items)
+        for (window, at, file, _, tokens), body in zip(pieces, bodies, strict=True):
+            windows[window, at : at + tokens] = numpy.frombuffer(body, file.details[0])
+
+    def _mark(self, begins: Any, pieces: list[_Piece]) -> Reads[None]:
+        """Marks the tokens with which a document begins."""
+        import numpy
+
+        blocks = [
+            (piece, block)
+            for piece in pieces
+            for block in range(
+                piece.first // BLOCK_TOKENS, (piece.first + piece.tokens - 1) // BLOCK_TOKENS + 1
+            )
+        ]
+        stored = yield from self._index.rows([(piece.file, block) for piece, block in blocks])
+        rows = list(map(SPAN.unpack, stored))
+        spans = [
+            (piece.file, row_offset(piece.file.rows) + offset, length)
+            for (piece, _), (offset, length, _) in zip(blocks, rows, strict=True)
+        ]
+        bodies = yield from self._index.spans(spans)
+        for (piece, block), (_, _, check), body in zip(blocks, rows, bodies, strict=True):
+            if crc32(body) != check:
+                raise self._index.wrong_table(piece.file)
+            starts = numpy.frombuffer(body, ">u2").astype("i8") + block * BLOCK_TOKENS - piece.first
+            begins[piece.window, piece.at + starts[(starts >= 0) & (starts < piece.tokens)]] = True
+
+    def _check(self, address: str, dtype: str | None) -> None:
+        import numpy
+
+        facts, tokens = self._index.head.facts, len(self._index)
+        if dtype and (dtype[1:] != self.dtype or facts["raw"] not in (None, dtype)):
+            raise ValueError(
+                f"{address} has tokens of {facts['raw'] or self.dtype}, as its headers or its "
+                f"index say, and not of {dtype}"
+            )
+        if tokens < self.length:
+            raise ValueError(f"{address} has {tokens} tokens, and a window takes {self.length}")
+        if self._reads_starts and facts["undivided"]:
+            raise ValueError(
+                f"{self._index.folder.address(facts['undivided'])} has no .idx that says where "
+                "documents begin. Pass the token that ends them as eos="
+            )
+        limits = numpy.iinfo(self.dtype)
+        if self.eos is not None and not limits.min <= self.eos <= limits.max:
+            raise ValueError(f"eos={self.eos} is no token of {limits.dtype}, which {address} has")
