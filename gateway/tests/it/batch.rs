@@ -361,6 +361,63 @@ async fn members_are_found_in_each_version() {
     assert!(read(&old).await == before);
 }
 
+/// An item with an ETag is read only from an object that has it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn items_are_bound_to_their_etag() {
+    let world = world().await;
+    let at = world.address;
+    let first = put(at, "/bucket/a", "first").await;
+    let etag = first.header("etag").expect("an ETag");
+    let line = format!("{{\"key\":\"a\",\"range\":[0,2],\"etag\":{etag}}}");
+    assert_eq!(entries(&batch(&line).send(at).await)[0].2, b"fi");
+    put(at, "/bucket/a", "second").await;
+    let refused = batch(&line).send(at).await;
+    assert_eq!(refused.status, 412);
+    assert!(refused.text().contains("key a"), "{}", refused.text());
+}
+
+/// The table that the Python package writes gives the members of its shard. Any other table is an error that names the
+/// shard. Method: the golden table, which is whole, cut, damaged, or beside another shard.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_are_found_by_a_stored_table() {
+    const SHARD: &[u8] = include_bytes!("../../../python/tests/golden/index/0.tar");
+    const TABLE: &[u8] = include_bytes!("../../../python/tests/golden/index/0.tar.srindex");
+    let world = world().await;
+    let at = world.address;
+    let line = |key: &str, member: &str| format!("{{\"key\":\"{key}\",\"member\":\"{member}\"}}");
+    put(at, "/bucket/whole", SHARD).await;
+    put(at, "/bucket/whole.srindex", TABLE).await;
+    for (member, mark, data) in [
+        ("patient-a.txt", None, "one"),
+        ("./patient-b.lnk", None, "one"),
+        ("patient-a.cls", None, ""),
+        ("README", None, "text"),
+        ("dangling", Some("400 UnreadableMember"), ""),
+        ("absent", Some("404 NoSuchMember"), ""),
+    ] {
+        let found = entries(&marking(&line("whole", member)).send(at).await).remove(0);
+        assert_eq!((found.1.as_deref(), &found.2[..]), (mark, data.as_bytes()));
+    }
+    let mut damaged = TABLE.to_vec();
+    damaged[2000] ^= 1;
+    let other = shard(&[("README", b"other")]);
+    for (key, shard, table) in [
+        ("whole", &other[..], TABLE),
+        ("cut", SHARD, &TABLE[..TABLE.len() - 1]),
+        ("empty", SHARD, &[]),
+        ("damaged", SHARD, &damaged),
+    ] {
+        put(at, &format!("/bucket/{key}"), shard).await;
+        put(at, &format!("/bucket/{key}.srindex"), table).await;
+        let refused = batch(&line(key, "README")).send(at).await;
+        assert_eq!(refused.status, 409, "{key}");
+        assert!(refused.text().contains(&format!("key {key}")), "{key}");
+        let path = format!("/bucket/{key}.srindex");
+        assert_eq!(ask("DELETE", &path).send(at).await.status, 204);
+        assert_eq!(batch(&line(key, "README")).send(at).await.status, 200);
+    }
+}
+
 /// GNU tar and Python's `tarfile` read an answer, marks included.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn common_programs_read_the_answer() {

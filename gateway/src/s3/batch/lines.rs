@@ -26,6 +26,8 @@ pub(super) struct Item {
     pub(super) key: ObjectKey,
     pub(super) version: Option<ObjectVersion>,
     pub(super) wanted: Wanted,
+    /// The ETag that the object must have.
+    etag: Option<String>,
     name: Option<String>,
 }
 
@@ -54,6 +56,7 @@ struct Line {
     version: Option<String>,
     range: Option<[u64; 2]>,
     member: Option<String>,
+    etag: Option<String>,
     name: Option<String>,
 }
 
@@ -146,8 +149,15 @@ impl Item {
             key: ObjectKey::try_from(line.key).map_err(|error| error.to_string())?,
             version: version.map_err(|_| "no version has this id".to_owned())?,
             wanted,
+            etag: line.etag,
             name: line.name,
         })
+    }
+
+    /// Whether an object with this ETag is the one that is meant. Quotes do not count.
+    pub(super) fn accepts(&self, etag: &str) -> bool {
+        let wanted = self.etag.as_deref();
+        wanted.is_none_or(|wanted| wanted.trim_matches('"') == etag.trim_matches('"'))
     }
 
     /// Its name in the answer.

@@ -6,8 +6,8 @@
 use super::lines::{Item, Wanted};
 use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, versioned};
 use crate::s3::call::{Call, Resources};
-use crate::s3::gate::{Access, Gate, Object, Permit, RangeReader, Sight};
-use crate::s3::members::{MemberError, ShardIndex};
+use crate::s3::gate::{Access, Gate, Object, Permit, RangeReader, SeenBucket, Sight};
+use crate::s3::members::{MemberError, MemberPlace, TABLE_SUFFIX, unless_refused};
 use crate::s3::protocol::error::{ToS3, custom_error, is_bucket_changed, range_not_satisfiable};
 use client::{GetError, LocatedRange};
 use futures::future::join_all;
@@ -15,9 +15,9 @@ use http::StatusCode;
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use std::collections::HashMap;
 use std::sync::Arc;
-use types::BucketName;
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::LookupRange;
+use types::{BucketName, ObjectKey};
 
 /// How often a member is looked up if its shard is replaced meanwhile.
 const MAX_ATTEMPTS: usize = 4;
@@ -69,8 +69,9 @@ enum BucketSource {
 struct Target<'i> {
     item: &'i Item,
     permit: Permit<Object>,
-    /// The index of the shard, if the item is a member and an index is known.
-    index: Option<Arc<ShardIndex>>,
+    bucket: Arc<SeenBucket>,
+    /// Where the item is, if it is a member and its place is known.
+    place: Option<MemberPlace>,
 }
 
 impl Planner {
@@ -128,7 +129,11 @@ impl Planner {
                 .and_then(|_| located.next());
             async move {
                 let target = target?;
-                match self.check(&target, answer).await {
+                match self
+                    .check(&target, answer)
+                    .await
+                    .and_then(|it| check_etag(target.item, it))
+                {
                     Err(error) => {
                         let error = target.permit.confirmed_error(error).await;
                         Err(target.permit.record_failure(error).await)
@@ -164,15 +169,27 @@ impl Planner {
                 S3ErrorCode::AccessDenied => absent(item),
                 _ => error,
             })?;
-        let index = match item.wanted {
-            Wanted::Member(_) => self.resources.shards.known(&permit),
+        let place = match &item.wanted {
+            Wanted::Member(member) => self.resources.shards.known(&permit, member),
             Wanted::Range(_) => None,
         };
         Ok(Target {
             item,
             permit,
-            index,
+            bucket,
+            place,
         })
+    }
+
+    /// Decides the table beside a shard. `None`: it does not count for this item, or the caller may not read it.
+    async fn table(&self, target: &Target<'_>) -> S3Result<Option<Permit<Object>>> {
+        let key = ObjectKey::try_from(format!("{}{TABLE_SUFFIX}", target.item.key.as_str()));
+        // A table is that of the current version.
+        let (Ok(key), None) = (key, target.item.version) else {
+            return Ok(None);
+        };
+        let access = Access::new(GET_OBJECT, Object { key, version: None });
+        unless_refused(self.gate.permit_item(&target.bucket, access).await)
     }
 
     async fn look_for(&self, name: &BucketName, source: BucketSource) -> S3Result<Sight> {
@@ -206,19 +223,15 @@ impl Planner {
         };
         match (&item.wanted, located) {
             (Wanted::Range(wanted), Some(located)) => check_empty_range(*wanted, located),
-            (Wanted::Member(member), located) => {
-                let index = target.index.as_ref();
-                match (index, located) {
-                    (Some(index), Some(located)) if index.version == located.version => {
-                        let found = index.member(member).map(|_| located);
-                        found.map_err(member_refusal)
-                    }
-                    (index, _) => {
-                        let outdated = index.map(|index| index.version);
-                        self.find_member(target, member, outdated).await
-                    }
+            (Wanted::Member(member), located) => match (target.place, located) {
+                (Some(place), Some(located)) if place.version == located.version => {
+                    place.range.map(|_| located).map_err(member_refusal)
                 }
-            }
+                (place, _) => {
+                    let outdated = place.map(|place| place.version);
+                    Box::pin(self.find_member(target, member, outdated)).await
+                }
+            },
             (Wanted::Range(_), None) => Err(S3ErrorCode::InternalError.into()),
         }
     }
@@ -230,29 +243,26 @@ impl Planner {
         mut outdated: Option<types::VersionId>,
     ) -> Result<LocatedRange, S3Error> {
         for _ in 0..MAX_ATTEMPTS {
-            let index = self
-                .resources
-                .shards
-                .renewed(&target.permit, outdated)
-                .await;
-            let index = index.map_err(|error| match error.code() {
+            let (shards, table) = (&self.resources.shards, self.table(target));
+            let place = shards.find(&target.permit, table, member, outdated).await;
+            let place = place.map_err(|error| match error.code() {
                 S3ErrorCode::NoSuchKey
                 | S3ErrorCode::NoSuchVersion
                 | S3ErrorCode::MethodNotAllowed => absent(target.item),
                 _ => error,
             })?;
-            let found = index.member(member);
+            let found = place.range;
             let wanted = (
                 &target.permit,
                 found.map_or(LookupRange::Nothing, lookup_range),
             );
             let located = self.ranges.locate(&[wanted]).await.pop();
             match located.expect("there is an answer to each lookup") {
-                Ok(located) if located.version == index.version => {
+                Ok(located) if located.version == place.version => {
                     return found.map(|_| located).map_err(member_refusal);
                 }
                 Ok(_) | Err(GetError::RangeNotSatisfiable { .. }) => {
-                    outdated = Some(index.version);
+                    outdated = Some(place.version);
                 }
                 Err(error) => return Err(refusal(target.item, error)),
             }
@@ -292,10 +302,7 @@ impl Target<'_> {
             Wanted::Range(LookupRange::Range(_, ByteCount::ZERO)) => LookupRange::Nothing,
             Wanted::Range(range) => *range,
             // If there is no such member, the version still has to be checked.
-            Wanted::Member(member) => {
-                let member = self.index.as_ref()?.member(member);
-                member.map_or(LookupRange::Nothing, lookup_range)
-            }
+            Wanted::Member(_) => self.place?.range.map_or(LookupRange::Nothing, lookup_range),
         })
     }
 }
@@ -305,6 +312,13 @@ fn lookup_range((first, length): (u64, u64)) -> LookupRange {
     match length {
         0 => LookupRange::Nothing,
         _ => LookupRange::Range(ByteOffset::new(first), ByteCount::new(length)),
+    }
+}
+
+fn check_etag(item: &Item, located: LocatedRange) -> Result<LocatedRange, S3Error> {
+    match item.accepts(&located.etag) {
+        true => Ok(located),
+        false => Err(S3ErrorCode::PreconditionFailed.into()),
     }
 }
 
@@ -357,6 +371,7 @@ fn failure(item: &Item, error: &S3Error, status: StatusCode) -> S3Error {
         S3ErrorCode::NoSuchKey => "The specified key does not exist.",
         S3ErrorCode::NoSuchVersion => "The specified version does not exist.",
         S3ErrorCode::InvalidRange => "The requested range is not satisfiable.",
+        S3ErrorCode::PreconditionFailed => "The object has another ETag.",
         _ => error.message().unwrap_or("The item cannot be read."),
     };
     let (line, key) = (item.line, item.key.as_str());

@@ -3,25 +3,32 @@
 //! ```text
 //! shard, member --known index--> range of the shard --lookup--> the same version? read it
 //!                    ^                                   `----> another one: index that
-//!                    `-- the whole shard is read once (`scanner`), for its names (`tree`)
+//!                    |-- a page of the table beside the shard is read (`stored`, `table`)
+//!                    `-- without a table, the whole shard is read once (`scanner`), for its names (`tree`)
 //! ```
 //!
-//! An index is in the memory of this gateway only. It says of which version it is, and counts only for that one.
+//! What was read stays in the memory of this gateway. An index says of which version it is, and counts only for that one.
 
 mod pax;
 mod scanner;
+mod stored;
+mod table;
 mod tree;
 
 use crate::s3::gate::{Object, Permit};
-use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::error::{ToS3, custom_error};
 use client::FairTurns;
 use client::GetError;
 use futures::StreamExt;
-use s3s::{S3Error, S3ErrorCode};
+use http::StatusCode;
+use s3s::{S3Error, S3ErrorCode, S3Result};
 use scanner::Scanner;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use stored::StoredMembers;
+pub(crate) use stored::unless_refused;
+pub(crate) use table::SUFFIX as TABLE_SUFFIX;
 pub(crate) use tree::MemberError;
 use tree::{MAX_INDEX_BYTES, TooManyMembers, Tree};
 use types::size::{ByteCount, ByteOffset};
@@ -65,11 +72,23 @@ impl Hash for ShardName {
     }
 }
 
-/// Where the members of one version of a shard are.
-pub(crate) struct ShardIndex {
+/// What one version of a shard has under a name.
+#[derive(Clone, Copy)]
+pub(crate) struct MemberPlace {
     pub(crate) version: VersionId,
-    members: Tree,
-    bytes: usize,
+    /// The first byte, and the length.
+    pub(crate) range: Result<(u64, u64), MemberError>,
+}
+
+/// Where the members of one version of a shard are.
+struct ShardIndex {
+    version: VersionId,
+    members: Members,
+}
+
+enum Members {
+    Scanned(Tree),
+    Stored(StoredMembers),
 }
 
 /// The indexes that this gateway knows.
@@ -90,24 +109,44 @@ struct KnownIndexes {
 
 struct KnownIndex {
     index: Arc<ShardIndex>,
+    bytes: usize,
     last_use: u64,
 }
 
 /// Why a shard has no index.
 #[derive(Debug, thiserror::Error)]
-enum ScanError {
+enum IndexError {
     #[error(transparent)]
     Read(#[from] GetError),
     #[error(transparent)]
     TooManyMembers(#[from] TooManyMembers),
     #[error("the shard was replaced too often while it was read")]
     Changing,
+    #[error(
+        "The index beside the shard is stale, cut short or of another shard. Write it again, or delete it."
+    )]
+    Stale,
+    #[error(transparent)]
+    Table(#[from] S3Error),
 }
 
 impl ShardIndex {
-    /// The range of a member: its first byte, and its length.
-    pub(crate) fn member(&self, name: &str) -> Result<(u64, u64), MemberError> {
-        self.members.member(name.as_bytes())
+    /// `None`: the part of the table that has this name was not read yet.
+    fn place(&self, name: &str) -> Option<MemberPlace> {
+        let range = match &self.members {
+            Members::Scanned(tree) => tree.member(name.as_bytes()),
+            Members::Stored(stored) => stored.member(name)?,
+        };
+        let version = self.version;
+        Some(MemberPlace { version, range })
+    }
+
+    fn memory(&self) -> usize {
+        ENTRY_BYTES
+            + match &self.members {
+                Members::Scanned(tree) => tree.memory(),
+                Members::Stored(stored) => stored.memory(),
+            }
     }
 }
 
@@ -121,9 +160,9 @@ impl Default for ShardIndexes {
 }
 
 impl ShardIndexes {
-    /// The index that is known for a shard. It may be that of an earlier version.
-    pub(crate) fn known(&self, shard: &Permit<Object>) -> Option<Arc<ShardIndex>> {
-        self.known_as(&ShardName::of(shard))
+    /// The place that is known for a member. It may be that in an earlier version.
+    pub(crate) fn known(&self, shard: &Permit<Object>, name: &str) -> Option<MemberPlace> {
+        self.known_as(&ShardName::of(shard))?.place(name)
     }
 
     fn known_as(&self, shard: &ShardName) -> Option<Arc<ShardIndex>> {
@@ -135,43 +174,72 @@ impl ShardIndexes {
         Some(Arc::clone(&found.index))
     }
 
-    /// An index of another version than `outdated`. Reads the shard, unless somebody else did so meanwhile.
+    /// The place of a member in another version than `outdated`. Reads the shard's table or else the shard, unless
+    /// somebody else did so meanwhile. `table` decides whether the caller may read the table.
     ///
     /// # Errors
-    /// The shard cannot be read, or has too many members.
-    pub(crate) async fn renewed(
+    /// The shard cannot be read or has too many members, or its table is stale.
+    pub(crate) async fn find(
         &self,
         permit: &Permit<Object>,
+        table: impl Future<Output = S3Result<Option<Permit<Object>>>>,
+        name: &str,
         outdated: Option<VersionId>,
-    ) -> Result<Arc<ShardIndex>, S3Error> {
+    ) -> S3Result<MemberPlace> {
         let shard = &ShardName::of(permit);
         let turn = self.lock().turn(shard);
         let _turn = turn.lock().await;
-        let result = match self.known_as(shard) {
-            Some(index) if Some(index.version) != outdated => Ok(index),
-            _ => self.scan(permit).await,
-        };
-        result.map_err(|error| match error {
-            ScanError::Read(error) => error.to_s3_for(shard.version),
-            ScanError::TooManyMembers(error) => {
+        let known = self.known_as(shard);
+        let known = known.filter(|index| Some(index.version) != outdated);
+        if let Some(place) = known.as_ref().and_then(|index| index.place(name)) {
+            return Ok(place);
+        }
+        let read = self.read(permit, table.await?, known, name).await;
+        let index = read.map_err(|error| match error {
+            IndexError::Read(error) => error.to_s3_for(shard.version),
+            IndexError::TooManyMembers(error) => {
                 S3Error::with_message(S3ErrorCode::InvalidRequest, error.to_string())
             }
-            ScanError::Changing => S3ErrorCode::SlowDown.into(),
-        })
+            IndexError::Changing => S3ErrorCode::SlowDown.into(),
+            IndexError::Stale => {
+                self.lock().remove(shard);
+                custom_error(StatusCode::CONFLICT, "StaleIndex", error.to_string())
+            }
+            IndexError::Table(error) => error,
+        })?;
+        let place = index.place(name).expect("the name's page was read");
+        let bytes = index.memory();
+        self.lock().insert(shard.clone(), index, bytes);
+        Ok(place)
     }
 
-    async fn scan(&self, permit: &Permit<Object>) -> Result<Arc<ShardIndex>, ScanError> {
-        let _turn = self.scans.take().await;
-        for _ in 0..MAX_ATTEMPTS {
-            if let Some(index) = scan_once(permit).await? {
-                let index = Arc::new(index);
-                self.lock()
-                    .insert(ShardName::of(permit), Arc::clone(&index));
-                metrics::counter!("strongroom_gateway_shards_indexed_total").increment(1);
+    /// An index that has the place of a name.
+    async fn read(
+        &self,
+        shard: &Permit<Object>,
+        table: Option<Permit<Object>>,
+        mut known: Option<Arc<ShardIndex>>,
+        name: &str,
+    ) -> Result<Arc<ShardIndex>, IndexError> {
+        if let Some(table) = &table {
+            if known.is_none() {
+                known = stored::open(shard, table).await?.map(Arc::new);
+            }
+            if let Some(index) = known
+                && let Members::Stored(stored) = &index.members
+                && stored.read_page(table, name).await?
+            {
                 return Ok(index);
             }
         }
-        Err(ScanError::Changing)
+        let _turn = self.scans.take().await;
+        for _ in 0..MAX_ATTEMPTS {
+            if let Some(index) = scan_once(shard).await? {
+                metrics::counter!("strongroom_gateway_shards_indexed_total").increment(1);
+                return Ok(Arc::new(index));
+            }
+        }
+        Err(IndexError::Changing)
     }
 
     fn lock(&self) -> MutexGuard<'_, KnownIndexes> {
@@ -186,29 +254,36 @@ impl KnownIndexes {
         Arc::clone(self.scanned.entry(shard.clone()).or_default())
     }
 
-    fn insert(&mut self, shard: ShardName, index: Arc<ShardIndex>) {
+    fn insert(&mut self, shard: ShardName, index: Arc<ShardIndex>, bytes: usize) {
         self.remove(&shard);
-        while self.bytes + index.bytes > MAX_CACHED_BYTES {
+        while self.bytes + bytes > MAX_CACHED_BYTES {
             let oldest = self.by_shard.iter().min_by_key(|(_, known)| known.last_use);
             let Some(oldest) = oldest.map(|(shard, _)| shard.clone()) else {
                 break;
             };
             self.remove(&oldest);
         }
-        self.bytes += index.bytes;
+        self.bytes += bytes;
         let last_use = self.uses;
-        self.by_shard.insert(shard, KnownIndex { index, last_use });
+        self.by_shard.insert(
+            shard,
+            KnownIndex {
+                index,
+                bytes,
+                last_use,
+            },
+        );
     }
 
     fn remove(&mut self, shard: &ShardName) {
         if let Some(removed) = self.by_shard.remove(shard) {
-            self.bytes -= removed.index.bytes;
+            self.bytes -= removed.bytes;
         }
     }
 }
 
 /// Reads a shard from its beginning to its end. `None`: it was replaced meanwhile.
-async fn scan_once(permit: &Permit<Object>) -> Result<Option<ShardIndex>, ScanError> {
+async fn scan_once(permit: &Permit<Object>) -> Result<Option<ShardIndex>, IndexError> {
     let mut scanner = Scanner::default();
     let download = permit.get(LookupRange::All, None);
     let mut download = download.await?;
@@ -236,13 +311,8 @@ async fn scan_once(permit: &Permit<Object>) -> Result<Option<ShardIndex>, ScanEr
             Err(error) => return Err(error.into()),
         };
     }
-    let members = scanner.finish(length.get());
-    let bytes = ENTRY_BYTES + members.memory();
-    Ok(Some(ShardIndex {
-        version,
-        members,
-        bytes,
-    }))
+    let members = Members::Scanned(scanner.finish(length.get()));
+    Ok(Some(ShardIndex { version, members }))
 }
 
 #[cfg(test)]
@@ -262,10 +332,11 @@ mod tests {
         for number in 0..10 {
             let index = ShardIndex {
                 version: VersionId::new([0; 16]),
-                members: Tree::default(),
-                bytes: MAX_CACHED_BYTES / 4,
+                members: Members::Scanned(Tree::default()),
             };
-            indexes.lock().insert(shard(number), Arc::new(index));
+            indexes
+                .lock()
+                .insert(shard(number), Arc::new(index), MAX_CACHED_BYTES / 4);
             assert!(indexes.known_as(&shard(0)).is_some());
         }
         let known: Vec<u32> = (0..10)

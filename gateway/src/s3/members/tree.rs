@@ -168,7 +168,7 @@ impl Node {
 }
 
 /// A name as `tar x` has it: `./a//b`, `/a/b` and `a/b` are the same file.
-fn plain_name(name: &[u8]) -> Vec<u8> {
+pub(super) fn plain_name(name: &[u8]) -> Vec<u8> {
     let mut path = Vec::with_capacity(name.len());
     for part in parts(name) {
         push(&mut path, part);
