@@ -24,9 +24,10 @@ class Step:
 
     step: int
     epoch: int
+    ranks: int
     loss: float
-    samples: dict[str, str]
-    """Name and hash."""
+    samples: list[tuple[int, str]]
+    """The number of the source, and the tokens in hexadecimal."""
     time: float
     """Unix time of its end."""
     waited: float

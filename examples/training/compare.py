@@ -2,23 +2,27 @@
 
     compare.py undisturbed.jsonl disturbed.jsonl --corpus target/corpus
 
-The undisturbed run must have read every sample of the data set once in each epoch, without a wrong
-byte. The disturbed one must have the same samples and the same loss in each step, also in the steps
-that it repeated after a crash.
+Each sample of the undisturbed run must be a window of its source, and come no more often than the
+source has it. After any number of samples, each source must have its share. The disturbed run must
+have the same tokens in the same order and the same loss in each step, on any number of ranks, and
+also in the steps that it repeated after a crash.
 """
 
 from __future__ import annotations
 
 import argparse
-import hashlib
 import json
 import sys
-import tarfile
-from collections import Counter, defaultdict
+from collections import Counter
+from itertools import accumulate
 from pathlib import Path
 
 import chart
 from chart import Event, Step
+from recipe import STRIDE, WEIGHTS
+
+MOST_DEVIATION = 2
+"""Samples by which a source may differ from its share."""
 
 
 def read(log: Path) -> list[Step]:
@@ -26,30 +30,23 @@ def read(log: Path) -> list[Step]:
     return steps or sys.exit(f"{log} has no steps")
 
 
-def hashes(corpus: Path) -> dict[str, str]:
-    """Name and hash of each sample, from the tar shards that were uploaded."""
-    found = {}
-    for shard in sorted(corpus.glob("*.tar")):
-        with tarfile.open(shard) as tar:
-            for member in tar:
-                file = tar.extractfile(member)
-                assert file is not None, f"{member.name} is not a file"
-                found[member.name.partition(".")[0]] = hashlib.sha256(file.read()).hexdigest()
-    return found or sys.exit(f"{corpus} has no tar shards")
-
-
-def errors_in_undisturbed(steps: list[Step], expected: dict[str, str]) -> list[str]:
+def errors_in_undisturbed(steps: list[Step], corpus: Path) -> list[str]:
     errors = []
     if [step.step for step in steps] != list(range(1, len(steps) + 1)):
         errors.append("the undisturbed run has missing or repeated steps")
-    epochs: dict[int, Counter[tuple[str, str]]] = defaultdict(Counter)
-    for step in steps:
-        epochs[step.epoch].update(step.samples.items())
-    for epoch, found in epochs.items():
-        wanted = Counter(expected.items())
-        if different := (found - wanted) + (wanted - found):
-            name, _ = min(different)
-            errors.append(f"epoch {epoch}: sample {name} is wrong, missing or repeated")
+    samples = [sample for step in steps for sample in step.samples]
+    for number, (part, weight) in enumerate(WEIGHTS.items()):
+        tokens = b"".join(file.read_bytes() for file in sorted(corpus.glob(f"{part}/*.tokens")))
+        read = Counter(bytes.fromhex(text) for source, text in samples if source == number)
+        windows = (tokens[at : at + STRIDE + 1] for at in range(0, len(tokens) - STRIDE, STRIDE))
+        if wrong := read - Counter(filter(read.__contains__, windows)):
+            errors.append(f"{part}: {wrong.total()} samples are wrong or repeated")
+        share = weight / sum(WEIGHTS.values())
+        counts = accumulate(source == number for source, _ in samples)
+        deviation = max(abs(count - share * seen) for seen, count in enumerate(counts, 1))
+        print(f"{part}: {read.total()} samples, at most {deviation:.1f} from its share of {share}")
+        if deviation >= MOST_DEVIATION:
+            errors.append(f"{part} does not have its share")
     return errors
 
 
@@ -67,8 +64,9 @@ def errors_in_disturbed(steps: list[Step], undisturbed: list[Step]) -> list[str]
 
 def summary(name: str, steps: list[Step]) -> str:
     repeated = len(steps) - len({step.step for step in steps})
+    ranks = ", then ".join(map(str, dict.fromkeys(step.ranks for step in steps)))
     return (
-        f"{name}: {steps[-1].step} steps, {repeated} of them repeated, "
+        f"{name}: ranks {ranks}; {steps[-1].step} steps, {repeated} of them repeated, "
         f"in {steps[-1].time - steps[0].time:.0f} s; "
         f"loss {steps[0].loss:.2f} to {steps[-1].loss:.2f}; "
         f"longest wait for samples {max(step.waited for step in steps):.2f} s"
@@ -81,7 +79,7 @@ def main() -> None:
     )
     parser.add_argument("undisturbed", type=Path, help="log of a run")
     parser.add_argument("disturbed", type=Path, help="log of another one")
-    parser.add_argument("--corpus", type=Path, required=True, help="folder of the tar shards")
+    parser.add_argument("--corpus", type=Path, required=True, help="folder that was uploaded")
     parser.add_argument(
         "--longest-wait", type=float, metavar="SECONDS", help="fail if a step waited longer"
     )
@@ -95,7 +93,7 @@ def main() -> None:
         lines = arguments.events.read_text().splitlines() if arguments.events else []
         events = [Event.parse(line) for line in lines]
         arguments.chart.write_text(chart.draw(undisturbed, disturbed, events))
-    errors = errors_in_undisturbed(undisturbed, hashes(arguments.corpus))
+    errors = errors_in_undisturbed(undisturbed, arguments.corpus)
     errors += errors_in_disturbed(disturbed, undisturbed)
     if arguments.longest_wait is not None:
         errors += [

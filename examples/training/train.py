@@ -1,18 +1,20 @@
-"""Trains a small language model on the CPU, from a data set and with checkpoints in Strongroom.
+"""Trains a small language model on the CPU, on a mixture of token files in Strongroom.
 
-    train.py s3://training--v1 s3://runs/first --log first.jsonl
+    python train.py s3://training--v1 s3://runs/first --steps-log first.jsonl
+    torchrun --standalone --nproc-per-node=2 train.py …        on 1, 2 or 4 ranks
 
-Started again after a crash, it goes on from the newest checkpoint. Everything that influences the
-result follows from a seed or lies in the checkpoint. So an interrupted run computes exactly what an
-undisturbed one computes. The log shows it: it has a line for each step, with the loss and the hash
-of each sample. Steps after the newest checkpoint are repeated, and then have two lines.
+Started again after a crash, on any of these numbers of ranks, it goes on from the newest
+checkpoint. Everything that influences the result follows from a seed or lies in the checkpoint. So
+an interrupted run computes exactly what an undisturbed one computes. The log shows it: it has a
+line for each step, with the loss and the tokens of each sample. Steps after the newest checkpoint
+are repeated, and then have two lines.
 """
 
 from __future__ import annotations
 
 import argparse
-import hashlib
 import json
+import os
 import time
 import warnings
 from collections.abc import Iterator
@@ -20,18 +22,19 @@ from pathlib import Path
 from typing import Any
 
 import torch
+import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
+from recipe import EPOCH_STEPS, STEP_SAMPLES, STRIDE, WEIGHTS
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from torch.nn import functional
 
-from strongroom import Shards
+from strongroom import Mixture, Tokens
 from strongroom.checkpoint import Reader, Writer, latest
 from strongroom.torch import DataLoader, StreamingDataset
 
 SEED = 1
-BATCH_SIZE = 32
-EXCERPT = 64
-"""Bytes of each file that the model learns from."""
+MICRO_BATCHES = 4
+"""In a step, on all ranks together."""
 WIDTH = 64
 STEPS_BETWEEN_CHECKPOINTS = 50
 KEPT_CHECKPOINTS = 3
@@ -44,15 +47,13 @@ class Model(torch.nn.Module):
         super().__init__()
         self.embedding = torch.nn.Embedding(256, WIDTH)
         self.memory = torch.nn.GRU(WIDTH, 2 * WIDTH, batch_first=True)
-        self.dropout = torch.nn.Dropout(0.1)
         self.output = torch.nn.Linear(2 * WIDTH, 256)
 
     def forward(self, text: torch.Tensor) -> torch.Tensor:
         """The loss of a batch of texts."""
         remembered, _ = self.memory(self.embedding(text[:, :-1]))
-        predicted = self.output(self.dropout(remembered))
-        # Zeros fill up short files.
-        return functional.cross_entropy(predicted.mT, text[:, 1:], ignore_index=0)
+        predicted = self.output(remembered)
+        return functional.cross_entropy(predicted.mT, text[:, 1:])
 
 
 class Run:
@@ -70,7 +71,6 @@ class Run:
             "model": model,
             "optimizer": optimizer,
             "loader": self.loader.state_dict(),
-            "random": torch.get_rng_state(),
             "step": self.step,
         }
 
@@ -82,26 +82,46 @@ class Run:
             optim_state_dict=state["optimizer"],
         )
         self.loader.load_state_dict(state["loader"])
-        torch.set_rng_state(state["random"])
         self.step = state["step"]
 
     def learn(self, text: torch.Tensor) -> float:
-        """Makes a step. Returns the loss before it."""
-        loss = self.model(text)
-        self.optimizer.zero_grad()
-        loss.backward()
+        """Makes a step with this rank's samples. Returns the loss of all ranks before it.
+
+        `DistributedDataParallel` would add gradients in an order that depends on the number of
+        ranks, and so round differently. Here every rank adds the same micro-batches in one order.
+        """
+        parameters = list(self.model.parameters())
+        own = []
+        for micro_batch in text.split(STEP_SAMPLES // MICRO_BATCHES):
+            loss = self.model(micro_batch)
+            parts = [loss.detach(), *torch.autograd.grad(loss, parameters)]
+            own.append(torch.cat([part.flatten() for part in parts]))
+        mean = gathered(torch.stack(own)).mean(0)
+        gradients = mean[1:].split([parameter.numel() for parameter in parameters])
+        for parameter, gradient in zip(parameters, gradients, strict=True):
+            parameter.grad = gradient.view_as(parameter)
         self.optimizer.step()
         self.step += 1
-        return loss.item()
+        return float(mean[0])
 
 
-def excerpt(sample: dict[str, Any]) -> tuple[str, str, torch.Tensor]:
-    """Name and hash of a file, and the bytes to learn from. The hash decides where they begin."""
-    text = sample["txt"]
-    digest = hashlib.sha256(text).hexdigest()
-    begin = int(digest, 16) % max(len(text) - EXCERPT, 1)
-    piece = text[begin : begin + EXCERPT + 1].ljust(EXCERPT + 1, b"\0")
-    return sample["__key__"], digest, torch.tensor(list(piece))
+def gathered(own: torch.Tensor) -> torch.Tensor:
+    """The rows of all ranks, in the order of the ranks."""
+    if not dist.is_initialized():
+        return own
+    parts = [torch.empty_like(own) for _ in range(dist.get_world_size())]
+    dist.all_gather(parts, own)
+    return torch.cat(parts)
+
+
+def mixture(data: str) -> Mixture:
+    """Each sample has one token more than the model reads: the last one that it predicts."""
+    bucket, _, prefix = (data.removeprefix("s3://").rstrip("/") + "/").partition("/")
+    sources = [
+        (Tokens(bucket, prefix + part, length=STRIDE + 1, stride=STRIDE, dtype="uint8"), weight)
+        for part, weight in WEIGHTS.items()
+    ]
+    return Mixture(sources, length=EPOCH_STEPS * STEP_SAMPLES, numbered=True)
 
 
 def batches(loader: DataLoader, epochs: int) -> Iterator[tuple[int, float, Any]]:
@@ -119,23 +139,28 @@ def train(data: str, checkpoints: str, log: Path, epochs: int) -> None:
     torch.set_num_threads(1)
     torch.use_deterministic_algorithms(True)
     torch.manual_seed(SEED)
-    bucket, _, prefix = data.removeprefix("s3://").partition("/")
-    samples = Shards(bucket, prefix)
-    dataset = StreamingDataset(samples, BATCH_SIZE, excerpt, seed=SEED)
-    loader = DataLoader(dataset, num_workers=2)
+    rank, ranks = (dist.get_rank(), dist.get_world_size()) if dist.is_initialized() else (0, 1)
+    if MICRO_BATCHES % ranks:
+        raise SystemExit(f"{MICRO_BATCHES} micro-batches do not divide among {ranks} ranks")
+    dataset: StreamingDataset[Any] = StreamingDataset(
+        mixture(data), STEP_SAMPLES // ranks, seed=SEED
+    )
+    loader = DataLoader(dataset, num_workers=1)
     run = Run(loader)
     newest = latest(checkpoints)
     if newest:
         dcp.load({"run": run}, storage_reader=Reader(newest))
-        print(f"going on from {newest}", flush=True)
-    with log.open("a" if newest else "w", buffering=1) as lines:
-        for epoch, waited, (names, digests, text) in batches(loader, epochs):
-            loss = run.learn(text)
+        print(f"rank {rank} of {ranks} goes on from {newest}", flush=True)
+    with open(os.devnull if rank else log, "a" if newest else "w", buffering=1) as lines:
+        for epoch, waited, (sources, text) in batches(loader, epochs):
+            loss = run.learn(text.long())
+            samples = zip(gathered(sources).tolist(), gathered(text).tolist(), strict=True)
             line = {
                 "step": run.step,
                 "epoch": epoch,
+                "ranks": ranks,
                 "loss": loss,
-                "samples": dict(zip(names, digests, strict=True)),
+                "samples": [(source, bytes(tokens).hex()) for source, tokens in samples],
                 "time": time.time(),
                 "waited": waited,
             }
@@ -143,19 +168,25 @@ def train(data: str, checkpoints: str, log: Path, epochs: int) -> None:
             if run.step % STEPS_BETWEEN_CHECKPOINTS == 0 or loader.dataset.epoch == epochs:
                 place = f"{checkpoints}/step-{run.step}"
                 dcp.save({"run": run}, storage_writer=Writer(place, keep=KEPT_CHECKPOINTS))
-                print(f"epoch {epoch}, step {run.step}: loss {loss:.3f}", flush=True)
+                if not rank:
+                    print(f"epoch {epoch}, step {run.step}: loss {loss:.3f}", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("data", help="tar shards, such as s3://training--v1")
+    parser.add_argument("data", help="folders of token files, such as s3://training--v1")
     parser.add_argument("checkpoints", help="a folder for this run, such as s3://runs/first")
-    parser.add_argument("--log", type=Path, required=True, help="a line for each step, in JSON")
+    # torchrun would take `--log` for an abbreviation of its own options.
+    parser.add_argument("--steps-log", type=Path, required=True, help="a JSON line for each step")
     parser.add_argument("--epochs", type=int, default=2)
     arguments = parser.parse_args()
-    train(arguments.data, arguments.checkpoints, arguments.log, arguments.epochs)
+    if "WORLD_SIZE" in os.environ:
+        dist.init_process_group("gloo")
+    train(arguments.data, arguments.checkpoints, arguments.steps_log, arguments.epochs)
+    if dist.is_initialized():
+        dist.destroy_process_group()
 
 
 if __name__ == "__main__":

@@ -1,11 +1,13 @@
-//! Packs a data set of real text for `examples/training/` into WebDataset shards: the sources of the crates that cargo
-//! has downloaded. If there is too little text, packing fails.
+//! Packs a data set of real text for `examples/training/` into token files: the sources of the crates that cargo has
+//! downloaded. If there is too little text, packing fails.
 //!
 //! ```text
-//! OUT/corpus-000000.tar …   uncompressed tar; each sample is a file NNNNNNNN.txt
+//! OUT/code/000000.tokens …    Rust           a token is a byte, and a zero ends each document
+//! OUT/prose/000000.tokens …   Markdown
+//! OUT/other/000000.tokens …   all other text
 //! ```
 //!
-//! The same sources always give the same bytes: files are sorted by path, and tar headers contain no time and no owner.
+//! The same sources always give the same bytes: files are sorted by path.
 
 use crate::run::{self, cargo};
 use crate::workspace::Workspace;
@@ -19,12 +21,13 @@ use std::path::{Path, PathBuf};
 /// The smallest corpus that is worth a training run.
 const LEAST_BYTES: u64 = 200_000_000;
 const LEAST_FILES: u64 = 10_000;
-/// A shard ends when its samples have reached this size.
+/// A shard ends when it has reached this size.
 const SHARD_BYTES: u64 = 32 << 20;
+const END_OF_DOCUMENT: u8 = 0;
 
 /// Size of the packed corpus.
 pub(crate) struct Packed {
-    pub(crate) samples: u64,
+    pub(crate) documents: u64,
     pub(crate) bytes: u64,
     pub(crate) shards: u64,
 }
@@ -54,9 +57,9 @@ pub(crate) fn pack(out: &Path) -> Result<Packed> {
     fs::create_dir_all(&making).with_context(|| format!("making {}", making.display()))?;
     let packed = pack_files(&sources, &making)?;
     ensure!(
-        packed.bytes >= LEAST_BYTES && packed.samples >= LEAST_FILES,
+        packed.bytes >= LEAST_BYTES && packed.documents >= LEAST_FILES,
         "only {} files of text with {} bytes in {}; a corpus takes {LEAST_FILES} and {LEAST_BYTES}",
-        packed.samples,
+        packed.documents,
         packed.bytes,
         registry()?.display(),
     );
@@ -65,9 +68,9 @@ pub(crate) fn pack(out: &Path) -> Result<Packed> {
     }
     fs::rename(&making, out).with_context(|| format!("moving the corpus to {}", out.display()))?;
     eprintln!(
-        "{}: {} samples, {:.1} MB of text, {} shards",
+        "{}: {} documents, {:.1} MB of text, {} shards",
         out.display(),
-        packed.samples,
+        packed.documents,
         packed.bytes as f64 / 1e6,
         packed.shards
     );
@@ -111,81 +114,83 @@ fn registry() -> Result<PathBuf> {
 
 fn pack_files(sources: &BTreeMap<String, PathBuf>, out: &Path) -> Result<Packed> {
     let mut packed = Packed {
-        samples: 0,
+        documents: 0,
         bytes: 0,
         shards: 0,
     };
-    let mut shard: Option<Shard> = None;
-    for path in sources.values() {
-        if packed.bytes >= LEAST_BYTES && packed.samples >= LEAST_FILES {
+    let mut parts: BTreeMap<&str, Part> = BTreeMap::new();
+    for (name, path) in sources {
+        if packed.bytes >= LEAST_BYTES && packed.documents >= LEAST_FILES {
             break;
         }
         let bytes = fs::read(path).with_context(|| format!("reading {}", path.display()))?;
         if !is_text(&bytes) {
             continue;
         }
-        let open = match &mut shard {
-            Some(open) => open,
-            None => {
-                packed.shards += 1;
-                shard.insert(Shard::create(out, packed.shards - 1)?)
-            }
+        let folder = match Path::new(name).extension().and_then(|it| it.to_str()) {
+            Some("rs") => "code",
+            Some("md") => "prose",
+            _ => "other",
         };
-        open.append(&format!("{:08}.txt", packed.samples), &bytes)?;
-        packed.samples += 1;
+        let part = parts.entry(folder).or_default();
+        part.append(&out.join(folder), &bytes)?;
+        packed.documents += 1;
         packed.bytes += bytes.len() as u64;
-        if open.length >= SHARD_BYTES {
-            shard.take().map_or(Ok(()), Shard::close)?;
-        }
     }
-    shard.map_or(Ok(()), Shard::close)?;
+    for part in parts.values_mut() {
+        part.close()?;
+        packed.shards += part.shards;
+    }
     Ok(packed)
 }
 
 fn is_text(bytes: &[u8]) -> bool {
-    !bytes.is_empty() && !bytes.contains(&0) && std::str::from_utf8(bytes).is_ok()
+    !bytes.is_empty() && !bytes.contains(&END_OF_DOCUMENT) && std::str::from_utf8(bytes).is_ok()
 }
 
-/// A tar file that is being written.
-struct Shard {
-    tar: tar::Builder<BufWriter<File>>,
+/// The token files of one folder.
+#[derive(Default)]
+struct Part {
+    shards: u64,
+    open: Option<BufWriter<File>>,
+    /// Of the open shard.
     length: u64,
 }
 
-impl Shard {
-    fn create(folder: &Path, number: u64) -> Result<Self> {
-        let path = folder.join(format!("corpus-{number:06}.tar"));
-        let file = File::create(&path).with_context(|| format!("making {}", path.display()))?;
-        Ok(Self {
-            tar: tar::Builder::new(BufWriter::new(file)),
-            length: 0,
-        })
-    }
-
-    fn append(&mut self, name: &str, bytes: &[u8]) -> Result<()> {
-        let mut header = tar::Header::new_ustar();
-        header.set_size(bytes.len() as u64);
-        header.set_mode(0o644);
-        self.tar.append_data(&mut header, name, bytes)?;
-        self.length += bytes.len() as u64;
+impl Part {
+    fn append(&mut self, folder: &Path, document: &[u8]) -> Result<()> {
+        let file = match &mut self.open {
+            Some(file) => file,
+            None => {
+                let path = folder.join(format!("{:06}.tokens", self.shards));
+                let file = fs::create_dir_all(folder).and_then(|()| File::create(&path));
+                let file = file.with_context(|| format!("making {}", path.display()))?;
+                (self.shards, self.length) = (self.shards + 1, 0);
+                self.open.insert(BufWriter::new(file))
+            }
+        };
+        file.write_all(document)?;
+        file.write_all(&[END_OF_DOCUMENT])?;
+        self.length += document.len() as u64 + 1;
+        if self.length >= SHARD_BYTES {
+            self.close()?;
+        }
         Ok(())
     }
 
-    fn close(self) -> Result<()> {
-        self.tar.into_inner()?.flush()?;
-        Ok(())
+    fn close(&mut self) -> Result<()> {
+        Ok(self.open.take().map_or(Ok(()), |mut file| file.flush())?)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Read;
 
-    /// Each text is a sample, and nothing else is. The same sources give the same bytes.
+    /// Each text is a document, and nothing else is. The same sources give the same bytes.
     /// Method: pack a small registry twice.
     #[test]
-    fn every_text_is_a_sample() {
+    fn every_text_is_a_document() {
         let folder = strongroom_tests::place::scratch()
             .unwrap()
             .join(format!("corpus-{}", std::process::id()));
@@ -206,26 +211,12 @@ mod tests {
         for out in [&first, &second] {
             fs::create_dir_all(out).unwrap();
             let packed = pack_files(&sources, out).unwrap();
-            assert_eq!((packed.samples, packed.shards), (2, 1));
+            assert_eq!((packed.documents, packed.shards), (2, 2));
+            for (part, (_, text)) in [("code", &files[0]), ("prose", &files[3])] {
+                let tokens = fs::read(out.join(part).join("000000.tokens")).unwrap();
+                assert_eq!(tokens, [text.as_slice(), &[END_OF_DOCUMENT]].concat());
+            }
         }
-        let shard = fs::read(first.join("corpus-000000.tar")).unwrap();
-        assert_eq!(shard, fs::read(second.join("corpus-000000.tar")).unwrap());
-        let mut tar = tar::Archive::new(&shard[..]);
-        let samples: Vec<_> = tar
-            .entries()
-            .unwrap()
-            .map(|entry| {
-                let mut entry = entry.unwrap();
-                let mut text = Vec::new();
-                entry.read_to_end(&mut text).unwrap();
-                (entry.path().unwrap().display().to_string(), text)
-            })
-            .collect();
-        let expected = [("00000000.txt", &files[0].1), ("00000001.txt", &files[3].1)];
-        assert_eq!(
-            samples,
-            expected.map(|(name, text)| (name.to_owned(), text.clone()))
-        );
         fs::remove_dir_all(&folder).unwrap();
     }
 }

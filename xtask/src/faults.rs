@@ -27,7 +27,7 @@ const CAUGHT_UP: u64 = 50;
 enum Fault {
     DiskLost,
     LeaderLost,
-    /// `kill -9`, after which the run is started again at once.
+    /// `kill -9`, after which the run is started again at once, on another number of ranks.
     RunKilled,
     /// Disk and metadata server.
     BothBack,
@@ -75,6 +75,7 @@ fn step(line: Option<&str>) -> Result<Option<u64>> {
 
 /// A training run, and what is done to it. The run is killed when this is dropped.
 pub(crate) struct Disturbed<'a> {
+    /// Starts the run again.
     command: Command,
     child: Child,
     log: Log,
@@ -86,8 +87,13 @@ pub(crate) struct Disturbed<'a> {
 }
 
 impl<'a> Disturbed<'a> {
-    pub(crate) fn start(mut command: Command, log: Log, cluster: &'a Cluster) -> Result<Self> {
-        let child = spawn(&mut command)?;
+    pub(crate) fn start(
+        mut first: Command,
+        command: Command,
+        log: Log,
+        cluster: &'a Cluster,
+    ) -> Result<Self> {
+        let child = spawn(&mut first)?;
         Ok(Self {
             command,
             child,

@@ -154,7 +154,7 @@ enum Command {
     Python,
     /// Check all packages against deny.toml and the database of advisories, which it downloads
     Deny,
-    /// Pack the sources of downloaded crates into WebDataset shards
+    /// Pack the sources of downloaded crates into token files
     Corpus {
         /// Target folder [default: target/corpus]
         #[arg(long, value_name = "DIR")]

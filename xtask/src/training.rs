@@ -1,5 +1,6 @@
 //! Trains a small language model with `examples/training/` on a cluster of its own, twice: undisturbed, and while the
-//! run is killed, a disk is lost and the leader of the metadata servers stops ([`faults`](crate::faults)).
+//! run is killed and resumed on two ranks, a disk is lost and the leader of the metadata servers stops
+//! ([`faults`](crate::faults)).
 //!
 //! `compare.py` fails unless every sample was exact and both runs had the same samples and the same loss in each step.
 
@@ -15,6 +16,16 @@ use std::time::{Duration, Instant};
 use strongroom_tests::{Cluster, Shape};
 
 const BUCKET: &str = "s3://training";
+/// The folders of the corpus.
+const PARTS: [&str; 3] = ["code", "prose", "other"];
+/// The options of Python that start two ranks on this machine.
+const TORCHRUN: [&str; 5] = [
+    "-m",
+    "torch.distributed.run",
+    "--standalone",
+    "--local-addr=127.0.0.1",
+    "--nproc-per-node=2",
+];
 /// The longest wait for samples, after the loss of a leader: two election timeouts, as docs/design/raft.md promises.
 const LONGEST_WAIT_SECONDS: &str = "4";
 /// A new cluster counts its buckets before it makes versions of them.
@@ -23,7 +34,7 @@ const COUNTS_WITHIN: Duration = Duration::from_secs(60);
 /// Packs the corpus if it is missing, uploads it, and trains.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     let corpus = corpus::folder(workspace);
-    if !corpus.exists() {
+    if !corpus.join(PARTS[0]).exists() {
         corpus::pack(&corpus)?;
     }
     let (aws, python) = (
@@ -40,23 +51,25 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
 
     let example = workspace.root().join("examples/training");
     let log = |name: &str| folder.join(name).with_extension("jsonl");
-    let train = |name: &str| {
+    let train = |name: &str, launcher: &[&str]| {
         let mut command = on_cluster(&python, "python", &cluster);
         command
+            .env("GLOO_SOCKET_IFNAME", "lo")
+            .args(launcher)
             .arg(example.join("train.py"))
             .arg(format!("{BUCKET}--v1"))
             .arg(format!("s3://runs/{name}"))
-            .arg("--log")
+            .arg("--steps-log")
             .arg(log(name));
         command
     };
-    run::run(&mut train("undisturbed"))?;
+    run::run(&mut train("undisturbed", &[]))?;
     let steps = Log(log("undisturbed")).last_step()?;
     // The version keeps what its bucket loses.
     run::run(on_cluster(&aws, "aws", &cluster).args(["s3", "rm", "--recursive", BUCKET]))?;
     let events = folder.join("events.txt");
-    Disturbed::start(train("disturbed"), Log(log("disturbed")), &cluster)?
-        .finish(steps, &events)?;
+    let (first, resumed) = (train("disturbed", &[]), train("disturbed", &TORCHRUN));
+    Disturbed::start(first, resumed, Log(log("disturbed")), &cluster)?.finish(steps, &events)?;
     run::run(
         on_cluster(&python, "python", &cluster)
             .arg(example.join("compare.py"))
@@ -87,7 +100,13 @@ fn upload(corpus: &Path, aws: &Python, python: &Python, cluster: &Cluster) -> Re
             .arg(corpus)
             .arg(BUCKET),
     )?;
-    run::run(on_cluster(python, "python", cluster).args(["-m", "strongroom", "index", BUCKET]))?;
+    for part in PARTS {
+        run::run(
+            on_cluster(python, "python", cluster)
+                .args(["-m", "strongroom", "index", &format!("{BUCKET}/{part}/")])
+                .args(["--kind", "tokens", "--dtype", "uint8"]),
+        )?;
+    }
     let program = strongroom_tests::program()?;
     let program = program.to_str().context("the path of strongroom")?;
     let started = Instant::now();
