@@ -1,3 +1,4 @@
+# mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """Writes indexes as users do."""
 
 import sys
@@ -6,7 +7,7 @@ from unittest.mock import patch
 from strongroom.__main__ import main
 
 
-def index(address, kind, *options):
+def index(address: str, kind: str, *options: str) -> None:
     with patch.object(sys, "argv", ["strongroom", "index", address, "--kind", kind, *options]):
         main()
 

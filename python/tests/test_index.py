@@ -1,3 +1,4 @@
+# mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """The stored index: what it is bound to, what it gives away, and how it grows."""
 
 import pickle

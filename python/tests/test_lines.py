@@ -1,3 +1,4 @@
+# mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """Lines of JSONL, against Python's text files and `json`."""
 
 import io

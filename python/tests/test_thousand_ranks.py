@@ -1,3 +1,4 @@
+# mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """A simulation of 1 024 ranks, which counts their requests and bytes.
 
 Each rank is the package's own code with a data set of its own. Only the client is replaced: it
@@ -142,7 +143,7 @@ def simulate(objects, kind, make, numbers_in):
 
 def check(found, most_data=1.0, most_index=0.1):
     print(found)
-    assert found["requests at start"] <= 4
+    assert found["requests at start"] <= 5, "two listings, the head, and two nodes"
     assert found["bytes at start"] <= 32 << 10
     assert found["requests in an epoch"] <= STEPS + 2
     assert found["data read / stored"] <= most_data

@@ -18,8 +18,9 @@ from typing import Any, NamedTuple
 
 import pytest
 import torch
+from indexing import index
 
-from strongroom import Client
+from strongroom import Client, Mixture
 from strongroom.order import Permutation
 
 MANUAL = Path(__file__).parents[3] / "docs" / "training" / "frameworks.md"
@@ -50,6 +51,17 @@ def _recorded(self, x):
 Model.forward = _recorded
 """
 """Appended to `task.py`. It writes down what the model is given, and kills the process."""
+
+MIXTURE = """
+from strongroom import Lines, Mixture, Tokens
+
+tokens = Tokens("corpus", "tokens/", length=1, dtype="uint8")
+samples = Mixture([(tokens, 2), (Lines("corpus", "lines/"), 1)])
+
+def decode(sample):
+    return {"x": torch.tensor([(sample if isinstance(sample, int) else int(sample[0])) / 100])}
+"""
+"""Appended to `task.py`: the same numbers from two kinds of samples."""
 
 Commands = list[tuple[list[str], dict[str, str]]]
 
@@ -111,8 +123,11 @@ Step = tuple[Batch, ...]
 
 
 @pytest.mark.parametrize("bucket", ["http"], indirect=True)
+@pytest.mark.parametrize("data", ["objects", "mixture"])
 @pytest.mark.parametrize("case", CASES)
-def test_a_killed_run_resumes_on_other_ranks(case: str, bucket: str, tmp_path: Path) -> None:
+def test_a_killed_run_resumes_on_other_ranks(
+    case: str, data: str, bucket: str, tmp_path: Path
+) -> None:
     """Method: the run is killed in its second epoch, two steps after a checkpoint. The local run
     trains one model in this process, with the same steps and without a store or a checkpoint.
     """
@@ -120,7 +135,14 @@ def test_a_killed_run_resumes_on_other_ranks(case: str, bucket: str, tmp_path: P
     s3 = Client().s3
     for number in range(LENGTH):
         s3.put_object(Bucket=bucket, Key=f"train/{number:03}.txt", Body=f"text {number}")
-    task = code_of("Training frameworks").replace("corpus", bucket)
+    task = code_of("Training frameworks")
+    if data == "mixture":
+        lines = "\n".join(map(str, range(50, LENGTH)))
+        s3.put_object(Bucket=bucket, Key="tokens/0.bin", Body=bytes(range(50)))
+        s3.put_object(Bucket=bucket, Key="lines/0.jsonl", Body=lines)
+        index(f"s3://{bucket}/lines/", "lines")
+        task += MIXTURE
+    task = task.replace("corpus", bucket)
     (tmp_path / "task.py").write_text(task + RECORDER)
 
     before = run(first, tmp_path, "first", killed_at)
@@ -132,19 +154,27 @@ def test_a_killed_run_resumes_on_other_ranks(case: str, bucket: str, tmp_path: P
     steps += [step for step in after if step[0].is_training]
     local: dict[str, Any] = {}
     exec(task, local)
-    orders = [Permutation(LENGTH, 1, epoch) for epoch in range(local["EPOCHS"])]
+    orders = [order_of(local["samples"], 1, epoch) for epoch in range(local["EPOCHS"])]
     assert numbers_in(steps) == [number for order in orders for number in order]
     losses = [batch.loss for step in steps for batch in step]
     assert losses == pytest.approx(list(local_losses(local["Model"](), steps)), rel=1e-3)
     if case == "lightning":
         # The sanity check takes two batches of 8 on each rank. Then each epoch is validated.
         validated = numbers_in([step for step in before + after if not step[0].is_training])
-        assert validated == [*range(32), *list(range(LENGTH)) * local["EPOCHS"]]
+        plain = order_of(local["samples"], None, 0)
+        assert validated == [*plain[:32], *plain * local["EPOCHS"]]
 
 
 def test_every_program_of_the_manual_is_tested() -> None:
     sections = set(re.findall(r"^## (.*)", MANUAL.read_text(), re.MULTILINE))
     assert sections == {first.section for first, _, _ in CASES.values()}
+
+
+def order_of(samples: Any, seed: int | None, epoch: int) -> list[int]:
+    if not isinstance(samples, Mixture):
+        return list(range(LENGTH) if seed is None else Permutation(LENGTH, seed, epoch))
+    draws = map(samples.order(seed, epoch), range(LENGTH))
+    return [50 * source + sample for source, sample in draws]
 
 
 def code_of(heading: str) -> str:

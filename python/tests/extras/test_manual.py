@@ -12,7 +12,6 @@ import pytest
 from strongroom import Client
 
 PACKAGE = Path(__file__).parents[2]
-INDEX = "python -m strongroom index s3://corpus/shards/"
 
 
 @pytest.mark.parametrize("bucket", ["https"], indirect=True)
@@ -25,11 +24,15 @@ def test_the_examples_of_the_manual_run(tmp_path: Path, bucket: str) -> None:
         for key in Client().keys("corpus"):
             s3.delete_object(Bucket="corpus", Key=key)
         s3.delete_bucket(Bucket="corpus")
-    pages = ("python.md", "shards.md", "checkpoints.md")
+    names = ("python", "batch", "shards", "tokens", "tables", "mixtures", "checkpoints")
+    pages = (f"{name}.md" for name in names)
     manual = "".join((PACKAGE.parent / "docs" / "training" / page).read_text() for page in pages)
     text = manual + (PACKAGE / "README.md").read_text()
     script = tmp_path / "manual.py"
     script.write_text("".join(re.findall(r"```python\n(.*?)```", text, re.DOTALL)))
     subprocess.run([sys.executable, script], check=True, cwd=tmp_path)
-    assert INDEX in manual
-    subprocess.run([sys.executable, *INDEX.split()[1:]], check=True)
+    page = (PACKAGE.parent / "docs" / "training" / "index.md").read_text()
+    commands = re.findall(r"^python (-m strongroom index .*)", page, re.MULTILINE)
+    assert commands
+    for command in commands:
+        subprocess.run([sys.executable, *command.split()], check=True)

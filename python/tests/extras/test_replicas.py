@@ -1,3 +1,4 @@
+# mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """Ranks of a data-parallel group, and samples that fail to decode."""
 
 import json

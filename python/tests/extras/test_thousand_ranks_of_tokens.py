@@ -1,3 +1,4 @@
+# mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """The simulation of `test_thousand_ranks` for token files, whose index is only a catalog."""
 
 import numpy as np

@@ -1,3 +1,4 @@
+# mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """Windows of token files, against numpy and Megatron's layout."""
 
 import io

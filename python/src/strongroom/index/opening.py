@@ -67,10 +67,10 @@ def stored_index(kind: Kind, folder: Folder) -> tuple[Index | None, Iterator[Lis
     may_exist = len(page) == PAGE or any(each.name == catalog_name(kind) for each in page)
     index = _catalog(kind, folder) if may_exist else None
     if index is not None and (difference := _difference(kind, index, page)):
-        error = index.stale(difference)
+        stale = index.stale(difference)
         if len(page) == PAGE:
-            raise error
-        _log.warning("%s. Until then, each process indexes the folder itself", error)
+            raise stale
+        _log.warning("%s. Until then, each process indexes the folder itself", stale)
         index = None
     return index, chain(page, rest)
 
