@@ -41,14 +41,15 @@ AHEAD = 2
 def batches(work: Workload, seed: int) -> Iterator[int]:
     """Reads batches, and yields their bytes."""
     from strongroom import Client
+    from strongroom.buffers import Buffers
 
-    reader = Client(threads=8)
+    reader, memory = Client(threads=8), Buffers()
     dice = random.Random(seed)
     while True:
         names = [
             data.key(work.samples, dice.randrange(work.samples.objects)) for _ in range(work.batch)
         ]
-        yield sum(map(len, reader.stream(BUCKET, names)))
+        yield sum(map(len, reader.stream(BUCKET, names, into=memory)))
 
 
 def accelerator(work: Workload, seed: int, seconds: float, begin: Any, results: Any) -> None:

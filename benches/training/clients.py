@@ -4,7 +4,6 @@ Every client runs in a process of its own and gets the same settings, in the var
 """
 
 import asyncio
-import json
 import multiprocessing
 import os
 import random
@@ -17,11 +16,12 @@ from pathlib import Path
 from typing import Any
 
 import data
-from data import BUCKET, LARGE, PARTS, SHARDS, SMALL, Part
+from data import BUCKET, LARGE, PARTS, SHARDS, SMALL, VOLUMES, Part
 
 BATCH = 512
 """Samples in one batch of a client that has batches."""
-Sizes = Iterator[int]
+Sizes = Iterator[list[int]]
+"""The sizes of the samples in each round. The first round is not measured."""
 
 
 def choose(part: Part, seed: int) -> Iterator[tuple[int, int]]:
@@ -42,8 +42,21 @@ def strongroom(part: Part, seed: int) -> Sizes:
     chosen = choose(part, seed)
     reader = Client()
     while True:
-        items = [item(*next(chosen)) for _ in range(BATCH if part is not LARGE else 32)]
-        yield from map(len, reader.get(BUCKET, items))
+        items = [item(*next(chosen)) for _ in range({LARGE: 32, VOLUMES: 7}.get(part, BATCH))]
+        yield list(map(len, reader.get(BUCKET, items)))
+
+
+def buffers(part: Part, seed: int) -> Sizes:
+    """A stream into reused memory, as docs/training/batch.md advises for large samples."""
+    from strongroom import Client
+    from strongroom.buffers import Buffers
+
+    chosen = choose(part, seed)
+    reader, memory = Client(connections=2), Buffers()
+    length, ahead = (14, 2) if part is VOLUMES else (1024, 64)
+    while True:
+        keys = [data.key(part, next(chosen)[0]) for _ in range(length)]
+        yield list(map(len, reader.stream(BUCKET, keys, into=memory, read_ahead=ahead)))
 
 
 def boto3(part: Part, seed: int) -> Sizes:
@@ -62,11 +75,11 @@ def boto3(part: Part, seed: int) -> Sizes:
     chosen = choose(part, seed)
     with ThreadPoolExecutor(16) as threads:
         while True:
-            yield from threads.map(get, [next(chosen) for _ in range(256)])
+            yield list(threads.map(get, [next(chosen) for _ in range(256)]))
 
 
 def obstore(part: Part, seed: int) -> Sizes:
-    """64 requests in flight."""
+    """64 requests in flight, or 4 for the largest objects."""
     from obstore import get_async, get_range_async
     from obstore.store import S3Store
 
@@ -77,6 +90,8 @@ def obstore(part: Part, seed: int) -> Sizes:
     options["client_options"] = {"allow_http": endpoint.startswith("http:")}
     store = S3Store(BUCKET, endpoint=endpoint, region="us-east-1", **options)
 
+    length, in_flight = (14, 4) if part is VOLUMES else (1024, 64)
+
     async def get(number: int, member: int) -> int:
         name = data.key(part, number)
         if part is SHARDS:
@@ -85,7 +100,7 @@ def obstore(part: Part, seed: int) -> Sizes:
         return len(await (await get_async(store, name)).bytes_async())
 
     async def round_of(chosen: list[tuple[int, int]]) -> list[int]:
-        flying = asyncio.Semaphore(64)
+        flying = asyncio.Semaphore(in_flight)
 
         async def one(number: int, member: int) -> int:
             async with flying:
@@ -96,7 +111,7 @@ def obstore(part: Part, seed: int) -> Sizes:
     chosen = choose(part, seed)
     with asyncio.Runner() as runner:
         while True:
-            yield from runner.run(round_of([next(chosen) for _ in range(1024)]))
+            yield runner.run(round_of([next(chosen) for _ in range(length)]))
 
 
 def connector(part: Part, seed: int) -> Sizes:
@@ -163,8 +178,9 @@ def _loaded(torch: Any, samples: Any, seed: int) -> Sizes:
         ).__iter__()
 
 
-CLIENTS: dict[str, Callable[[Part, int], Iterator[Any]]] = {
+CLIENTS: dict[str, Callable[[Part, int], Sizes]] = {
     "strongroom": strongroom,
+    "buffers": buffers,
     "boto3": boto3,
     "obstore": obstore,
     "connector": connector,
@@ -193,19 +209,14 @@ def main(name: str, part: Part, seconds: float, seed: int) -> None:
     _ = next(sizes)  # Connections and processes are there from now on.
     began, cpu = time.monotonic(), used()
     for found in sizes:
-        for size in found if isinstance(found, list) else [found]:
+        for size in found:
             if size != expected:
                 raise SystemExit(f"a sample has {size} bytes instead of {expected}")
             count += 1
         if time.monotonic() - began >= seconds:
             break
     took = time.monotonic() - began
-    print(json.dumps({"samples": count, "seconds": took, "cpu": used() - cpu}))
-    sys.stdout.flush()
-    for child in multiprocessing.active_children():
-        child.kill()
-    # Some clients crash when Python ends while their own threads still run.
-    os._exit(0)
+    data.report({"samples/s": count / took, "µs of CPU": (used() - cpu) / count * 1e6})
 
 
 if __name__ == "__main__":

@@ -1,10 +1,13 @@
 """The data that the clients read: small and large objects, and tar shards of small members."""
 
 import io
+import json
+import multiprocessing
+import os
 import sys
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
 import boto3
 from botocore.config import Config
@@ -66,8 +69,17 @@ def client(threads: int = 16) -> Any:
     return boto3.client("s3", config=Config(max_pool_connections=threads, signature_version="s3v4"))
 
 
+def report(figures: dict[str, float]) -> NoReturn:
+    """Prints the figures of one measurement as the last line, and ends the process."""
+    print(json.dumps(figures), flush=True)
+    for child in multiprocessing.active_children():
+        child.kill()
+    # Some clients crash when Python ends while their own threads still run.
+    os._exit(0)
+
+
 def main(names: list[str]) -> None:
-    """Uploads the parts with these names."""
+    """Makes the bucket, and uploads the parts with these names."""
     s3 = client()
     if BUCKET not in [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]:
         s3.create_bucket(Bucket=BUCKET)

@@ -23,7 +23,7 @@
 //! beside.rs     this build beside another one
 //! repair.rs     healing, alone and beside readers
 //! objects.rs    millions of small objects, beside SeaweedFS and MinIO
-//! training.rs   what a training job gets
+//! training/     what a training job gets
 //! workload.rs   the requests that guide the optimiser of a release
 //! ```
 
@@ -113,7 +113,7 @@ pub(crate) enum Bench {
         /// The other `strongroom`, built in release mode
         program: PathBuf,
     },
-    /// Measure random samples a second through several clients, or how many accelerators are kept busy
+    /// Measure samples, token windows and checkpoints through several clients, or how many accelerators are kept busy
     Training(training::Options),
     /// Print what got slower from one run of `bench s3` to another, beyond noise
     Compare {

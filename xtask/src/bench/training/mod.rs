@@ -1,8 +1,11 @@
-//! What a training job gets from a store: random samples a second, and accelerators that are kept busy.
+//! What a training job gets from a store: random samples a second, checkpoints, and accelerators that are kept busy.
 //!
 //! `benches/training/` has the clients. Each runs in a process of its own, in turns, on the same data. A sample of the
 //! wrong length ends the run.
 
+mod rows;
+
+use super::figure::Figure;
 use super::lost::Lost;
 use super::programs::Given;
 use super::servers::{Audit, Server, default_cache_mib};
@@ -12,20 +15,21 @@ use crate::python::Python;
 use crate::run as command;
 use crate::workspace::Workspace;
 use anyhow::{Context, Result, ensure};
+use rows::{ROWS, Row, Script};
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
 /// What the clients import, beside the packages in `benches/training/requirements.txt`.
-const PYTHON: [&str; 4] = ["python=3.12", "pip", "pytorch-cpu=2.13", "numpy"];
-/// The data, and the clients that read it. The first one is compared with the others.
-const CASES: [(&str, &[&str]); 5] = [
-    ("small", &["strongroom", "boto3", "obstore"]),
-    ("small", &["loader", "connector"]),
-    ("shards", &["strongroom", "boto3", "obstore"]),
-    ("shards", &["loader", "webdataset"]),
-    ("large", &["strongroom", "boto3", "obstore"]),
+const PYTHON: [&str; 5] = [
+    "python=3.12",
+    "pip",
+    "pytorch-cpu=2.13",
+    "torchvision",
+    // MosaicML Streaming takes no newer one.
+    "numpy=2.1",
 ];
 /// The emulated accelerators, and the utilisation that MLPerf Storage demands.
 const WORKLOADS: [(&str, &str, f64); 2] =
@@ -33,7 +37,7 @@ const WORKLOADS: [(&str, &str, f64); 2] =
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Only these data: small, shards, large; for accelerators images, volumes
+    /// Only these rows: small, shards, large, volumes, billion, mixture, tokens, checkpoint; for accelerators images, volumes
     #[arg(long, value_delimiter = ',', value_name = "DATA")]
     rows: Vec<String>,
     /// Number of repetitions
@@ -48,6 +52,9 @@ pub(crate) struct Options {
     /// Measure `strongroom dev`, not a cluster of processes
     #[arg(long)]
     one_process: bool,
+    /// Let the clients use https
+    #[arg(long, conflicts_with = "accelerators")]
+    https: bool,
     /// Leave out MinIO and SeaweedFS
     #[arg(long, requires = "accelerators")]
     alone: bool,
@@ -55,13 +62,8 @@ pub(crate) struct Options {
     programs: Given,
 }
 
-/// What a client prints.
-#[derive(Deserialize)]
-struct Samples {
-    samples: f64,
-    seconds: f64,
-    cpu: f64,
-}
+/// What a client prints: its figures, by their units.
+type Figures = BTreeMap<String, f64>;
 
 /// What emulated accelerators print.
 #[derive(Deserialize)]
@@ -73,10 +75,19 @@ struct Bench {
     python: Python,
     scripts: PathBuf,
     package: PathBuf,
+    program: PathBuf,
     options: Options,
 }
 
 pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
+    for name in &options.rows {
+        let is_known = if options.accelerators {
+            WORKLOADS.iter().any(|(_, data, _)| data == name)
+        } else {
+            ROWS.iter().any(|row| row.name == name)
+        };
+        ensure!(is_known, "there is no row {name}; --help lists them");
+    }
     let programs = options.programs.build()?;
     let scripts = workspace.root().join("benches/training");
     let environment = conda::environment(workspace.target(), "bench-training", &PYTHON)?;
@@ -88,18 +99,15 @@ pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
         python,
         scripts,
         package: workspace.root().join("python/src"),
+        program: programs.strongroom,
         options,
     };
     let folder = workspace.target().join("bench");
     fs::create_dir_all(&folder).context("making target/bench")?;
-    let strongroom = if bench.options.one_process {
-        Server::strongroom(&programs.strongroom, default_cache_mib())?
-    } else {
-        Server::deployed(&programs.strongroom, default_cache_mib(), Audit::Off)?
-    };
     if !bench.options.accelerators {
-        return bench.clients(&strongroom);
+        return bench.clients();
     }
+    let strongroom = bench.start()?;
     if bench.options.alone {
         return bench.accelerators(&strongroom, &[]);
     }
@@ -115,35 +123,57 @@ pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
 }
 
 impl Bench {
-    /// Compares clients of Strongroom.
-    fn clients(&self, server: &Server) -> Result<()> {
-        let data = ["small", "shards", "large"].into_iter();
-        self.fill(
-            server,
-            &data.filter(|data| self.wants(data)).collect::<Vec<_>>(),
-        )?;
-        eprintln!("samples a second, and processor time of the client a sample, medians:");
-        for (data, clients) in CASES.into_iter().filter(|(data, _)| self.wants(data)) {
-            let mut taken: Vec<Vec<Samples>> = clients.iter().map(|_| Vec::new()).collect();
-            for repetition in 0..self.options.repetitions {
-                for turn in 0..clients.len() {
-                    let client = (turn + repetition) % clients.len();
-                    let name = clients[client];
-                    let seconds = self.options.seconds.to_string();
-                    let arguments = [name, data, &seconds, &repetition.to_string()];
-                    let output = self.script(server, "clients.py", &arguments)?;
-                    taken[client].push(serde_json::from_str(&output).context(output)?);
+    /// Starts an empty cluster with the bucket of the scripts.
+    fn start(&self) -> Result<Server> {
+        let server = if self.options.one_process {
+            Server::strongroom(&self.program, default_cache_mib())?
+        } else {
+            Server::deployed(&self.program, default_cache_mib(), Audit::Off)?
+        };
+        self.fill(&server, &[])?;
+        Ok(server)
+    }
+
+    /// Compares clients of Strongroom. Rows of one name share a cluster, so no other data is in its read cache.
+    fn clients(&self) -> Result<()> {
+        eprintln!("medians, with the least and the most:");
+        for rows in ROWS.chunk_by(|one, next| one.name == next.name) {
+            if self.wants(rows[0].name) {
+                let mut server = self.start()?;
+                for row in rows {
+                    server = self.compare(server, row)?;
                 }
-            }
-            let rate = |of: &[Samples]| median(of.iter().map(|of| of.samples / of.seconds));
-            let first = rate(&taken[0]);
-            for (name, samples) in clients.iter().zip(&taken) {
-                let cpu = median(samples.iter().map(|of| of.cpu / of.samples)) * 1e6;
-                let (rate, times) = (rate(samples), first / rate(samples));
-                eprintln!("{data:<8} {name:<11} {rate:>9.0}/s {cpu:>7.0} µs   {times:.2}");
             }
         }
         Ok(())
+    }
+
+    /// Measures the clients of a row in turns. Returns the cluster that it ends with.
+    fn compare(&self, mut server: Server, row: &Row) -> Result<Server> {
+        if let [script, arguments @ ..] = row.fill {
+            self.script(&server, script, arguments)?;
+        }
+        let clients = [row.ours, row.others].concat();
+        let mut taken: BTreeMap<&str, Vec<Figures>> = BTreeMap::new();
+        for repetition in 0..self.options.repetitions {
+            if row.script == Script::Checkpoint && repetition > 0 {
+                // Each save takes 3 GiB of disk, which a deletion does not free at once.
+                drop(server);
+                server = self.start()?;
+            }
+            for turn in 0..clients.len() {
+                let client = clients[(turn + repetition) % clients.len()];
+                let words = row.measurement(client, self.options.seconds, repetition);
+                let words: Vec<&str> = words.iter().map(String::as_str).collect();
+                let output = self.script(&server, words[0], &words[1..])?;
+                // Some clients print lines of their own.
+                let last = output.lines().next_back().unwrap_or_default();
+                let figures = serde_json::from_str(last).with_context(|| output.clone())?;
+                taken.entry(client).or_default().push(figures);
+            }
+        }
+        print(row, &taken);
+        Ok(server)
     }
 
     /// Finds how many accelerators each server keeps busy.
@@ -195,8 +225,12 @@ impl Bench {
 
     /// Runs a script, and returns what it prints.
     fn script(&self, server: &Server, name: &str, arguments: &[&str]) -> Result<String> {
-        let endpoint = server.endpoint("http").context("a server without http")?;
+        let scheme = if self.options.https { "https" } else { "http" };
+        let endpoint = server.endpoint(scheme).context("no such endpoint")?;
         let mut command: Command = self.python.program("python");
+        if let Some(ca) = server.ca.as_ref().filter(|_| self.options.https) {
+            command.env("AWS_CA_BUNDLE", ca).env("SSL_CERT_FILE", ca);
+        }
         command
             .arg(self.scripts.join(name))
             .args(arguments)
@@ -220,8 +254,27 @@ impl Bench {
     }
 }
 
-fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
+/// Prints each figure of each client, and the ratios of the medians.
+fn print(row: &Row, taken: &BTreeMap<&str, Vec<Figures>>) {
+    let figure = |client: &str, unit: &str| {
+        let runs = taken.get(client)?.iter();
+        Figure::of(runs.filter_map(|figures| figures.get(unit).copied()))
+    };
+    let any = taken.values().flatten().next();
+    for unit in any.into_iter().flat_map(Figures::keys) {
+        eprintln!("{}: {unit}", row.name);
+        for client in row.ours.iter().chain(row.others) {
+            let Some(own) = figure(client, unit) else {
+                continue;
+            };
+            let digits = if own.median < 100.0 { 2 } else { 0 };
+            eprint!("  {client:<11} {:<24}", own.text(digits));
+            for other in row.others.iter().filter(|_| row.ours.contains(client)) {
+                if let Some(of_other) = figure(other, unit) {
+                    eprint!("  ÷ {other} {:.2}", own.median / of_other.median);
+                }
+            }
+            eprintln!();
+        }
+    }
 }
