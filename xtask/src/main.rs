@@ -152,6 +152,8 @@ enum Command {
     Fips,
     /// Install the Python package with PyTorch and other libraries, and test it with them
     Python,
+    /// Install the Python package outside the checkout, from a wheel and from the last commit, and run its manual
+    Wheel,
     /// Check all packages against deny.toml and the database of advisories, which it downloads
     Deny,
     /// Pack the sources of downloaded crates into WebDataset shards
@@ -223,6 +225,7 @@ fn main() -> ExitCode {
         Command::RootKeys => root_keys::test(),
         Command::Fips => fips::test(),
         Command::Python => python_package::extras(),
+        Command::Wheel => python_package::wheel(),
         Command::Deny => deny::everything(),
         Command::Corpus { out } => corpus::command(out),
         Command::Train => suite::train(),
