@@ -143,7 +143,7 @@ def simulate(objects, kind, make, numbers_in):
 
 def check(found, most_data=1.0, most_index=0.1):
     print(found)
-    assert found["requests at start"] <= 5, "two listings, the head, and two nodes"
+    assert found["requests at start"] <= 6, "two listings, the head, and three levels of nodes"
     assert found["bytes at start"] <= 32 << 10
     assert found["requests in an epoch"] <= STEPS + 2
     assert found["data read / stored"] <= most_data

@@ -12,6 +12,7 @@ A round is one request for each client in it. Only `_fetch` does I/O.
 from __future__ import annotations
 
 import copy
+import os
 from collections import deque
 from collections.abc import Generator, Hashable, Iterable, Iterator, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
@@ -25,6 +26,8 @@ Found = list[bytes | Missing]
 Reads = Generator[list["Wanted"], list[Found], T]
 """A read whose result is a `T`."""
 CHANGED = ("PreconditionFailed", "InvalidRange")
+IDENTITY = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_PROFILE", "AWS_ACCESS_KEY_ID")
+"""A program may change these between two default clients."""
 
 
 class Origin:
@@ -35,8 +38,8 @@ class Origin:
         self.client = client or Client()
         self.into = into
         """Gives the memory for each body, as for `Client.get`."""
-        self.channel: Hashable = client or self.client.s3.meta.endpoint_url
-        """Origins with the same channel share requests. Default clients are all alike."""
+        self.channel: Hashable = client or tuple(map(os.environ.get, IDENTITY))
+        """Origins with the same channel share requests. Default clients are alike."""
 
     def plain(self) -> Origin:
         """The same, with bodies that are `bytes`."""
