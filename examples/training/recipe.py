@@ -6,4 +6,4 @@ STRIDE = 64
 """Tokens from one window to the next."""
 STEP_SAMPLES = 32
 """On all ranks together."""
-EPOCH_STEPS = 500
+EPOCH_STEPS = 300

@@ -181,14 +181,19 @@ impl Planner {
         })
     }
 
-    /// Decides the table beside a shard. `None`: it does not count for this item, or the caller may not read it.
+    /// Decides the table beside a shard. `None`: there is none for this item, or the caller may not read it.
     async fn table(&self, target: &Target<'_>) -> S3Result<Option<Permit<Object>>> {
         let key = ObjectKey::try_from(format!("{}{TABLE_SUFFIX}", target.item.key.as_str()));
         // A table is that of the current version.
         let (Ok(key), None) = (key, target.item.version) else {
             return Ok(None);
         };
-        let access = Access::new(GET_OBJECT, Object { key, version: None });
+        let table = Object { key, version: None };
+        // Most shards without a table never had one. The audit gets no failed read for them.
+        if unless_refused(self.gate.has_object(&target.bucket, &table).await)? != Some(true) {
+            return Ok(None);
+        }
+        let access = Access::new(GET_OBJECT, table);
         unless_refused(self.gate.permit_item(&target.bucket, access).await)
     }
 

@@ -320,7 +320,11 @@ impl Asker {
     }
 
     /// The tags and the list of the object. `None`: there is no such object.
-    async fn guards(&self, bucket: &Bucket, scope: Scope<'_>) -> S3Result<Option<ObjectGuards>> {
+    pub(super) async fn guards(
+        &self,
+        bucket: &Bucket,
+        scope: Scope<'_>,
+    ) -> S3Result<Option<ObjectGuards>> {
         let (Some(key), Ok(version)) = (scope.key(), version_in(bucket, scope.version())) else {
             return Ok(None);
         };

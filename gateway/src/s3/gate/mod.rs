@@ -264,6 +264,13 @@ impl Gate {
         self.permit_item(bucket, access).await
     }
 
+    /// Whether an object exists that the gateway itself would like to use. The caller has not asked for it, so this is
+    /// neither decided nor recorded, and must not show in the response.
+    pub(crate) async fn has_object(&self, bucket: &SeenBucket, object: &Object) -> S3Result<bool> {
+        let guards = self.asker.guards(&bucket.bucket, object.scope()).await?;
+        Ok(guards.is_some())
+    }
+
     /// Decides one of the many accesses of a request that has passed [`Self::check_possible`], or that only reads.
     pub(crate) async fn permit_item<T: Target>(
         &self,
