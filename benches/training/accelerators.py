@@ -40,8 +40,7 @@ AHEAD = 2
 
 def batches(work: Workload, seed: int) -> Iterator[int]:
     """Reads batches, and yields their bytes."""
-    from strongroom import Client
-    from strongroom.buffers import Buffers
+    from strongroom import Buffers, Client
 
     reader, memory = Client(threads=8), Buffers()
     dice = random.Random(seed)

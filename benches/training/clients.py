@@ -48,8 +48,7 @@ def strongroom(part: Part, seed: int) -> Sizes:
 
 def buffers(part: Part, seed: int) -> Sizes:
     """A stream into reused memory, as docs/training/batch.md advises for large samples."""
-    from strongroom import Client
-    from strongroom.buffers import Buffers
+    from strongroom import Buffers, Client
 
     chosen = choose(part, seed)
     reader, memory = Client(connections=2), Buffers()

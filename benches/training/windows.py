@@ -125,6 +125,10 @@ def mosaic() -> Loader:
 
 def litdata() -> Loader:
     from litdata import StreamingDataLoader, StreamingDataset, TokensLoader
+    from litdata.streaming import downloader
+
+    # LitData downloads with obstore, and has no setting that lets it use http.
+    downloader._OBSTORE_CLIENT_OPTIONS["allow_http"] = True
 
     def batches(cache: str, seed: int) -> Batches:
         dataset = StreamingDataset(

@@ -59,7 +59,9 @@ def test_answers_are_read_as_they_were_written(seed: int) -> None:
     choose = random.Random(seed)
     wanted: list[bytes | Missing] = []
     for _ in range(choose.randrange(200)):
-        length = choose.choice([0, 1, 511, 512, 513, 10_000, 70_001, 300_000 if seed % 10 == 0 else 7])
+        length = choose.choice(
+            [0, 1, 511, 512, 513, 10_000, 70_001, 300_000 if seed % 10 == 0 else 7]
+        )
         missing = Missing(404, "NoSuchKey")
         wanted.append(missing if choose.random() < 0.1 else choose.randbytes(length))
     names = [choose.choice(["a", "b" * 200, "ö"]) for _ in wanted]

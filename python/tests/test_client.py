@@ -10,7 +10,7 @@ from datetime import datetime, timezone
 
 import pytest
 from botocore.exceptions import ClientError
-from fake import Store
+from fake import Handler, Store
 
 from strongroom import Client, Item, Missing, MissingItemError, UnavailableError, client
 
@@ -248,3 +248,24 @@ def test_requests_name_their_job(
     )
     assert reader.get("corpus", ["a"]) == [b"1"]
     assert expected in agents[0].split()
+
+
+def test_an_item_with_another_etag_is_missing(either: Store) -> None:
+    [key], [body] = fill(either, 1)
+    items = [Item(key, etag=either.tag(f"corpus/{key}")), Item(key, etag="0")]
+    found = Client().get("corpus", items, missing="mark")
+    assert found == [body, Missing(412, "PreconditionFailed")]
+
+
+def test_a_gateway_that_knows_no_etags_still_gets_other_batches(
+    store: Store, s3: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(client, "_without_etags", {})
+    refusal = b"<Error><Code>InvalidRequest</Code><Message>unknown field `etag`</Message></Error>"
+    keys, bodies = fill(store, 3)
+    items = [Item(key, etag=store.tag(f"corpus/{key}")) for key in keys]
+    with monkeypatch.context() as earlier:
+        earlier.setattr(Handler, "_stream", lambda handler, *_: handler._answer(400, refusal))
+        assert s3.get("corpus", items) == s3.get("corpus", items) == bodies
+    assert s3.get("corpus", keys) == bodies
+    assert store.requests == {"batch": 2, "GET": 6}

@@ -115,7 +115,7 @@ def test_a_connection_is_used_again(store, s3, monkeypatch):
 def test_connections_share_a_get_at_the_same_time(store):
     keys, bodies = fill(store, [10] * 12)
     together = threading.Barrier(4, timeout=30)
-    
+
     def wait_for_the_others(method, target):
         together.wait()
 
@@ -198,7 +198,9 @@ def test_parts_in_reused_memory_arrive_with_their_checksums(bucket, monkeypatch)
     monkeypatch.setattr(upload, "PART_BYTES", 5 * MIB)
     monkeypatch.setattr(upload, "IN_FLIGHT", 1)
     s3, dice, sent = Client(), random.Random(0), []
-    s3.s3.meta.events.register("before-send.s3.UploadPart", lambda request, **_: sent.append(request))
+    s3.s3.meta.events.register(
+        "before-send.s3.UploadPart", lambda request, **_: sent.append(request)
+    )
     file = upload.Upload(s3, bucket, "parts")
     pieces = [dice.randbytes(size) for size in (7, 11 * MIB, 0, 3 * MIB, 2 * MIB + 1, 9)]
     for piece in pieces:

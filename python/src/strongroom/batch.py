@@ -7,8 +7,8 @@ item, in the same order. This module writes the one and reads the other, without
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from json.encoder import encode_basestring as quote
 from functools import partial
+from json.encoder import encode_basestring as quote
 from typing import NamedTuple, Protocol
 
 from strongroom.buffers import filled_bytes

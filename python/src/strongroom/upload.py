@@ -14,11 +14,12 @@ from botocore.exceptions import BotoCoreError, ClientError
 from strongroom.client import Client
 from strongroom.crc import crc32
 
-PART_BYTES = 32 << 20
+PART_BYTES = 16 << 20
 PARTS_OF_A_SIZE = 1000
-"""After so many parts their size doubles, since S3 takes 10 000. That is enough for 30 TiB."""
-IN_FLIGHT = 4
-"""Parts that are sent at the same time. So many, and one more, are in memory."""
+"""After so many parts their size doubles, since S3 takes 10 000. That is enough for 15 TiB."""
+IN_FLIGHT = 8
+"""Parts that are sent at the same time. So many, and one more, are in memory. A gateway computes
+the MD5 of eight parts at once."""
 
 
 class Upload(io.RawIOBase):
