@@ -7,6 +7,7 @@ memory of this process is all that it uses.
 import sys
 import time
 from pathlib import Path
+from typing import Any
 
 import data
 from data import BUCKET
@@ -34,7 +35,7 @@ def main(samples: int) -> None:
 
     imports, began = megabytes("VmRSS"), time.monotonic()
     shards = Shards(BUCKET, f"first/{samples}/")
-    dataset = StreamingDataset(shards, batch_size=BATCH, seed=0, rank=0, world_size=RANKS)
+    dataset: Any = StreamingDataset(shards, batch_size=BATCH, seed=0, rank=0, world_size=RANKS)
     batches = iter(DataLoader(dataset))
     batch = next(batches)
     took, peak = time.monotonic() - began, megabytes("VmHWM")

@@ -99,7 +99,7 @@ def strongroom(is_mixture: bool) -> Loader:
             if is_mixture
             else source("tokens/")
         )
-        dataset = StreamingDataset(samples, batch_size=BATCH, seed=seed)
+        dataset: Any = StreamingDataset(samples, batch_size=BATCH, seed=seed)
         return DataLoader(dataset, num_workers=WORKERS)
 
     return batches

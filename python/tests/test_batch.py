@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import random
+from typing import Any
 
 import pytest
 from fake import to_tar
@@ -17,14 +18,14 @@ from strongroom.errors import BrokenAnswerError
 class Trickle(io.BytesIO):
     """Delivers at most so many bytes at a time."""
 
-    def __init__(self, content, most):
+    def __init__(self, content: bytes, most: int) -> None:
         super().__init__(content)
         self.most = most
 
-    def read1(self, most):
+    def read1(self, most: Any = None) -> bytes:
         return super().read1(min(most, self.most))
 
-    def readinto(self, target):
+    def readinto(self, target: Any) -> int:
         return super().readinto(target[: self.most])
 
 
@@ -70,7 +71,7 @@ def test_answers_are_read_as_they_were_written(seed: int) -> None:
     assert list(entries(answer)) == wanted
     assert not answer.read()
     answer.seek(0)
-    places = {}
+    places: dict[int, memoryview] = {}
     found = entries(answer, lambda at, size: places.setdefault(at, memoryview(bytearray(size))))
     assert list(found) == wanted
     assert places == {at: body for at, body in enumerate(wanted) if isinstance(body, bytes)}

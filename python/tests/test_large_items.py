@@ -1,5 +1,7 @@
 """Items in the caller's memory, read ahead and over several connections."""
 
+# mypy: allow-untyped-defs, allow-untyped-calls
+
 import array
 import gc
 import itertools
@@ -105,7 +107,8 @@ def test_a_large_item_is_not_copied(bucket, has_buffer, most):
 
 def test_a_connection_is_used_again(store, s3, monkeypatch):
     keys, bodies = fill(store, [300_000, 5, 300_000])
-    opened, connect = [], socket.socket.connect
+    opened: list[None] = []
+    connect = socket.socket.connect
     monkeypatch.setattr(socket.socket, "connect", lambda *to: opened.append(connect(*to)))
     for _ in range(3):
         assert s3.get("corpus", keys) == bodies
@@ -139,7 +142,7 @@ def test_read_ahead_goes_so_far_and_no_further(store):
     # The caller has a request of three items, and two more are read without being asked for.
     assert all(allocated.acquire(timeout=30) for _ in range(9))
     assert next(asked) == 9
-    found.close()
+    del found
     assert not [each for each in threading.enumerate() if each.name.startswith("strongroom-read")]
 
 
@@ -170,7 +173,7 @@ def test_memory_is_used_again_only_when_nothing_refers_to_it():
     assert (bytes(piece), buffers.idle) == (b"mine", 0)
     del piece
     assert buffers.idle == MIB
-    assert buffers(MIB - 1000)[:4] == b"mine"
+    assert bytes(buffers(MIB - 1000)[:4]) == b"mine"
 
 
 def test_idle_memory_has_a_bound_and_follows_the_sizes():
@@ -180,7 +183,7 @@ def test_idle_memory_has_a_bound_and_follows_the_sizes():
     assert buffers.idle == 4 * MIB
     buffers(3 * MIB)[:3] = b"new"
     assert buffers.idle == 4 * MIB
-    assert buffers(3 * MIB)[:3] == b"new"
+    assert bytes(buffers(3 * MIB)[:3]) == b"new"
     assert pickle.loads(pickle.dumps(buffers)).idle == 0
 
 

@@ -111,7 +111,7 @@ def _verify(stored: Range, content: memoryview, arrived: int) -> None:
 
 def _zip_is_intact(content: memoryview) -> bool:
     """`torch.save` writes a zip archive with checksums, which `torch.load` does not check."""
-    if content[:4] != b"PK\x03\x04":
+    if bytes(content[:4]) != b"PK\x03\x04":
         return True
     try:
         archive = zipfile.ZipFile(io.BytesIO(content))
