@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import random
+from typing import Any
 
 import pytest
 from fake import to_tar
@@ -17,14 +18,14 @@ from strongroom.errors import BrokenAnswerError
 class Trickle(io.BytesIO):
     """Delivers at most so many bytes at a time."""
 
-    def __init__(self, content, most):
+    def __init__(self, content: bytes, most: int) -> None:
         super().__init__(content)
         self.most = most
 
-    def read1(self, most):
+    def read1(self, most: Any = None) -> bytes:
         return super().read1(min(most, self.most))
 
-    def readinto(self, target):
+    def readinto(self, target: Any) -> int:
         return super().readinto(target[: self.most])
 
 
@@ -59,7 +60,9 @@ def test_answers_are_read_as_they_were_written(seed: int) -> None:
     choose = random.Random(seed)
     wanted: list[bytes | Missing] = []
     for _ in range(choose.randrange(200)):
-        length = choose.choice([0, 1, 511, 512, 513, 10_000, 70_001, 300_000 if seed % 10 == 0 else 7])
+        length = choose.choice(
+            [0, 1, 511, 512, 513, 10_000, 70_001, 300_000 if seed % 10 == 0 else 7]
+        )
         missing = Missing(404, "NoSuchKey")
         wanted.append(missing if choose.random() < 0.1 else choose.randbytes(length))
     names = [choose.choice(["a", "b" * 200, "ö"]) for _ in wanted]
@@ -68,7 +71,7 @@ def test_answers_are_read_as_they_were_written(seed: int) -> None:
     assert list(entries(answer)) == wanted
     assert not answer.read()
     answer.seek(0)
-    places = {}
+    places: dict[int, memoryview] = {}
     found = entries(answer, lambda at, size: places.setdefault(at, memoryview(bytearray(size))))
     assert list(found) == wanted
     assert places == {at: body for at, body in enumerate(wanted) if isinstance(body, bytes)}

@@ -1,5 +1,7 @@
 """Items in the caller's memory, read ahead and over several connections."""
 
+# mypy: allow-untyped-defs, allow-untyped-calls
+
 import array
 import gc
 import itertools
@@ -105,7 +107,8 @@ def test_a_large_item_is_not_copied(bucket, has_buffer, most):
 
 def test_a_connection_is_used_again(store, s3, monkeypatch):
     keys, bodies = fill(store, [300_000, 5, 300_000])
-    opened, connect = [], socket.socket.connect
+    opened: list[None] = []
+    connect = socket.socket.connect
     monkeypatch.setattr(socket.socket, "connect", lambda *to: opened.append(connect(*to)))
     for _ in range(3):
         assert s3.get("corpus", keys) == bodies
@@ -115,7 +118,7 @@ def test_a_connection_is_used_again(store, s3, monkeypatch):
 def test_connections_share_a_get_at_the_same_time(store):
     keys, bodies = fill(store, [10] * 12)
     together = threading.Barrier(4, timeout=30)
-    
+
     def wait_for_the_others(method, target):
         together.wait()
 
@@ -139,7 +142,7 @@ def test_read_ahead_goes_so_far_and_no_further(store):
     # The caller has a request of three items, and two more are read without being asked for.
     assert all(allocated.acquire(timeout=30) for _ in range(9))
     assert next(asked) == 9
-    found.close()
+    del found
     assert not [each for each in threading.enumerate() if each.name.startswith("strongroom-read")]
 
 
@@ -170,7 +173,7 @@ def test_memory_is_used_again_only_when_nothing_refers_to_it():
     assert (bytes(piece), buffers.idle) == (b"mine", 0)
     del piece
     assert buffers.idle == MIB
-    assert buffers(MIB - 1000)[:4] == b"mine"
+    assert bytes(buffers(MIB - 1000)[:4]) == b"mine"
 
 
 def test_idle_memory_has_a_bound_and_follows_the_sizes():
@@ -180,7 +183,7 @@ def test_idle_memory_has_a_bound_and_follows_the_sizes():
     assert buffers.idle == 4 * MIB
     buffers(3 * MIB)[:3] = b"new"
     assert buffers.idle == 4 * MIB
-    assert buffers(3 * MIB)[:3] == b"new"
+    assert bytes(buffers(3 * MIB)[:3]) == b"new"
     assert pickle.loads(pickle.dumps(buffers)).idle == 0
 
 
@@ -198,7 +201,9 @@ def test_parts_in_reused_memory_arrive_with_their_checksums(bucket, monkeypatch)
     monkeypatch.setattr(upload, "PART_BYTES", 5 * MIB)
     monkeypatch.setattr(upload, "IN_FLIGHT", 1)
     s3, dice, sent = Client(), random.Random(0), []
-    s3.s3.meta.events.register("before-send.s3.UploadPart", lambda request, **_: sent.append(request))
+    s3.s3.meta.events.register(
+        "before-send.s3.UploadPart", lambda request, **_: sent.append(request)
+    )
     file = upload.Upload(s3, bucket, "parts")
     pieces = [dice.randbytes(size) for size in (7, 11 * MIB, 0, 3 * MIB, 2 * MIB + 1, 9)]
     for piece in pieces:
