@@ -10,7 +10,7 @@ import pytest
 from indexing import index, shuffled
 from test_samples import shard
 
-from strongroom import Lines, Objects, Shards, StaleIndexError
+from strongroom import Buffers, Lines, Objects, Shards, StaleIndexError
 from strongroom.index import catalog, opening
 from strongroom.index.build import Indexed, store_catalog
 from strongroom.index.cache import Cache
@@ -138,6 +138,14 @@ def test_indexed_objects_keep_order_and_fingerprint_and_list_one_page(store, s3,
     store.put("corpus", "train/ä9", b"other")
     with pytest.raises(StaleIndexError, match="s3://corpus/train/ä9 has changed"):
         read_all(indexed)
+
+
+def test_indexed_objects_are_read_into_memory_of_their_own(store, s3):
+    store.put("corpus", "a", b"one")
+    index("s3://corpus", "objects")
+    first, second = Objects("corpus", client=s3, into=Buffers()).read([0, 0])
+    first.body[:] = b"two"
+    assert bytes(second.body) == b"one"
 
 
 def test_a_cache_keeps_what_is_used_within_its_limit():

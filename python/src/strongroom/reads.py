@@ -15,6 +15,7 @@ import copy
 import os
 from collections import deque
 from collections.abc import Generator, Hashable, Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from strongroom.batch import Item, Missing
@@ -154,17 +155,22 @@ def _hand_out(found: list[Found], jobs: Sequence[_Job[T]]) -> None:
 
 
 def _fetch(all_wanted: list[Wanted]) -> list[Found]:
-    """One request for each channel. An item that is wanted several times is read once."""
-    requests: dict[Hashable, tuple[Origin, dict[Item, Any]]] = {}
-    for origin, items in all_wanted:
-        requests.setdefault((origin.channel, id(origin.into)), (origin, {}))[1].update(
-            dict.fromkeys(items)
-        )
-    for origin, found in requests.values():
-        items = list(found)
-        bodies = origin.client.get(origin.bucket, items, missing="mark", into=origin.into)
-        found.update(zip(items, bodies, strict=True))
+    """One request for each channel."""
+    channels = [(origin.channel, id(origin.into)) for origin, _ in all_wanted]
+    requests: dict[Hashable, Wanted] = {}
+    for channel, (origin, items) in zip(channels, all_wanted, strict=True):
+        requests.setdefault(channel, Wanted(origin, [])).items.extend(items)
+    found = {channel: _request(*wanted) for channel, wanted in requests.items()}
     return [
-        list(map(requests[origin.channel, id(origin.into)][1].__getitem__, items))
-        for origin, items in all_wanted
+        list(islice(found[channel], len(items)))
+        for channel, (_, items) in zip(channels, all_wanted, strict=True)
     ]
+
+
+def _request(origin: Origin, items: list[Item]) -> Iterator[Any]:
+    """An item that is wanted twice is read once, unless its memory is writable."""
+    asked = list(dict.fromkeys(items)) if origin.into is None else items
+    bodies = origin.client.get(origin.bucket, asked, missing="mark", into=origin.into)
+    if len(asked) == len(items):
+        return iter(bodies)
+    return map(dict(zip(asked, bodies, strict=True)).__getitem__, items)
