@@ -24,7 +24,7 @@ from strongroom.upload import Upload
 
 READERS = 4
 COMPRESSED = re.compile(r"\.(gz|gzip|bz2?|xz|zstd?|lz[4o]?|lzma|br|sz|z|zip)\Z", re.IGNORECASE)
-COMPRESSED_TAR = re.compile(r"\.t(gz|az|bz2?|b2|xz|zst|lz|z2?)\Z", re.IGNORECASE)
+COMPRESSED_TAR = re.compile(r"\.t(ar|gz|az|bz2?|b2|xz|zst|lz|z2?)\Z", re.IGNORECASE)
 
 
 class Indexed(NamedTuple):
@@ -71,7 +71,8 @@ def refuse_compressed(kind: Kind, folder: Folder, found: dict[str, Listed]) -> N
     """Their samples would be missing, unless each has its decompressed form beside it."""
     for name, each in found.items():
         plain = COMPRESSED_TAR.sub(".tar", COMPRESSED.sub("", name))
-        if plain not in found and kind.is_shard(each._replace(name=plain)):
+        is_compressed = plain.lower() != name.lower()
+        if is_compressed and plain not in found and kind.is_shard(each._replace(name=plain)):
             raise ValueError(
                 f"{folder.address(name)} is compressed, so no sample can be read by itself. "
                 f"Upload it decompressed as {folder.address(plain)}, or move it elsewhere"
