@@ -18,6 +18,8 @@ from typing import Any
 SMALLEST_BLOCK = 128 << 10
 """The C library reuses smaller allocations by itself."""
 HUGE_PAGE = 2 << 20
+MADV_HUGEPAGE, MADV_POPULATE_WRITE = 14, 23
+"""From Linux's `mman-common.h`. Not every build of Python names them."""
 
 
 class Buffers:
@@ -49,7 +51,7 @@ class Buffers:
             block = self._idle[capacity].pop()
         except LookupError:
             block = mmap.mmap(-1, capacity, access=mmap.ACCESS_COPY)
-            prefer_huge_pages(memoryview(block))
+            _prepare(memoryview(block))
         # Every view of the buffer keeps this object alive, and nothing else does.
         lease = _array(capacity).from_buffer(block)
         weakref.finalize(lease, self._take_back, block).atexit = False
@@ -76,7 +78,7 @@ def filled_bytes(size: int, fill: Callable[[memoryview], None]) -> bytes:
     # CPython's `BytesIO` takes and returns its bytes without a copy if nothing else refers to them.
     file = io.BytesIO(bytes(size))
     with file.getbuffer() as view:
-        prefer_huge_pages(view)
+        _prepare(view)
         fill(view)
     return file.getvalue()
 
@@ -86,19 +88,20 @@ def copy(target: memoryview, source: memoryview) -> None:
     if len(source) < SMALLEST_BLOCK or len(target) != len(source):
         target[:] = source
     else:
-        prefer_huge_pages(target)
+        _prepare(target)
         ctypes.memmove(_address(target), _address(source), len(source))
 
 
-def prefer_huge_pages(memory: memoryview) -> None:
-    """Asks Linux for huge pages, as numpy does for its arrays. A refusal changes nothing."""
-    if len(memory) >= 2 * HUGE_PAGE and sys.platform == "linux":
+def _prepare(memory: memoryview) -> None:
+    """Spares a page fault for every page of memory that is about to be written. Linux is asked for
+    huge pages, as numpy does, or else for all pages at once. A refusal changes nothing.
+    """
+    if len(memory) >= SMALLEST_BLOCK and sys.platform == "linux":
+        advice = MADV_HUGEPAGE if len(memory) >= 2 * HUGE_PAGE else MADV_POPULATE_WRITE
         address = _address(memory)
         before = -address % mmap.PAGESIZE
         length = (len(memory) - before) // mmap.PAGESIZE * mmap.PAGESIZE
-        _libc().madvise(
-            ctypes.c_void_p(address + before), ctypes.c_size_t(length), mmap.MADV_HUGEPAGE
-        )
+        _libc().madvise(ctypes.c_void_p(address + before), ctypes.c_size_t(length), advice)
 
 
 def _address(memory: memoryview) -> int:
