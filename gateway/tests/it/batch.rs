@@ -386,7 +386,7 @@ async fn members_are_found_by_a_stored_table() {
     let at = world.address;
     let line = |key: &str, member: &str| format!("{{\"key\":\"{key}\",\"member\":\"{member}\"}}");
     put(at, "/bucket/whole", SHARD).await;
-    put(at, "/bucket/whole.srindex", TABLE).await;
+    put(at, "/bucket/_whole.srindex", TABLE).await;
     for (member, mark, data) in [
         ("patient-a.txt", None, "one"),
         ("./patient-b.lnk", None, "one"),
@@ -408,11 +408,11 @@ async fn members_are_found_by_a_stored_table() {
         ("damaged", SHARD, &damaged),
     ] {
         put(at, &format!("/bucket/{key}"), shard).await;
-        put(at, &format!("/bucket/{key}.srindex"), table).await;
+        put(at, &format!("/bucket/_{key}.srindex"), table).await;
         let refused = batch(&line(key, "README")).send(at).await;
         assert_eq!(refused.status, 409, "{key}");
         assert!(refused.text().contains(&format!("key {key}")), "{key}");
-        let path = format!("/bucket/{key}.srindex");
+        let path = format!("/bucket/_{key}.srindex");
         assert_eq!(ask("DELETE", &path).send(at).await.status, 204);
         assert_eq!(batch(&line(key, "README")).send(at).await.status, 200);
     }

@@ -7,7 +7,7 @@ use super::lines::{Item, Wanted};
 use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, versioned};
 use crate::s3::call::{Call, Resources};
 use crate::s3::gate::{Access, Gate, Object, Permit, RangeReader, SeenBucket, Sight};
-use crate::s3::members::{MemberError, MemberPlace, TABLE_SUFFIX, unless_refused};
+use crate::s3::members::{MemberError, MemberPlace, table_key, unless_refused};
 use crate::s3::protocol::error::{ToS3, custom_error, is_bucket_changed, range_not_satisfiable};
 use client::{GetError, LocatedRange};
 use futures::future::join_all;
@@ -183,7 +183,7 @@ impl Planner {
 
     /// Decides the table beside a shard. `None`: there is none for this item, or the caller may not read it.
     async fn table(&self, target: &Target<'_>) -> S3Result<Option<Permit<Object>>> {
-        let key = ObjectKey::try_from(format!("{}{TABLE_SUFFIX}", target.item.key.as_str()));
+        let key = ObjectKey::try_from(table_key(target.item.key.as_str()));
         // A table is that of the current version.
         let (Ok(key), None) = (key, target.item.version) else {
             return Ok(None);

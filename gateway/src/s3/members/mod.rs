@@ -28,7 +28,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use stored::StoredMembers;
 pub(crate) use stored::unless_refused;
-pub(crate) use table::SUFFIX as TABLE_SUFFIX;
+pub(crate) use table::table_key;
 pub(crate) use tree::MemberError;
 use tree::{MAX_INDEX_BYTES, TooManyMembers, Tree};
 use types::size::{ByteCount, ByteOffset};

@@ -7,8 +7,6 @@
 use super::tree::{MemberError, Unreadable, plain_name};
 use s3s::crypto::{Checksum, Sha256};
 
-/// What the key of a table adds to that of its shard.
-pub(crate) const SUFFIX: &str = ".srindex";
 pub(super) const HEADER_BYTES: u64 = 72;
 /// So many bytes of a shard make its secret.
 pub(super) const SECRET_FROM: u64 = 64 << 10;
@@ -18,6 +16,12 @@ const ROW_BYTES: u64 = 24;
 const CHECK_BYTES: usize = 32;
 const SLOT_BYTES: usize = 32;
 const HASH_BYTES: usize = 16;
+
+/// The key of a shard's table. Readers of whole folders, such as pyarrow, skip names that begin with `_`.
+pub(crate) fn table_key(shard: &str) -> String {
+    let (folder, name) = shard.split_at(shard.rfind('/').map_or(0, |slash| slash + 1));
+    format!("{folder}_{name}.srindex")
+}
 
 /// The header of a table that belongs to its shard.
 pub(super) struct Table {
