@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from strongroom.index import table
 from strongroom.index.build import Indexed, listed, store_catalog, write_index
-from strongroom.index.kind import SUFFIX, Folder
+from strongroom.index.kind import Folder, table_name
 from strongroom.index.opening import PAGE
 from strongroom.order import Permutation
 from strongroom.reads import Origin, run
@@ -37,22 +37,22 @@ def write(bucket: str, prefix: str, samples: int, *, seed: int = 0, first: int =
         model, (each for each in client.listing(bucket, model.prefix) if _is_tar(each))
     )
     write_index(kind, model, [shard])
-    [stored] = run(origin.read([origin.item(model.prefix + "0.tar" + SUFFIX)]))
+    [stored] = run(origin.read([origin.item(table_name(model.prefix + "0.tar"))]))
     secret = table.secret_of(shard, body[: table.SECRET_FROM])
     known = table.decode(stored, shard, kind.name, "", secret)
     assert known is not None
     entry, _ = known
 
     def copy(number: int) -> None:
-        for suffix in ("", SUFFIX):
-            source = {"Bucket": bucket, "Key": model.prefix + "0.tar" + suffix}
-            key = prefix + _name(number) + suffix
+        for named in (str, table_name):
+            source = {"Bucket": bucket, "Key": named(model.prefix + "0.tar")}
+            key = named(prefix + _name(number))
             client.call("copy_object", Bucket=bucket, Key=key, CopySource=source)
 
     shards, order = samples // SHARD_SAMPLES, Permutation(samples, seed)
     needed = {sample // SHARD_SAMPLES for sample in order[:first]}
     with ThreadPoolExecutor(8) as threads:
-        list(threads.map(copy, needed | set(range(min(PAGE // 2 + 1, shards)))))
+        list(threads.map(copy, needed | set(range(min(PAGE + 1, shards)))))
     # Without summaries, which only the fingerprint needs: they would be 16 bytes a sample.
     entries = (Indexed(entry._replace(name=_name(number))) for number in range(shards))
     store_catalog(kind, Folder(origin, prefix), entries)

@@ -41,14 +41,14 @@ def test_the_golden_index_is_read_and_written(store, s3):
     ]
     assert read_all(Lines("corpus", client=s3)) == [{"n": 0}, {"n": 1}]
     assert Objects("corpus", client=s3).read([1]) == [("0.idx", GOLDEN["0.idx"])]
-    for name, kind in [("0.tar.srindex", "shards"), ("0.jsonl.srindex", "lines")]:
+    for name, kind in [("_0.tar.srindex", "shards"), ("_0.jsonl.srindex", "lines")]:
         del store.objects[f"corpus/{name}"]
         index("s3://corpus", kind)
         assert store.objects[f"corpus/{name}"] == GOLDEN[name]
 
 
 def test_a_table_has_no_name_and_no_plain_hash_of_one():
-    table = GOLDEN["0.tar.srindex"]
+    table = GOLDEN["_0.tar.srindex"]
     keys = [b"./patient-a", b"patient-b", b"patient-b.txt"]
     hashes = [crc32(key).to_bytes(4, order) for key in keys for order in ("big", "little")]
     for text in [b"patient", b"README", b"txt", b"lnk", b"dangling", *hashes]:
@@ -56,10 +56,10 @@ def test_a_table_has_no_name_and_no_plain_hash_of_one():
 
 
 FAULTS = {
-    "of another shard": lambda objects: objects["corpus/02.tar.srindex"],
-    "cut short": lambda objects: objects["corpus/01.tar.srindex"][:100],
+    "of another shard": lambda objects: objects["corpus/_02.tar.srindex"],
+    "cut short": lambda objects: objects["corpus/_01.tar.srindex"][:100],
     "empty": lambda objects: b"",
-    "damaged": lambda objects: bytes(len(objects["corpus/01.tar.srindex"])),
+    "damaged": lambda objects: bytes(len(objects["corpus/_01.tar.srindex"])),
 }
 
 
@@ -67,13 +67,13 @@ FAULTS = {
 def test_a_wrong_table_names_its_shard_until_it_is_written_again(store, s3, fault):
     put_shards(store)
     wanted = read_all(Shards("corpus", client=s3))
-    store.put("corpus", "01.tar.srindex", FAULTS[fault](store.objects))
+    store.put("corpus", "_01.tar.srindex", FAULTS[fault](store.objects))
     with pytest.raises(StaleIndexError, match="the index of s3://corpus/01.tar is"):
         read_all(Shards("corpus", client=s3))
     written = []
     store.intercept = lambda method, path: written.append(path) if method == "PUT" else None
     index("s3://corpus", "shards")
-    assert written == ["/corpus/01.tar.srindex", "/corpus/shards.srindex"]
+    assert written == ["/corpus/_01.tar.srindex", "/corpus/_shards.srindex"]
     assert read_all(Shards("corpus", client=s3)) == wanted
 
 
@@ -100,11 +100,11 @@ def test_a_large_folder_with_a_new_shard_is_refused(store, s3, monkeypatch, name
 
 def test_any_change_of_a_catalog_is_an_error(store, s3):
     put_shards(store)
-    whole = store.objects["corpus/shards.srindex"]
+    whole = store.objects["corpus/_shards.srindex"]
     for at in range(0, len(whole), 13):
         for wrong in (whole[:at], whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1 :]):
-            store.put("corpus", "shards.srindex", wrong)
-            with pytest.raises(StaleIndexError, match="s3://corpus/shards.srindex is cut short"):
+            store.put("corpus", "_shards.srindex", wrong)
+            with pytest.raises(StaleIndexError, match="s3://corpus/_shards.srindex is cut short"):
                 Shards("corpus", client=s3)
 
 

@@ -106,7 +106,7 @@ def test_policies_apply_to_shard_and_index_apart(bucket):
     deny(bucket, "s3:ListBucket", "")
     assert Shards(bucket).read([0]) == [{"__key__": "a", "txt": b"text"}]
 
-    deny(bucket, "s3:GetObject", "/0.tar.srindex")
+    deny(bucket, "s3:GetObject", "/_0.tar.srindex")
     with pytest.raises(StaleIndexError, match="0.tar is missing, or this access key may not"):
         Shards(bucket).read([0])
     put(bucket, "0.tar", shard({"a.txt": b"other"}))

@@ -86,7 +86,7 @@ def test_an_index_replaces_the_shards(store: Store) -> None:
     read = Shards("corpus", "shards/")
     command = [sys.executable, "-m", "strongroom", "index", "s3://corpus/shards"]
     said = subprocess.run(command, check=True, capture_output=True, text=True).stdout
-    assert said == "s3://corpus/shards/shards.srindex: 5 samples in 2 shards\n"
+    assert said == "s3://corpus/shards/_shards.srindex: 5 samples in 2 shards\n"
     store.requests.clear()
     indexed = Shards("corpus", "shards/")
     assert store.requests == {"batch": 1}
@@ -172,7 +172,7 @@ def test_no_index_is_written_if_a_shard_is_refused(store: Store) -> None:
     store.put("corpus", "shards/2.tar", shard(FIRST)[:1536])
     with pytest.raises(SystemExit, match="s3://corpus/shards/2.tar: the tar has no end mark"):
         write_index()
-    assert "corpus/shards/shards.srindex" not in store.objects
+    assert "corpus/shards/_shards.srindex" not in store.objects
 
 
 @pytest.mark.parametrize(

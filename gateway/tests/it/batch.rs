@@ -381,7 +381,7 @@ async fn items_are_bound_to_their_etag() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_found_by_a_stored_table() {
     const SHARD: &[u8] = include_bytes!("../../../python/tests/golden/index/0.tar");
-    const TABLE: &[u8] = include_bytes!("../../../python/tests/golden/index/0.tar.srindex");
+    const TABLE: &[u8] = include_bytes!("../../../python/tests/golden/index/_0.tar.srindex");
     let world = world().await;
     let at = world.address;
     let line = |key: &str, member: &str| format!("{{\"key\":\"{key}\",\"member\":\"{member}\"}}");

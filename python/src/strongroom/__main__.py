@@ -7,6 +7,8 @@ from __future__ import annotations
 import argparse
 import sys
 
+from botocore.exceptions import ClientError
+
 from strongroom.client import models
 from strongroom.index.build import catalog_name, listed, write_index
 from strongroom.index.kind import Folder, Kind
@@ -47,8 +49,8 @@ def main() -> None:
     try:
         print(_index(bucket, as_folder(prefix), arguments.kind, arguments.dtype))
     except FileNotFoundError as error:
-        sys.exit(f"{error}. For other samples, pass --kind")
-    except ValueError as error:
+        sys.exit(f"{error}. Name a folder; for other samples, pass --kind")
+    except (ValueError, ClientError) as error:
         sys.exit(str(error))
 
 

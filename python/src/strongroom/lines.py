@@ -18,6 +18,7 @@ from strongroom.shard_index import INDEX
 from strongroom.source import Source, Undecodable
 
 MOST_LINE_BYTES = 256 << 20
+GZIP_MAGIC = b"\x1f\x8b"
 WIDE_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
@@ -28,8 +29,10 @@ class Lines(Source[Any]):
     to back when it is made.
     """
 
-    def __init__(self, bucket: str, prefix: str = "", *, client: Client | None = None) -> None:
-        self._index = open_index(LineKind(), bucket, prefix, client)
+    def __init__(
+        self, bucket: str, prefix: str = "", *, client: Client | None = None, index: bool = True
+    ) -> None:
+        self._index = open_index(LineKind(), bucket, prefix, client, use_stored=index)
 
     def __len__(self) -> int:
         return len(self._index)
@@ -41,6 +44,9 @@ class Lines(Source[Any]):
     @property
     def contents(self) -> str:
         return self._index.head.contents
+
+    def name_of(self, index: Any) -> str:
+        return self._index.name_of(index, "record")
 
     def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
         index, origin = self._index, self._index.folder.origin
@@ -75,6 +81,8 @@ class LineKind(Kind):
     def scan(self, folder: Folder, shard: Listed, companion: Listed | None, is_kept: bool) -> Scan:
         file = folder.open(shard)
         start = file.peek(4)[:4]
+        if start.startswith(GZIP_MAGIC):
+            raise ValueError("it is compressed with gzip. Upload it decompressed")
         if start.startswith(WIDE_MARKS) or b"\0" in start:
             raise ValueError("it is in UTF-16 or UTF-32, or no text. Save it as UTF-8")
         rows, digest = bytearray(), hashlib.blake2b(digest_size=16)

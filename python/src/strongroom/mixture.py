@@ -22,7 +22,16 @@ from functools import cached_property, lru_cache
 from typing import Any, NamedTuple
 
 from strongroom.reads import Reads, together
-from strongroom.source import Order, Samples, Source, Undecodable, contents_of, order_of, reads_of
+from strongroom.source import (
+    Order,
+    Samples,
+    Source,
+    Undecodable,
+    contents_of,
+    name_of,
+    order_of,
+    reads_of,
+)
 
 
 class Draw(NamedTuple):
@@ -54,6 +63,8 @@ class Mixture(Source[Any]):
         numbered: bool = False,
     ) -> None:
         pairs = list(sources)
+        if not all(isinstance(pair, tuple | list) and len(pair) == 2 for pair in pairs):
+            raise TypeError("a mixture takes pairs, such as Mixture([(web, 3), (code, 1)])")
         self.sources = [source for source, _ in pairs]
         self.weights = _whole_numbers([weight for _, weight in pairs])
         self.numbered = numbered
@@ -94,6 +105,10 @@ class Mixture(Source[Any]):
 
         first = epoch * self._length
         return draw
+
+    def name_of(self, index: int | Draw) -> str:
+        source, sample = index if isinstance(index, Draw) else self.order(None, 0)(index)
+        return f"{name_of(self.sources[source], sample)}, in source {source}"
 
     def reads(self, indices: Sequence[int | Draw]) -> Reads[list[Any]]:
         """A number stands for that position of the first epoch, without shuffling."""

@@ -58,6 +58,7 @@ class Rows(Source[dict[str, Any]]):
         streams: int = 4,
         run: int = 1,
         client: Client | None = None,
+        index: bool = True,
     ) -> None:
         if streams < 1 or run < 1:
             raise ValueError(f"streams={streams}, run={run}: both are at least 1")
@@ -65,7 +66,7 @@ class Rows(Source[dict[str, Any]]):
             raise ValueError(f"columns={columns!r}: it is a list with at least one name")
         self.columns = None if columns is None else list(columns)
         self.streams, self.run = streams, run
-        self._index = open_index(RowKind(), bucket, prefix, client)
+        self._index = open_index(RowKind(), bucket, prefix, client, use_stored=index)
         self._group_rows = -(-len(self) // int(self._index.head.facts["groups"]))
         self._footers: Cache[_Footer] = Cache(CACHE_BYTES // 4)
         self._groups: Cache[Any] = Cache(CACHE_BYTES, KEPT_ROWS)
@@ -85,6 +86,9 @@ class Rows(Source[dict[str, Any]]):
         if seed is None:
             return super().order(seed, epoch)
         return _Order(len(self), self._group_rows, self.streams, self.run, seed, epoch).row
+
+    def name_of(self, index: Any) -> str:
+        return self._index.name_of(index, "row")
 
     def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
         places = yield from self._index.locate(indices)

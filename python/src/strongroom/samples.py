@@ -42,13 +42,14 @@ class Objects(Source[Object]):
         keys: Iterable[str] | None = None,
         client: Client | None = None,
         into: Any = None,
+        index: bool = True,
     ) -> None:
         self._origin = Origin(bucket, client, into)
         self.bucket, self.client = bucket, self._origin.client
         self._index: Index | None = None
         if keys is None:
-            kind = ObjectKind(prefix)
-            self._index, listing = stored_index(kind, Folder(self._origin.plain(), prefix))
+            kind, folder = ObjectKind(prefix), Folder(self._origin.plain(), prefix)
+            self._index, listing = stored_index(kind, folder, use_stored=index)
             keys = (prefix + each.name for each in listing if kind.is_shard(each))
         if self._index is None:
             self.keys = Names(keys)

@@ -44,21 +44,24 @@ class Shards(Source[Sample]):
     set reads all shards from front to back when it is made.
     """
 
-    def __init__(self, bucket: str, prefix: str = "", *, client: Client | None = None) -> None:
+    def __init__(
+        self, bucket: str, prefix: str = "", *, client: Client | None = None, index: bool = True
+    ) -> None:
         kind, folder = TarKind(), Folder(Origin(bucket, client), as_folder(prefix))
         self.bucket, self.prefix, self.client = bucket, folder.prefix, folder.origin.client
-        index, listing = stored_index(kind, folder)
+        stored, listing = stored_index(kind, folder, use_stored=index)
+        found = {each.name: each for each in listing} if stored is None else {}
         self._shards: Index | ListedShards
-        if index is None and INDEX in (found := {each.name: each for each in listing}):
+        if index and INDEX in found:
             refuse_compressed(kind, folder, found)
             self._shards = ListedShards(folder, found)
             earlier = self._shards.index
             self._identity = len(earlier), earlier.fingerprint, earlier.contents
             return
-        if index is None:
-            index = index_in_memory(kind, folder, iter(found.values()))
-        self._shards = index
-        self._identity = len(index), index.head.fingerprint, index.head.contents
+        if stored is None:
+            stored = index_in_memory(kind, folder, iter(found.values()))
+        self._shards = stored
+        self._identity = len(stored), stored.head.fingerprint, stored.head.contents
 
     def __len__(self) -> int:
         return self._identity[0]

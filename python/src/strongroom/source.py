@@ -64,6 +64,10 @@ class Source(ABC, Generic[S]):
             samples.append(sample)
         return samples
 
+    def name_of(self, index: Any) -> str:
+        """Where a sample is, for a message. It may take a request."""
+        return f"number {index}"
+
     def order(self, seed: int | None, epoch: int) -> Order:
         """The order of an epoch. Without a seed, it is not shuffled."""
         return _plain_order(len(self), seed, epoch)
@@ -73,6 +77,10 @@ def order_of(samples: Samples[Any], seed: int | None, epoch: int) -> Order:
     if isinstance(samples, Source):
         return samples.order(seed, epoch)
     return _plain_order(len(samples), seed, epoch)
+
+
+def name_of(samples: Samples[Any], index: Any) -> str:
+    return samples.name_of(index) if isinstance(samples, Source) else f"number {index}"
 
 
 def reads_of(samples: Samples[Any], indices: Sequence[Any]) -> Reads[list[Any]]:

@@ -24,6 +24,11 @@ MEGATRON_HEADER = struct.Struct("<9sQBQQ")
 """Magic, version, code of the dtype, sequences, and entries in the list of documents."""
 MEGATRON_MAGIC = b"MMIDIDX\0\0"
 MEGATRON_TYPES = {1: "u1", 2: "i1", 3: "i2", 4: "i4", 5: "i8", 8: "u2"}
+OTHER_HEADERS = {
+    b"PK\3\4": "a zip archive, as torch.save and numpy.savez write",
+    (20240520).to_bytes(4, "little"): "a file of llm.c, with a header",
+    (20240801).to_bytes(4, "little"): "a file of llm.c, with a header",
+}
 
 
 def token_type(dtype: Any) -> str:
@@ -51,14 +56,18 @@ class TokenKind(Kind):
     def companion(self, name: str) -> str | None:
         return name[:-4] + ".idx" if name.endswith(".bin") else None
 
+    def options(self) -> str:
+        return super().options() + (f" --dtype '{self._dtype}'" if self._dtype else "")
+
     def scan(self, folder: Folder, shard: Listed, companion: Listed | None, is_kept: bool) -> Scan:
         if companion:
             return _megatron(folder, shard, companion, self.has_tables)
-        if shard.name.lower().endswith(".npy"):
-            start = folder.piece(shard, 0, NPY_HEADER_BYTES)
-            # `numpy.memmap` writes no header, whatever the file is called.
-            if start.startswith(NPY_MAGIC):
-                return _npy(start, shard.size)
+        # The name says little: `numpy.memmap` writes no header, whatever the file is called.
+        start = folder.piece(shard, 0, NPY_HEADER_BYTES)
+        if start.startswith(NPY_MAGIC):
+            return _npy(start, shard.size)
+        if what := OTHER_HEADERS.get(start[:4]):
+            raise ValueError(f"it is {what}. Save only its tokens, such as with numpy.save")
         if self._dtype is None:
             raise ValueError(
                 'nothing says which type its tokens have. Pass one, such as dtype="uint16", or '

@@ -53,6 +53,7 @@ class Tokens(Source[Any]):
         documents: bool = False,
         eos: int | None = None,
         client: Client | None = None,
+        index: bool = True,
     ) -> None:
         self.length, self.stride = length, length if stride is None else stride
         if self.length < 1 or self.stride < 1:
@@ -62,7 +63,14 @@ class Tokens(Source[Any]):
         self.documents, self.eos = documents, eos
         self._reads_starts = documents and eos is None
         kind = TokenKind(dtype, with_documents=self._reads_starts)
-        self._index = open_index(kind, bucket, prefix, client)
+        try:
+            self._index = open_index(kind, bucket, prefix, client, use_stored=index)
+        except FileNotFoundError as error:
+            # Megatron names its two files by what they begin with.
+            try:
+                self._index = open_index(kind, bucket, prefix + ".bin", client)
+            except FileNotFoundError:
+                raise error from None
         self.dtype: str = self._index.head.facts["dtype"]
         """Of the arrays, such as `u2`. They have the byte order of this machine."""
         self._check(f"s3://{bucket}/{prefix}", None if dtype is None else token_type(dtype))
@@ -77,6 +85,9 @@ class Tokens(Source[Any]):
     @property
     def contents(self) -> str:
         return self._index.head.contents
+
+    def name_of(self, index: Any) -> str:
+        return self._index.name_of(index * self.stride, "at token")
 
     def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
         import numpy

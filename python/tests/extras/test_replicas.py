@@ -13,7 +13,7 @@ from strongroom import ChangedDataError, Lines, Mixture
 from strongroom.torch import DataLoader, StreamingDataset
 
 RANK = """
-import json, sys
+import json, sys, warnings
 import torch.distributed as dist
 from counting import flat, numbers
 from torch.distributed.device_mesh import init_device_mesh
@@ -28,14 +28,19 @@ try:
     differs = not flat(DataLoader(numbers(group=mesh["dp"], seed=mesh["tp"].get_local_rank())))
 except ValueError as error:
     differs = "seed" in str(error)
+resumed = numbers()
+if dist.get_rank() == 0:
+    resumed.load_state_dict(resumed.state_dict() | {"position": 8})
+with warnings.catch_warnings(record=True) as warned:
+    next(iter(DataLoader(resumed)))
 dist.barrier()
-print(json.dumps([found, differs]))
+print(json.dumps([found, differs, any("same state" in str(each.message) for each in warned)]))
 dist.destroy_process_group()
 """
 
 
 def test_the_ranks_of_a_replica_get_the_same_samples(tmp_path, monkeypatch):
-    """Method: four processes as two replicas. Half of them then use another seed."""
+    """Method: four processes as two replicas. Then seeds differ, and then positions."""
     monkeypatch.setenv("GLOO_SOCKET_IFNAME", "lo")
     script = f"import sys; sys.path[:0] = {sys.path!r}\n{RANK}"
     command = [sys.executable, "-c", script, tmp_path / "store"]
@@ -45,9 +50,10 @@ def test_the_ranks_of_a_replica_get_the_same_samples(tmp_path, monkeypatch):
     finally:
         for each in ranks:
             each.kill()
-    for rank, (found, _) in enumerate(results):
+    for rank, (found, _, _) in enumerate(results):
         assert found == 3 * [flat(numbers(rank=rank // 2, world_size=2))]
-    assert sum(differs for _, differs in results) == 2
+    assert sum(differs for _, differs, _ in results) == 2
+    assert sum(is_warned for _, _, is_warned in results) in (1, 3), "only rank 0 has a state"
 
 
 def test_ranks_must_be_whole_replicas(monkeypatch):

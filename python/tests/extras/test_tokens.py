@@ -130,8 +130,20 @@ def test_the_golden_index_is_read_until_a_file_is_replaced(store, s3, name):
     samples = Tokens("corpus", length=5, documents=True, client=s3)
     assert samples.read([0])[0]["positions"].tolist() == [0, 1, 2, 0, 1]
     store.put("corpus", name, store.objects[f"corpus/{name}"][::-1])
-    with pytest.raises(StaleIndexError, match="s3://corpus/0.bin has changed"):
+    with pytest.raises(StaleIndexError, match=f"s3://corpus/{name} has changed"):
         Tokens("corpus", length=5, client=s3)
     if name == "0.bin":
         with pytest.raises(StaleIndexError, match="s3://corpus/0.bin has changed"):
             samples.read([1])
+
+
+def test_a_header_is_never_read_as_tokens(store, s3):
+    saved = io.BytesIO()
+    np.save(saved, np.arange(4, dtype="uint16"))
+    store.put("corpus", "npy/0.bin", saved.getvalue())
+    [window] = Tokens("corpus", "npy/0", length=4, dtype="uint16", client=s3).read([0])
+    assert window.tolist() == [0, 1, 2, 3]
+    for start, what in [(b"PK\3\4", "zip"), ((20240520).to_bytes(4, "little"), "llm.c")]:
+        store.put("corpus", "other/0.bin", start + bytes(2000))
+        with pytest.raises(ValueError, match=what):
+            Tokens("corpus", "other/", length=4, dtype="uint16", client=s3)

@@ -1,7 +1,7 @@
 """The index of a data set: stored beside its shards, and read only where samples are needed.
 
-    PREFIX/KIND.srindex     catalog     sample -> shard, with its ETag       a tree of small nodes
-    SHARD.srindex           table       sample of the shard -> its bytes     rows of 24 bytes
+    PREFIX/_KIND.srindex    catalog     sample -> shard, with its ETag       a tree of small nodes
+    FOLDER/_SHARD.srindex   table       sample of the shard -> its bytes     rows of 24 bytes
 
 A shard is any object with samples. Each `Kind` of samples says which objects are its shards, and
 what their tables hold. `build` writes an index, and `lookup` reads it. A data set without a stored

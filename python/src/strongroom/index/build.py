@@ -7,6 +7,7 @@ before the catalog, so a run that was interrupted loses little, and readers see 
 from __future__ import annotations
 
 import io
+import logging
 import re
 import shutil
 import tempfile
@@ -18,13 +19,27 @@ from typing import IO, Any, NamedTuple
 from strongroom.errors import StaleIndexError
 from strongroom.index import table
 from strongroom.index.catalog import Head, TreeWriter, encode_head
-from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
+from strongroom.index.kind import (
+    SUFFIX,
+    Entry,
+    Folder,
+    Identity,
+    Kind,
+    Listed,
+    is_hidden,
+    table_name,
+)
 from strongroom.reads import run
+from strongroom.shard_index import INDEX
 from strongroom.upload import Upload
 
 READERS = 4
 COMPRESSED = re.compile(r"\.(gz|gzip|bz2?|xz|zstd?|lz[4o]?|lzma|br|sz|z|zip)\Z", re.IGNORECASE)
 COMPRESSED_TAR = re.compile(r"\.t(ar|gz|az|bz2?|b2|xz|zst|lz|z2?)\Z", re.IGNORECASE)
+NOTICED_SHARE = 0.1
+"""Other files with less than this part of the shards' bytes are taken for notes about them."""
+
+_log = logging.getLogger(__name__)
 
 
 class Indexed(NamedTuple):
@@ -41,7 +56,7 @@ def listed(folder: Folder, found: Iterable[dict[str, Any]]) -> Iterator[Listed]:
 
 
 def catalog_name(kind: Kind) -> str:
-    return kind.name + SUFFIX
+    return table_name(kind.name)
 
 
 def write_index(kind: Kind, folder: Folder, listing: Iterable[Listed]) -> Head:
@@ -70,13 +85,35 @@ def in_memory(
 def refuse_compressed(kind: Kind, folder: Folder, found: dict[str, Listed]) -> None:
     """Their samples would be missing, unless each has its decompressed form beside it."""
     for name, each in found.items():
-        plain = COMPRESSED_TAR.sub(".tar", COMPRESSED.sub("", name))
+        plain = _plain(name)
         is_compressed = plain.lower() != name.lower()
         if is_compressed and plain not in found and kind.is_shard(each._replace(name=plain)):
             raise ValueError(
                 f"{folder.address(name)} is compressed, so no sample can be read by itself. "
                 f"Upload it decompressed as {folder.address(plain)}, or move it elsewhere"
             )
+
+
+def warn_of_other_files(kind: Kind, folder: Folder, found: dict[str, Listed]) -> None:
+    """Names what may be data and is left out, and what is read although it is hidden."""
+    shards = {name: each for name, each in found.items() if kind.is_shard(each)}
+    if hidden := next(filter(is_hidden, shards), None):
+        _log.warning("%s is read, although it is hidden", folder.address(hidden))
+    known = {*shards, *map(kind.companion, shards), INDEX}
+    others = [
+        each
+        for name, each in found.items()
+        if not (is_hidden(name) or name.endswith(SUFFIX) or name in known or _plain(name) in known)
+    ]
+    noticed = NOTICED_SHARE * sum(each.size for each in shards.values())
+    if shards and sum(each.size for each in others) > noticed:
+        largest = folder.address(max(others, key=lambda each: each.size).name)
+        text = "only %s are read. Left out: %d other files, such as %s"
+        _log.warning(text, kind.description, len(others), largest)
+
+
+def _plain(name: str) -> str:
+    return COMPRESSED_TAR.sub(".tar", COMPRESSED.sub("", name))
 
 
 def _catalog(kind: Kind, folder: Folder, shards: Iterable[Indexed], nodes: IO[bytes]) -> Head:
@@ -105,6 +142,7 @@ def _indexed(
         return
     found = {each.name: each for each in listing}
     refuse_compressed(kind, folder, found)
+    warn_of_other_files(kind, folder, found)
     running: deque[Future[Indexed]] = deque()
     with ThreadPoolExecutor(READERS, "strongroom-index") as readers:
         for shard in filter(kind.is_shard, found.values()):
@@ -117,7 +155,7 @@ def _indexed(
 def _index_shard(
     kind: Kind, folder: Folder, shard: Listed, found: dict[str, Listed], is_kept: bool
 ) -> Indexed:
-    origin, name = folder.origin, shard.name + SUFFIX
+    origin, name = folder.origin, table_name(shard.name)
     companion = found.get(kind.companion(shard.name) or "")
     companion_etag = companion.etag if companion else ""
     secret = b""

@@ -13,6 +13,18 @@ SUFFIX = ".srindex"
 PIECE_BYTES = 8 << 20
 
 
+def table_name(shard: str) -> str:
+    """Readers of whole folders, such as pyarrow, skip names that begin with `_`."""
+    folder, slash, name = shard.rpartition("/")
+    return f"{folder}{slash}_{name}{SUFFIX}"
+
+
+def is_hidden(name: str) -> bool:
+    """Programs keep files of their own there, such as `.ipynb_checkpoints/` and `_temporary/`."""
+    *folders, file = name.split("/")
+    return file.startswith(".") or any(each.startswith((".", "_")) for each in folders)
+
+
 class Listed(NamedTuple):
     """An object in a listing."""
 
@@ -94,9 +106,11 @@ class Kind:
     """Whether `identify` adds to `Identity.bytes`."""
 
     def is_shard(self, listed: Listed) -> bool:
-        """Programs keep files of their own in names that begin with a dot."""
-        is_hidden = listed.name.rpartition("/")[2].startswith(".")
-        return listed.name.lower().endswith(self.suffixes) and not is_hidden
+        return listed.name.lower().endswith(self.suffixes) and not is_hidden(listed.name)
+
+    def options(self) -> str:
+        """For `python -m strongroom index`."""
+        return f"--kind {self.name}"
 
     def companion(self, name: str) -> str | None:
         """The name of an object that describes this shard, if such an object exists."""

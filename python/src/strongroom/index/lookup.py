@@ -15,8 +15,8 @@ from strongroom.index import table
 from strongroom.index.build import catalog_name
 from strongroom.index.cache import Cache
 from strongroom.index.catalog import LEAF_ENTRIES, Node, Pointer, decode_head, decode_node
-from strongroom.index.kind import SUFFIX, Entry, Folder, Kind
-from strongroom.reads import Reads
+from strongroom.index.kind import Entry, Folder, Kind, table_name
+from strongroom.reads import Reads, run
 
 CACHE_BYTES = 64 << 20
 CHILD_BYTES = 400
@@ -35,7 +35,7 @@ class Index:
     ) -> None:
         """`start` is the beginning of a stored catalog. With `tables`, it is a whole one."""
         self.folder, self.is_stored = folder, tables is None
-        self._kind, self._name = kind.name, catalog_name(kind)
+        self._options, self._name = kind.options(), catalog_name(kind)
         self._start, self._tables = start, tables or {}
         self._nodes: Cache[Node] = Cache(CACHE_BYTES)
         self._parts: Cache[bytes] = Cache(CACHE_BYTES)
@@ -68,6 +68,11 @@ class Index:
                 return list(zip(children, numbers, strict=True))
             places = children
         return []
+
+    def name_of(self, unit: int, what: str) -> str:
+        """For people, such as `row 7 of s3://corpus/0.parquet`."""
+        [(entry, number)] = run(self.locate([unit]))
+        return f"{what} {number} of {self.folder.address(entry.name)}"
 
     def first_entries(self, count: int) -> Reads[list[Entry]]:
         """At least so many entries from the first one on, or all of them."""
@@ -117,7 +122,7 @@ class Index:
         """Bytes of tables, each by shard, offset and length."""
         origin = self.folder.origin
         items = [
-            origin.item(self.key(entry) + SUFFIX, (offset, length))
+            origin.item(table_name(self.key(entry)), (offset, length))
             for entry, offset, length in spans
             if length and entry.name not in self._tables
         ]
@@ -139,8 +144,10 @@ class Index:
         return self.stale(f"the index of {self.folder.address(entry.name)} {fault}")
 
     def stale(self, what: str) -> StaleIndexError:
-        command = f"python -m strongroom index {self.folder.address('')} --kind {self._kind}"
-        return StaleIndexError(f"{what}. Write the index again: {command}")
+        command = f"python -m strongroom index {self.folder.address('')} {self._options}"
+        return StaleIndexError(
+            f"{what}. Write the index again: {command}. Where you cannot write, pass index=False"
+        )
 
     def _read_nodes(self, pointers: Sequence[Pointer]) -> Reads[dict[Pointer, Node]]:
         origin, key = self.folder.origin, self.folder.prefix + self._name

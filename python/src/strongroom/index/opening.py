@@ -15,8 +15,14 @@ from botocore.exceptions import ClientError
 
 from strongroom.batch import Missing
 from strongroom.client import Client
-from strongroom.index.build import catalog_name, in_memory, listed
-from strongroom.index.kind import SUFFIX, Folder, Kind, Listed
+from strongroom.index.build import (
+    catalog_name,
+    in_memory,
+    listed,
+    refuse_compressed,
+    warn_of_other_files,
+)
+from strongroom.index.kind import Folder, Kind, Listed, table_name
 from strongroom.index.lookup import Index
 from strongroom.reads import Origin, run
 
@@ -32,19 +38,27 @@ def as_folder(prefix: str) -> str:
     return prefix if prefix.endswith("/") or not prefix else prefix + "/"
 
 
-def open_index(kind: Kind, bucket: str, prefix: str, client: Client | None) -> Index:
+def open_index(
+    kind: Kind, bucket: str, prefix: str, client: Client | None, *, use_stored: bool = True
+) -> Index:
     """The stored index of a folder, or else one in memory. `prefix` may also name one shard."""
+    if "/" in bucket or not isinstance(prefix, str):
+        raise ValueError(
+            f'{bucket!r}, {prefix!r}: pass a bucket and one prefix, such as "corpus", "web/"'
+        )
     origin = Origin(bucket, client)
     parent, slash, name = prefix.rpartition("/")
     if kind.is_shard(Listed(name, "", 0)):
         folder = Folder(origin, parent + slash)
-        near = listed(folder, origin.client.listing(bucket, prefix.rpartition(".")[0]))
-        own = [each for each in near if each.name in (name, name + SUFFIX, kind.companion(name))]
+        names = name, table_name(name), kind.companion(name)
+        starts = prefix.rpartition(".")[0], table_name(prefix)
+        near = chain.from_iterable(origin.client.listing(bucket, each) for each in starts)
+        own = [each for each in listed(folder, near) if each.name in names]
         # Spark names its folders like files.
         if any(each.name == name for each in own):
             return index_in_memory(kind, folder, iter(own))
     folder = Folder(origin, as_folder(prefix))
-    index, listing = stored_index(kind, folder)
+    index, listing = stored_index(kind, folder, use_stored=use_stored)
     return index if index is not None else index_in_memory(kind, folder, listing)
 
 
@@ -52,10 +66,14 @@ def index_in_memory(kind: Kind, folder: Folder, listing: Iterator[Listed]) -> In
     return Index(kind, folder, *in_memory(kind, folder, listing))
 
 
-def stored_index(kind: Kind, folder: Folder) -> tuple[Index | None, Iterator[Listed]]:
+def stored_index(
+    kind: Kind, folder: Folder, *, use_stored: bool = True
+) -> tuple[Index | None, Iterator[Listed]]:
     """The stored index if it has the folder's shards, and the folder's listing, which is lazy."""
     origin = folder.origin
     rest = listed(folder, origin.client.listing(origin.bucket, folder.prefix))
+    if not use_stored:
+        return None, rest
     try:
         page = list(islice(rest, PAGE))
     except ClientError as error:
@@ -72,6 +90,10 @@ def stored_index(kind: Kind, folder: Folder) -> tuple[Index | None, Iterator[Lis
             raise stale
         _log.warning("%s. Until then, each process indexes the folder itself", stale)
         index = None
+    if index is not None and kind.suffixes and len(page) < PAGE:
+        found = {each.name: each for each in page}
+        refuse_compressed(kind, folder, found)
+        warn_of_other_files(kind, folder, found)
     return index, chain(page, rest)
 
 
@@ -99,8 +121,10 @@ def _difference(kind: Kind, index: Index, page: list[Listed]) -> str | None:
             continue
         name = kind.companion(entry.name) or ""
         companion = found[name].etag if name in found else "" if is_whole else entry.companion
-        if (shard.etag, shard.size, companion) != (entry.etag, entry.size, entry.companion):
+        if (shard.etag, shard.size) != (entry.etag, entry.size):
             raise index.stale(f"{folder.address(entry.name)} has changed since it was indexed")
+        if companion != entry.companion:
+            raise index.stale(f"{folder.address(name)} has changed since {entry.name} was indexed")
     if removed:
         return f"{folder.address(removed[0])} is in the index, but does not exist"
     added = list(shards) or ([] if is_whole else _after_last(kind, index))

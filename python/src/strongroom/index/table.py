@@ -1,4 +1,4 @@
-"""The table of one shard: `SHARD.srindex`. This module does no I/O.
+"""The table of one shard: `_SHARD.srindex`. This module does no I/O.
 
     header ‖ rows ‖ data ‖ pages of members ‖ note
 

@@ -14,7 +14,9 @@ import hashlib
 import json
 import os
 import traceback
+import warnings
 from collections import Counter
+from typing import Any
 
 import torch.distributed as dist
 from torch.utils.data import get_worker_info
@@ -30,6 +32,7 @@ class Agreement:
         _made[origin] += 1
         self._name = f"{origin}/{_made[origin]}"
         self._revision = 0
+        self._has_begun = False
         self._is_checked = False
 
     def revise(self) -> None:
@@ -46,16 +49,8 @@ class Agreement:
         return bool(has_group and (has_replicas or dist.get_world_size() == world_size))
 
     def check(self, settings: dict[str, object]) -> None:
-        # The store of torchrun outlives the ranks that it restarts.
-        attempt = f"{os.environ.get('TORCHELASTIC_RESTART_COUNT')}/{dist.get_world_size()}"
-        key = f"strongroom/{attempt}/{self._name}/{self._revision}"
         own = {name: str(value) for name, value in settings.items()}
-        try:
-            store = dist.distributed_c10d._get_default_store()
-            rank, first = json.loads(store.compare_set(key, "", json.dumps([dist.get_rank(), own])))
-        except RuntimeError:
-            # The store ends with rank 0, which may have finished its part already.
-            rank, first = None, own
+        rank, first = self._of_first_rank(str(self._revision), own)
         for name, value in own.items():
             if first[name] != value:
                 raise ValueError(
@@ -65,6 +60,32 @@ class Agreement:
                     "has data of its own, pass rank=0, world_size=1"
                 )
         self._is_checked = True
+
+    def check_start(self, epoch: int, position: int) -> None:
+        """Only a warning: one rank may have looked at a batch before all of them loaded a state."""
+        if self._has_begun or not self._is_checked or not dist.is_initialized():
+            return
+        self._has_begun = True
+        own = f"position {position} of epoch {epoch}"
+        rank, first = self._of_first_rank("start", own)
+        if first != own:
+            warnings.warn(
+                f"rank {dist.get_rank()} begins at {own}, and rank {rank} began at {first}. Unless "
+                "every rank loads the same state, some samples come twice and others never",
+                stacklevel=2,
+            )
+
+    def _of_first_rank(self, subject: str, own: Any) -> tuple[int | None, Any]:
+        # The store of torchrun outlives the ranks that it restarts.
+        attempt = f"{os.environ.get('TORCHELASTIC_RESTART_COUNT')}/{dist.get_world_size()}"
+        key = f"strongroom/{attempt}/{self._name}/{subject}"
+        try:
+            store = dist.distributed_c10d._get_default_store()
+            rank, first = json.loads(store.compare_set(key, "", json.dumps([dist.get_rank(), own])))
+        except RuntimeError:
+            # The store ends with rank 0, which may have finished its part already.
+            return None, own
+        return rank, first
 
 
 def digest(text: str) -> str:

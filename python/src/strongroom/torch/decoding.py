@@ -10,9 +10,11 @@ import logging
 import sys
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Generic, Literal, TypeVar
 
-from strongroom.source import Undecodable
+from strongroom.reads import run
+from strongroom.source import Samples, Undecodable, name_of, reads_of
 
 T = TypeVar("T")
 OnError = Literal["raise", "skip", "replace"]
@@ -30,55 +32,77 @@ class Decoder(Generic[T]):
     on_error: OnError = "raise"
 
     def batch(
-        self, positions: range, samples: list[Any], substitute: Callable[[int, int], Any]
+        self,
+        positions: range,
+        samples: list[Any],
+        index_at: Callable[[int, int | None], Any],
+        source: Samples[Any],
     ) -> list[T]:
-        """`substitute` reads the sample for a position and the number of an attempt."""
+        """`index_at` gives the index at a position, or that of its substitute in an attempt."""
         if self.on_error == "raise":
-            return transformed(samples, self.transform)
+            return transformed(
+                samples, self.transform, source, lambda at: index_at(positions[at], None)
+            )
         found = []
         for position, sample in zip(positions, samples, strict=True):
-            decoded = self._tolerated(position, sample)
+            decoded = self._tolerated(position, sample, source, partial(index_at, position, None))
             if not decoded and self.on_error == "replace":
-                decoded = self._replaced(position, substitute)
+                decoded = self._replaced(position, index_at, source)
             found += decoded
         # The other ranks wait for this one, so it needs a batch.
-        return found or self._replaced(positions[0], substitute)
+        return found or self._replaced(positions[0], index_at, source)
 
-    def _replaced(self, position: int, substitute: Callable[[int, int], Any]) -> list[T]:
+    def _replaced(
+        self, position: int, index_at: Callable[[int, int | None], Any], source: Samples[Any]
+    ) -> list[T]:
         for attempt in range(MOST_SUBSTITUTES - 1):
-            if decoded := self._tolerated(position, substitute(position, attempt)):
+            index = partial(index_at, position, attempt)
+            [sample] = run(reads_of(source, [index()]))
+            if decoded := self._tolerated(position, sample, source, index):
                 return decoded
-        return transformed([substitute(position, MOST_SUBSTITUTES - 1)], self.transform)
+        last = [index_at(position, MOST_SUBSTITUTES - 1)]
+        return transformed(run(reads_of(source, last)), self.transform, source, last.__getitem__)
 
-    def _tolerated(self, position: int, sample: Any) -> list[T]:
+    def _tolerated(
+        self, position: int, sample: Any, source: Samples[Any], index: Callable[[], Any]
+    ) -> list[T]:
         try:
-            return transformed([sample], self.transform)
+            return transformed([sample], self.transform, source, lambda _: index())
         except PASSING:
             raise
         except Exception as error:
             text = "on_error=%r: the sample %s at position %d fails: %r"
-            _log.warning(text, self.on_error, _name(sample), position, error)
+            _log.warning(text, self.on_error, _name(sample, source, index()), position, error)
             return []
 
 
-def transformed(samples: Iterable[Any], transform: Callable[[Any], T]) -> list[T]:
+def transformed(
+    samples: Iterable[Any],
+    transform: Callable[[Any], T],
+    source: Samples[Any],
+    index_of: Callable[[int], Any],
+) -> list[T]:
+    """`index_of` gives the index in `source` of the n-th sample. Only a failure needs it."""
     found = []
-    for sample in samples:
+    for at, sample in enumerate(samples):
         if isinstance(sample, Undecodable):
             raise sample.error
         try:
             found.append(transform(sample))
         except StopIteration as error:
             # A loader would take it for the end of the epoch.
+            name = _name(sample, source, index_of(at))
             raise RuntimeError(
-                f"the transform raised StopIteration with the sample {_name(sample)}"
+                f"the transform raised StopIteration with the sample {name}"
             ) from error
         except Exception as error:
             if sys.version_info >= (3, 11):
-                error.add_note(f"The transform failed with the sample {_name(sample)}")
+                name = _name(sample, source, index_of(at))
+                error.add_note(f"The transform failed with the sample {name}")
             raise
     return found
 
 
-def _name(sample: Any) -> Any:
-    return sample.get("__key__", "") if isinstance(sample, dict) else getattr(sample, "key", "")
+def _name(sample: Any, source: Samples[Any], index: Any) -> Any:
+    own = sample.get("__key__") if isinstance(sample, dict) else getattr(sample, "key", None)
+    return own or name_of(source, index)

@@ -31,4 +31,6 @@ class MapDataset(torch.utils.data.Dataset[T], Generic[T]):
         return self.__getitems__([index])[0]
 
     def __getitems__(self, indices: Sequence[int]) -> list[T]:
-        return transformed(self.samples.read(indices), self.transform)
+        return transformed(
+            self.samples.read(indices), self.transform, self.samples, indices.__getitem__
+        )

@@ -12,8 +12,7 @@ from typing import Any, TypeVar
 import torch
 
 from strongroom.epoch import Plan, read_epoch
-from strongroom.reads import run
-from strongroom.source import Samples, reads_of
+from strongroom.source import Samples
 from strongroom.torch.decoding import Decoder
 
 T = TypeVar("T")
@@ -32,14 +31,16 @@ def read_batches(
     """
     epoch, order = plan.start.epoch, plan.order(samples)
 
-    def substitute(position: int, attempt: int) -> Any:
+    def index_at(position: int, attempt: int | None) -> Any:
+        if attempt is None:
+            return order(position)
         choice = random.Random(f"substitute {plan.seed} {epoch} {position} {attempt}").random()
-        return run(reads_of(samples, [order(int(choice * plan.share.length))]))[0]
+        return order(int(choice * plan.share.length))
 
     with closing(read_epoch(samples, plan, order, turn, workers, ahead)) as batches:
         for positions, found in batches:
             _seed_generators(seed_of(f"{plan.seed} {epoch} {positions.start}"))
-            yield decoder.batch(positions, found, substitute)
+            yield decoder.batch(positions, found, index_at, samples)
 
 
 @contextmanager

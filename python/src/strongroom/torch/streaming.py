@@ -174,12 +174,15 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
         """Continues there, with any number of workers, any number of ranks and any batch size."""
+        if "version" not in state:
+            raise ValueError(f"this is no state of a StreamingDataset: its keys are {list(state)}")
         if state["version"] != 1:
             raise ValueError("the state was saved by a later release of strongroom")
         if not self._has_samples_of(state):
             raise ChangedDataError(
                 f"the data set has changed: the state was saved with {state['samples']} samples, "
-                f"now there are {len(self.samples)}, or others"
+                f"now there are {len(self.samples)}, or others. Names, bytes and ETags of files "
+                "count, and options that decide the order, such as weights, length and streams"
             )
         order = state["seed"], state["shuffle"]
         if worker := get_worker_info():
@@ -235,6 +238,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         elif with_lightning.evaluates():
             cursor = Cursor()
         plan = self._plan(cursor.start(share))
+        self._agreement.check_start(*plan.start)
         self._loop = Loop.begin(cursor, share)
         self._mailbox.put(Slot.PLAN, plan)
         self._publish()

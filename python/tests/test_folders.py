@@ -1,0 +1,69 @@
+# mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
+"""Folders as people leave them: which files count, and what is said about the others."""
+
+import gzip
+
+import pytest
+from indexing import index
+from test_samples import shard
+
+from strongroom import Lines, Mixture, Shards, StaleIndexError
+
+
+def test_hidden_folders_are_no_data(store, s3, caplog):
+    for folder in ["", ".ipynb_checkpoints/", "_temporary/0/"]:
+        store.put("corpus", f"lines/{folder}0.jsonl", b"1")
+        store.put("corpus", f"tars/{folder}0.tar", shard({"a.txt": b"1"}))
+    assert len(Lines("corpus", "lines/", client=s3)) == 1
+    assert not caplog.text
+    assert len(Shards("corpus", "tars/", client=s3)) == 3, "as in earlier releases"
+    assert "0.tar is read, although it is hidden" in caplog.text
+
+
+@pytest.mark.parametrize("is_indexed", [False, True])
+def test_files_that_are_left_out_are_named(store, s3, caplog, is_indexed):
+    store.put("corpus", "0.jsonl", b"1\n" * 100)
+    store.put("corpus", "README", b"Numbers")
+    if is_indexed:
+        index("s3://corpus", "lines")
+    assert len(Lines("corpus", client=s3)) == 100
+    assert not caplog.text
+    store.put("corpus", "1.json.gz", bytes(50))
+    assert len(Lines("corpus", client=s3)) == 100
+    assert "such as s3://corpus/1.json.gz" in caplog.text
+    store.put("corpus", "2.jsonl.gz", gzip.compress(b"2"))
+    with pytest.raises(ValueError, match="2.jsonl.gz is compressed"):
+        Lines("corpus", client=s3)
+
+
+def test_readers_of_whole_folders_skip_the_index(store):
+    store.put("corpus", "a/b/0.jsonl", b"1")
+    index("s3://corpus/a", "lines")
+    added = set(store.objects) - {"corpus/a/b/0.jsonl"}
+    assert added == {"corpus/a/_lines.srindex", "corpus/a/b/_0.jsonl.srindex"}
+
+
+def test_a_stale_index_can_be_ignored(store, s3):
+    store.put("corpus", "0.jsonl", b"1")
+    index("s3://corpus", "lines")
+    store.put("corpus", "0.jsonl", b"2\n3")
+    with pytest.raises(StaleIndexError, match="index=False"):
+        Lines("corpus", client=s3)
+    assert Lines("corpus", client=s3, index=False).read([0, 1]) == [2, 3]
+
+
+def test_a_sample_is_named_by_its_file(store, s3):
+    store.put("corpus", "0.jsonl", b"1\n2")
+    store.put("corpus", "1.jsonl", b"3\n4")
+    mixture = Mixture([(Lines("corpus", client=s3), 1)])
+    assert mixture.name_of(3) == "record 1 of s3://corpus/1.jsonl, in source 0"
+
+
+def test_mistakes_are_explained(store, s3):
+    store.put("corpus", "0.jsonl", gzip.compress(b"1"))
+    with pytest.raises(ValueError, match="compressed with gzip"):
+        Lines("corpus", client=s3)
+    with pytest.raises(ValueError, match="a bucket and one prefix"):
+        Lines("s3://corpus/", client=s3)
+    with pytest.raises(TypeError, match="takes pairs"):
+        Mixture([range(3), range(4)])
