@@ -12,7 +12,15 @@ import pytest
 from botocore.exceptions import ClientError
 from fake import Handler, Store
 
-from strongroom import Client, Item, Missing, MissingItemError, UnavailableError, client
+from strongroom import (
+    Client,
+    Item,
+    Missing,
+    MissingItemError,
+    StaleIndexError,
+    UnavailableError,
+    client,
+)
 
 REFUSALS = [
     (400, "InvalidRequest"),
@@ -269,3 +277,14 @@ def test_a_gateway_that_knows_no_etags_still_gets_other_batches(
         assert s3.get("corpus", items) == s3.get("corpus", items) == bodies
     assert s3.get("corpus", keys) == bodies
     assert store.requests == {"batch": 2, "GET": 6}
+
+
+def test_a_stale_index_is_no_missing_item(
+    store: Store, s3: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Handler, "_find", lambda *_: (409, "StaleIndex"))
+    items = [Item("0007.tar", member="42.jpg")]
+    with pytest.raises(StaleIndexError, match="s3://corpus/0007.tar, member 42.jpg.*Write it"):
+        s3.get("corpus", items)
+    with pytest.raises(StaleIndexError, match="s3://corpus/0007.tar"):
+        s3.get("corpus", items, missing="mark")

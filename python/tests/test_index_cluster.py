@@ -83,7 +83,7 @@ def test_a_version_keeps_its_index_when_the_bucket_changes(bucket):
     put(bucket, "0.jsonl", b"1\n2")
     with pytest.raises(StaleIndexError, match=f"s3://{bucket}/0.jsonl has changed"):
         lines.read([0])
-    with pytest.raises(MissingItemError, match=f"s3://{bucket}/0.tar, member a.txt.*StaleIndex"):
+    with pytest.raises(StaleIndexError, match=f"s3://{bucket}/0.tar, member a.txt.*StaleIndex"):
         client.get(bucket, [MEMBER])
     assert client.get(version, [MEMBER]) == [b"old"]
     assert Shards(version).read([0]) == [{"__key__": "a", "txt": b"old"}]

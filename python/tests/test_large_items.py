@@ -72,6 +72,8 @@ def test_buffers_of_any_element_type_are_filled(store, s3):
         ([], ValueError, "into has 0 buffers"),
         ([7], TypeError, "int, which is no buffer"),
         (bytearray(10), TypeError, "a buffer for each item"),
+        (array.array("f", [0] * 10), TypeError, "one flat buffer"),
+        (Buffers, TypeError, r"write into=Buffers\(\)"),
     ],
 )
 def test_unfit_buffers_are_refused(either, into, error, message):

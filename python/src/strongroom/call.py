@@ -12,17 +12,19 @@ from typing import NamedTuple, TypeAlias
 
 from strongroom.ahead import in_order
 from strongroom.batch import Item, Missing, address
-from strongroom.errors import MissingItemError
+from strongroom.errors import MissingItemError, StaleIndexError
 from strongroom.targets import Targets
 
 Items: TypeAlias = Iterable[str | Item]
 Body: TypeAlias = bytes | memoryview | Missing
 TOO_MANY = "a batch was answered with too many items"
+STALE_INDEX = "StaleIndex"
+"""The code of a member that may well exist. So it is an error, also where missing items are not."""
 ADVICE = {
     "NoSuchKey": ". It does not exist, or this access key may not read it",
     "UnreadableMember": ". It is a sparse file or a link out of the shard, or the shard is "
     "compressed or damaged. strongroom.Shards reads sparse files, and names the other faults",
-    "StaleIndex": ". The index beside the shard is stale, cut short or of another shard. Write it "
+    STALE_INDEX: ". The index beside the shard is stale, cut short or of another shard. Write it "
     "again: python -m strongroom index",
 }
 """What an error adds to the code of a missing item."""
@@ -44,6 +46,11 @@ class Call(NamedTuple):
                 self.targets.check(first + len(taken))
             yield Part(self, first, taken)
             first += len(taken)
+
+    def check(self, item: str | Item, found: Missing) -> None:
+        """Raises the error of a marked item, unless the caller wants the mark."""
+        if not self.marks_missing or found.code == STALE_INDEX:
+            raise missing_error(self.bucket, item, found)
 
 
 class Part(NamedTuple):
@@ -70,10 +77,14 @@ class Part(NamedTuple):
         return memory
 
 
-def missing_error(bucket: str, item: str | Item, found: Missing) -> MissingItemError:
+def missing_error(
+    bucket: str, item: str | Item, found: Missing
+) -> MissingItemError | StaleIndexError:
     """The error for an item that was marked as missing."""
     item = Item(item) if isinstance(item, str) else item
     message = f"{address(bucket, item)} cannot be read: {found.code}{ADVICE.get(found.code, '')}"
+    if found.code == STALE_INDEX:
+        return StaleIndexError(message)
     return MissingItemError(message, item.bucket or bucket, item.key, found.code)
 
 

@@ -244,8 +244,8 @@ class Client:
             try:
                 with closing(self._read(asked)) as bodies:
                     for body in bodies:
-                        if isinstance(body, Missing) and not call.marks_missing:
-                            raise missing_error(call.bucket, asked.items[arrived], body)
+                        if isinstance(body, Missing):
+                            call.check(asked.items[arrived], body)
                         yield body
                         arrived += 1
             except Exception as error:

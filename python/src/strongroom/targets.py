@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, TypeAlias
 
 from strongroom.batch import Item, address
+from strongroom.buffers import Buffers
 
 Into: TypeAlias = Sequence[Any] | Callable[[int], Any]
 """A buffer for each item, or a function that returns a buffer for so many bytes."""
@@ -15,8 +16,13 @@ class Targets:
     """The memory for the items of one call."""
 
     def __init__(self, bucket: str, into: Into) -> None:
-        if isinstance(into, bytes | bytearray | memoryview | str):
-            raise TypeError("into is one buffer: it needs a list with a buffer for each item")
+        if into is Buffers:
+            raise TypeError("into is the class Buffers: write into=Buffers()")
+        if _is_flat(into):
+            raise TypeError(
+                "into is one flat buffer: it needs a list with a buffer for each item, or an array "
+                "with a row for each item"
+            )
         self._bucket = bucket
         self._into = into
 
@@ -42,3 +48,12 @@ class Targets:
         else:
             return view.cast("B")[:size] if size else memoryview(bytearray())
         raise ValueError(f"the buffer for {address(self._bucket, item)} {fault}")
+
+
+def _is_flat(into: Any) -> bool:
+    """Whether the elements of `into` are numbers, and not buffers."""
+    try:
+        view = memoryview(into)
+    except (TypeError, ValueError):
+        return False
+    return view.ndim <= 1 and view.format != "O"
