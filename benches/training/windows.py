@@ -83,7 +83,7 @@ def write_litdata(out: Path) -> None:
     )
 
 
-def strongroom(is_mixture: bool) -> Loader:
+def strongroom(is_mixture: bool, run: int = 1) -> Loader:
     """All files as one data set, or as ten with the same weight."""
     from strongroom import Client, Mixture, Tokens
     from strongroom.torch import DataLoader, StreamingDataset
@@ -92,7 +92,7 @@ def strongroom(is_mixture: bool) -> Loader:
         client = Client()
 
         def source(prefix: str) -> Any:
-            return Tokens(BUCKET, prefix, length=LENGTH, dtype="uint16", client=client)
+            return Tokens(BUCKET, prefix, length=LENGTH, dtype="uint16", run=run, client=client)
 
         samples = (
             Mixture([(source(f"tokens/{number}/"), 1) for number in range(SOURCES)])
@@ -145,6 +145,7 @@ def litdata() -> Loader:
 
 LOADERS: dict[str, Callable[[], Loader]] = {
     "strongroom": lambda: strongroom(is_mixture=False),
+    "runs": lambda: strongroom(is_mixture=False, run=16),
     "mixture": lambda: strongroom(is_mixture=True),
     "mosaic": mosaic,
     "litdata": litdata,

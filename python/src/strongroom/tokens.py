@@ -7,7 +7,8 @@ so one index serves windows of any length.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import Any, NamedTuple
 from zlib import crc32
 
@@ -15,8 +16,9 @@ from strongroom.client import Client
 from strongroom.index.kind import Entry
 from strongroom.index.opening import open_index
 from strongroom.index.table import SPAN, row_offset
+from strongroom.order import Permutation
 from strongroom.reads import Reads, together
-from strongroom.source import Source
+from strongroom.source import Order, Source
 from strongroom.token_files import BLOCK_TOKENS, TokenKind, token_type
 
 
@@ -40,6 +42,8 @@ class Tokens(Source[Any]):
     With `documents`, a sample is `{"tokens": …, "positions": …}`. Positions count from 0 in each
     document and in each window. A document ends with the token `eos`; without it, Megatron's `.idx`
     says where.
+
+    With `run`, a shuffled epoch keeps so many neighbouring windows together. A run is one read.
     """
 
     def __init__(
@@ -52,12 +56,16 @@ class Tokens(Source[Any]):
         stride: int | None = None,
         documents: bool = False,
         eos: int | None = None,
+        run: int = 1,
         client: Client | None = None,
         index: bool = True,
     ) -> None:
         self.length, self.stride = length, length if stride is None else stride
         if self.length < 1 or self.stride < 1:
             raise ValueError(f"length={length}, stride={stride}: both are at least 1")
+        if run < 1:
+            raise ValueError(f"run={run}: at least 1")
+        self.run = run
         if eos is not None and not documents:
             raise ValueError("eos divides documents: pass documents=True with it")
         self.documents, self.eos = documents, eos
@@ -80,11 +88,27 @@ class Tokens(Source[Any]):
 
     @property
     def fingerprint(self) -> str:
-        return f"{self._index.head.fingerprint}/{self.length}/{self.stride}"
+        run = f"/{self.run}" if self.run > 1 else ""
+        return f"{self._index.head.fingerprint}/{self.length}/{self.stride}{run}"
 
     @property
     def contents(self) -> str:
         return self._index.head.contents
+
+    def order(self, seed: int | None, epoch: int) -> Order:
+        """Runs begin at a random window, so each epoch cuts them elsewhere. The rest comes last."""
+        windows, run = len(self), min(self.run, len(self))
+        if seed is None or run == 1:
+            return super().order(seed, epoch)
+        first = Permutation(windows, seed, epoch)[0]
+        runs = lru_cache(2)(Permutation(windows // run, seed, epoch).__getitem__)
+
+        def window(position: int) -> int:
+            number, within = divmod(position, run)
+            shuffled = runs(number) * run + within if number < windows // run else position
+            return int(first + shuffled) % windows
+
+        return window
 
     def name_of(self, index: Any) -> str:
         return self._index.name_of(index * self.stride, "at token")
@@ -128,15 +152,18 @@ class Tokens(Source[Any]):
         import numpy
 
         (origin, prefix), width = self._index.folder, windows.itemsize
-        items = [
-            origin.item(
-                prefix + file.name, (file.details[1] + first * width, tokens * width), file.etag
-            )
-            for _, _, file, first, tokens in pieces
-        ]
+        stretches = list(_stretches(pieces))
+        items = []
+        for first, *others in stretches:
+            file, end = first.file, max(each.first + each.tokens for each in [first, *others])
+            span = file.details[1] + first.first * width, (end - first.first) * width
+            items.append(origin.item(prefix + file.name, span, file.etag))
         bodies = yield from origin.read(items)
-        for (window, at, file, _, tokens), body in zip(pieces, bodies, strict=True):
-            windows[window, at : at + tokens] = numpy.frombuffer(body, file.details[0])
+        for stretch, body in zip(stretches, bodies, strict=True):
+            found = numpy.frombuffer(body, stretch[0].file.details[0])
+            for window, at, _, begin, tokens in stretch:
+                offset = begin - stretch[0].first
+                windows[window, at : at + tokens] = found[offset : offset + tokens]
 
     def _mark(self, begins: Any, pieces: list[_Piece]) -> Reads[None]:
         """Marks the tokens with which a document begins."""
@@ -181,3 +208,17 @@ class Tokens(Source[Any]):
         limits = numpy.iinfo(self.dtype)
         if self.eos is not None and not limits.min <= self.eos <= limits.max:
             raise ValueError(f"eos={self.eos} is no token of {limits.dtype}, which {address} has")
+
+
+def _stretches(pieces: list[_Piece]) -> Iterator[list[_Piece]]:
+    """Groups pieces that follow or overlap each other in a file, so that one range has them."""
+    stretch: list[_Piece] = []
+    for piece in pieces:
+        if stretch:
+            last = stretch[-1]
+            if piece.file != last.file or not 0 <= piece.first - last.first <= last.tokens:
+                yield stretch
+                stretch = []
+        stretch.append(piece)
+    if stretch:
+        yield stretch

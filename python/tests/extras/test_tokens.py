@@ -147,3 +147,20 @@ def test_a_header_is_never_read_as_tokens(store, s3):
         store.put("corpus", "other/0.bin", start + bytes(2000))
         with pytest.raises(ValueError, match=what):
             Tokens("corpus", "other/", length=4, dtype="uint16", client=s3)
+
+
+@pytest.mark.parametrize("run", [2, 7, 16, 500])
+@pytest.mark.parametrize("stride", [3, 4, 6])
+def test_runs_have_each_window_once_and_keep_neighbours_together(store, s3, run, stride):
+    tokens = np.arange(610, dtype="uint16")
+    for number, part in enumerate(np.split(tokens, [101, 102])):
+        store.put("corpus", f"{number}.bin", part.tobytes())
+    samples = Tokens("corpus", length=4, stride=stride, run=run, dtype="uint16", client=s3)
+    epochs = [list(map(samples.order(1, epoch), range(len(samples)))) for epoch in (0, 1)]
+    assert epochs[0] != epochs[1]
+    for order in epochs:
+        assert sorted(order) == list(range(len(samples)))
+        jumps = sum((b - a) % len(samples) != 1 for a, b in zip(order, order[1:], strict=False))
+        assert jumps <= len(samples) // run
+        wanted = [tokens[each * stride :][:4].tolist() for each in order]
+        assert [window.tolist() for window in samples.read(order)] == wanted

@@ -99,7 +99,7 @@ mod tests {
         let mut change = |rows: usize| {
             let mut txn = store.begin();
             for _ in 0..rows {
-                let table = 6 + dice.below(3) as u8;
+                let table = 6 + u8::try_from(dice.below(3)).unwrap();
                 let key = [&[table][..], &dice.below(6000).to_be_bytes()].concat();
                 match dice.below(4) {
                     0 => txn.delete(key),
