@@ -11,11 +11,12 @@ import logging
 import re
 import shutil
 import tempfile
-from collections import deque
 from collections.abc import Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import IO, Any, NamedTuple
 
+from strongroom.ahead import in_order
 from strongroom.errors import StaleIndexError
 from strongroom.index import table
 from strongroom.index.catalog import Head, TreeWriter, encode_head
@@ -143,13 +144,10 @@ def _indexed(
     found = {each.name: each for each in listing}
     refuse_compressed(kind, folder, found)
     warn_of_other_files(kind, folder, found)
-    running: deque[Future[Indexed]] = deque()
+    shards = filter(kind.is_shard, found.values())
+    tasks = (partial(_index_shard, kind, folder, shard, found, is_kept) for shard in shards)
     with ThreadPoolExecutor(READERS, "strongroom-index") as readers:
-        for shard in filter(kind.is_shard, found.values()):
-            running.append(readers.submit(_index_shard, kind, folder, shard, found, is_kept))
-            if len(running) > 2 * READERS:
-                yield running.popleft().result()
-        yield from (each.result() for each in running)
+        yield from in_order(readers, tasks, 2 * READERS)
 
 
 def _index_shard(
