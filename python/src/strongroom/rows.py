@@ -177,8 +177,8 @@ class RowKind(Kind):
         self._groups = 0
 
     def is_shard(self, listed: Listed) -> bool:
-        """As pyarrow does, this leaves out the files of Spark and Delta, such as `_delta_log/`."""
-        is_internal = any(part.startswith(("_", ".")) for part in listed.name.split("/"))
+        """As pyarrow does, this also leaves out files whose own names begin with `_`."""
+        is_internal = listed.name.rpartition("/")[2].startswith("_")
         return super().is_shard(listed) and not is_internal
 
     def scan(self, folder: Folder, shard: Listed, companion: Listed | None, is_kept: bool) -> Scan:
