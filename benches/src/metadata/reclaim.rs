@@ -1,7 +1,8 @@
 //! How fast the leader reclaims deleted objects, beside how fast it commits them.
 //!
 //! Every name is committed twice, so half of the blobs are dead. The server then starts without a reclaim delay, and six
-//! disks report each task as done at once. Like real ones, they pause after their last task. The time ends when the last row of a dead blob is gone.
+//! disks report each task as done at once. Like real ones, they pause after their last task. The time ends when the last
+//! row of a dead blob is gone.
 
 use crate::Options;
 use crate::world::{FillRecord, Running, clean, fill, profile};
