@@ -8,13 +8,15 @@
 //! written while it read that range. Forgetting a gap only costs time.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Fewer deleted rows are passed faster than a scan seeks.
 pub(super) const MIN_DELETED: u64 = 64;
+/// A new row takes so many of the next deleted rows out of its gap. So the rows that follow it split nothing.
+pub(super) const CUT_OUT: usize = 16;
 /// When there are more, the half with fewer deleted rows is forgotten.
-const MAX_GAPS: usize = 1 << 14;
+const MAX_GAPS: usize = 1 << 16;
 
 #[derive(Default)]
 pub(super) struct Gaps(Mutex<KnownGaps>);
@@ -30,7 +32,7 @@ struct KnownGaps {
 struct Gap {
     /// The first key after it.
     end: Vec<u8>,
-    /// An estimate.
+    /// An estimate, which only decides what is forgotten first.
     deleted: u64,
 }
 
@@ -39,8 +41,8 @@ pub(super) struct Stretch {
     pub(super) from: Vec<u8>,
     /// The first key after it.
     pub(super) to: Vec<u8>,
-    /// Whether a gap ends at `from`, and another one begins at `to`.
-    pub(super) is_between_gaps: bool,
+    pub(super) follows_gap: bool,
+    pub(super) precedes_gap: bool,
     writes: u64,
 }
 
@@ -59,7 +61,8 @@ impl Gaps {
         (from < to).then(|| Stretch {
             from: from.to_vec(),
             to: to.to_vec(),
-            is_between_gaps: before.is_some() && next_gap.is_some(),
+            follows_gap: before.is_some(),
+            precedes_gap: next_gap.is_some(),
             writes: known.writes,
         })
     }
@@ -80,8 +83,15 @@ impl Gaps {
         known.insert(start, gap);
     }
 
-    /// Splits the gaps in which a batch is about to write rows.
-    pub(super) fn begin_batch<'k>(&self, inserted: impl Iterator<Item = &'k [u8]>) -> Writing<'_> {
+    /// Splits the gaps in which a batch is about to write rows. `resume` returns the key after the first [`CUT_OUT`] deleted
+    /// rows of a range, if it has more.
+    ///
+    /// One gap may cover the queues of all disks, so only the tree knows which of its pieces are worth keeping.
+    pub(super) fn begin_batch<'k>(
+        &self,
+        inserted: impl Iterator<Item = &'k [u8]>,
+        resume: impl Fn(Range<&[u8]>) -> Option<Vec<u8>>,
+    ) -> Writing<'_> {
         let mut known = self.known();
         known.writes += 1;
         for key in inserted {
@@ -89,12 +99,18 @@ impl Gaps {
                 continue;
             };
             let Gap { end, deleted } = known.gaps.remove(&start).expect("it was just found");
-            // The pieces share the estimate, so that a gap that is filled with rows again does not fall into a piece for each.
-            // Queues grow at their end, so most deleted rows lie before the new one.
-            let (before, after) = (deleted - deleted / 8, deleted / 8);
-            let gap = |end, deleted| Gap { end, deleted };
-            known.insert(successor(key), gap(end, after));
-            known.insert(start, gap(key.to_vec(), before));
+            let half = |end| Gap {
+                end,
+                deleted: deleted / 2,
+            };
+            known.insert(start, half(key.to_vec()));
+            // Scans do not wait for this read.
+            drop(known);
+            let rest = resume(key..&end);
+            known = self.known();
+            if let Some(start) = rest {
+                known.insert(start, half(end));
+            }
         }
         Writing(self)
     }
@@ -122,7 +138,7 @@ impl KnownGaps {
     }
 
     fn insert(&mut self, start: Vec<u8>, gap: Gap) {
-        if start < gap.end && gap.deleted >= MIN_DELETED {
+        if start < gap.end {
             self.gaps.insert(start, gap);
         }
         if self.gaps.len() > MAX_GAPS {

@@ -24,10 +24,10 @@ use super::generations::Tree;
 use crate::store::txn::RowIter;
 use background::Background;
 use files::{Sizes, guarded};
-use gaps::Gaps;
-use lsm_tree::{AbstractTree, AnyTree, SeqNo};
+use gaps::{CUT_OUT, Gaps};
+use lsm_tree::{AbstractTree, AnyTree, Guard, SeqNo};
 use scan::LsmScan;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::ByteCount;
@@ -60,6 +60,15 @@ impl LsmTree {
         })
     }
 
+    /// After an error the gap is forgotten, and a scan reports it.
+    fn key_after_cut(&self, range: Range<&[u8]>) -> Option<Vec<u8>> {
+        let key = guarded(|| {
+            let stored = self.tree.range(range, NEWEST, None).nth(CUT_OUT);
+            stored.map(Guard::key).transpose()
+        });
+        key.ok().flatten().map(|key| key.to_vec())
+    }
+
     fn last_batch(&self) -> MutexGuard<'_, SeqNo> {
         self.last_batch
             .lock()
@@ -89,7 +98,8 @@ impl Tree for LsmTree {
         self.background.wait_for_room()?;
         let mut last_batch = self.last_batch();
         *last_batch += 1;
-        let _writing = self.gaps.begin_batch(batch.inserted_keys());
+        let resume = |range: Range<&[u8]>| self.key_after_cut(range);
+        let _writing = self.gaps.begin_batch(batch.inserted_keys(), resume);
         let mut filled = 0;
         let written = guarded(|| {
             for (key, value) in batch {

@@ -128,12 +128,18 @@ impl Iterator for LsmScan {
 }
 
 impl StretchReader {
-    /// Notes the deleted rows between the last row and `end`, if they are enough, or if that joins two gaps. Each gap
-    /// costs later scans a seek.
+    /// Notes the deleted rows between the last row and `end`, if they are enough, or if that makes no further gap. Each
+    /// gap costs later scans a seek.
     fn note_gap(&mut self, gaps: &Gaps, end: &[u8]) {
         let deleted = std::mem::take(&mut self.deleted);
-        let is_empty = self.last.is_none() && end == self.stretch.to;
-        if deleted >= MIN_DELETED || is_empty && self.stretch.is_between_gaps {
+        let follows_gap = self.stretch.follows_gap && self.last.is_none();
+        let precedes_gap = self.stretch.precedes_gap && end == self.stretch.to;
+        let is_worth_it = match (follows_gap, precedes_gap) {
+            (true, true) => true,
+            (false, false) => deleted >= MIN_DELETED,
+            _ => deleted > 0,
+        };
+        if is_worth_it {
             let start = self.last.as_deref().map(successor);
             let start = start.unwrap_or_else(|| self.stretch.from.clone());
             gaps.note(&self.stretch, start, end.to_vec(), deleted);

@@ -82,6 +82,33 @@ fn a_queue_is_worked_off_in_linear_time() {
     assert_eq!(tree.tree.approximate_len(), 0);
 }
 
+/// The same for the queues of many disks, which lie side by side and are empty again and again.
+#[test]
+fn queues_that_share_a_gap_are_worked_off_in_linear_time() {
+    const QUEUES: u64 = 20;
+    const TASKS: u64 = 25;
+    const ROUNDS: u64 = 40;
+    let folder = scratch();
+    let tree = LsmTree::open(folder.path(), ByteCount::new(1 << 30)).unwrap();
+    let mut passed = 0;
+    let mut count = || {
+        let (gaps, all) = (Arc::clone(&tree.gaps), Bound::Unbounded);
+        let mut scan = LsmScan::new(tree.tree.clone(), gaps, all.clone(), all);
+        let rows = scan.by_ref().count() as u64;
+        passed += scan.passed;
+        rows
+    };
+    for first in (0..ROUNDS).map(|round| round * TASKS) {
+        let of_queue = |queue: u64| (first..first + TASKS).map(move |task| queue << 32 | task);
+        let tasks = || (0..QUEUES).flat_map(of_queue);
+        tree.apply(batch(tasks(), Some(vec![1]))).unwrap();
+        assert_eq!(count(), QUEUES * TASKS);
+        tree.apply(batch(tasks(), None)).unwrap();
+        assert_eq!(count(), 0);
+    }
+    assert!(passed < 2 * ROUNDS * QUEUES * TASKS, "{passed}");
+}
+
 /// Tasks of many disks split a gap. Once they are done, a scan needs no seek for each of them.
 #[test]
 fn gaps_join_again() {
