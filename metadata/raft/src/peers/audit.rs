@@ -30,6 +30,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::ByteCount;
 use types::NodeId;
 use types::wire::admin::{AuditFinding, AuditReport, ServerAudit};
 use types::wire::metadata::WallTime;
@@ -122,8 +123,7 @@ impl Auditor {
     }
 
     async fn verify_slices(&self, before: u64) -> u64 {
-        // Nothing counts the bytes of the rows, but the snapshot has about as many.
-        let likely = self.snapshots.current().await.map(|file| file.bytes.get());
+        let likely = self.snapshots.likely_row_bytes().await.map(ByteCount::get);
         let (mut read, began) = (before, Instant::now());
         let store = &self.audits.store;
         let mut rests = Throttle::new(&self.gate.served);

@@ -59,9 +59,9 @@ impl StateMachine {
 }
 
 impl RaftNode {
-    /// About how many bytes the rows have: nothing counts them, but the snapshot has about as many.
+    /// About how many bytes the rows have. `None` before the first snapshot.
     pub fn likely_row_bytes(&self) -> BoxFuture<'_, Option<ByteCount>> {
-        Box::pin(async { self.snapshots.current().await.map(|file| file.bytes) })
+        Box::pin(self.snapshots.likely_row_bytes())
     }
 
     /// Works towards files of snapshot and log that have no row which is deleted or replaced by now. Returns whether they

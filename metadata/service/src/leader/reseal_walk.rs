@@ -150,16 +150,16 @@ pub(crate) fn progress(
     store: &Store,
     bucket: BucketId,
 ) -> Result<Option<ResealProgress>, StoreError> {
-    let counted = BUCKET_USAGE
-        .get(store, &bucket)?
-        .filter(|row| row.counted.is_none());
-    let all = counted.map_or(0, |row| row.used.versions + row.used.delete_markers);
     let walk = RESEAL_WALKS.get(store, &bucket)?;
-    Ok(walk.filter(|walk| walk.position.is_some()).map(|walk| {
-        let took_ms = walk.at_ms.saturating_sub(walk.began_ms);
-        ResealProgress {
-            pass: walk.pass,
-            walk: WalkProgress::estimate(walk.versions, all, took_ms),
-        }
+    let Some(walk) = walk.filter(|walk| walk.position.is_some()) else {
+        return Ok(None);
+    };
+    let usage = BUCKET_USAGE.get(store, &bucket)?;
+    let counted = usage.filter(|row| row.counted.is_none());
+    let all = counted.map_or(0, |row| row.used.versions + row.used.delete_markers);
+    let took_ms = walk.at_ms.saturating_sub(walk.began_ms);
+    Ok(Some(ResealProgress {
+        pass: walk.pass,
+        walk: WalkProgress::estimate(walk.versions, all, took_ms),
     }))
 }

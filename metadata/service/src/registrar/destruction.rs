@@ -10,13 +10,11 @@ use crate::peer_calls::{ERASED_PATH, RingErasure};
 use crate::server::{MetadataServer, unavailable};
 use metadata_raft::BackupDescription;
 use metadata_raft::replicated_log::ReplicatedLog;
-use metadata_raft::time::millis;
 use metadata_state::command::DestructionCommand;
 use metadata_state::queries::ring_seals::{is_clear_before, is_ready_to_erase, open_destruction};
-use metadata_state::store::{SLICE_BYTES, Store, StoreError, describe};
+use metadata_state::store::{Store, StoreError, describe};
 use metadata_state::tables::{DestructionRow, NODES, RECOVERY, RING_KEY, RingRow};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::NodeId;
@@ -25,7 +23,6 @@ use types::wire::admin::ServerRole;
 use types::wire::destruction::ErasedBy;
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::KeptKeys;
-use types::wire::usage::WalkProgress;
 
 /// How long a new ring key is in use before the earlier ones go. What was sealed before is in the log by then, or lost.
 const SETTLED: Duration = Duration::from_secs(15);
@@ -61,13 +58,11 @@ impl RingKeyAge {
     }
 }
 
-/// How far this server has written its rows into new files.
+/// Whether this server has written its rows into new files.
 #[derive(Default)]
 pub(super) struct RowRewrite {
     /// The last destruction for which that is done.
     done_for: Option<u64>,
-    /// When the present attempt began, and how many slices it has written.
-    attempt: Option<(Instant, u64)>,
 }
 
 impl Registrar {
@@ -112,7 +107,7 @@ impl Registrar {
                 self.server.propose_destruction(erase).await?;
             }
         } else if !has_old && !row.erased.iter().any(|by| by.node == own) {
-            if rewrite.done_for != Some(number) && !self.rewrite_rows(rewrite).await? {
+            if rewrite.done_for != Some(number) && !self.rewrite_rows().await? {
                 return Ok(());
             }
             rewrite.done_for = Some(number);
@@ -150,27 +145,16 @@ impl Registrar {
     }
 
     /// Writes the rows into new files for a while. Returns whether the old files are gone.
-    async fn rewrite_rows(&self, rewrite: &mut RowRewrite) -> Result<bool, MetadataError> {
-        let store = self.node().applied_rows();
-        let (began, before) = rewrite.attempt.take().unwrap_or((Instant::now(), 0));
-        let rows = Arc::clone(&store);
-        let written = match tokio::task::spawn_blocking(move || rewrite_slices(&rows)).await {
-            Ok(written) => written.map_err(|error| describe(&error)),
-            Err(error) => Err(error.to_string()),
-        };
-        let mut progress = None;
-        if let Ok(Some(slices)) = written {
-            rewrite.attempt = Some((began, before + slices));
-            let (done, took_ms) = (
-                (before + slices) * SLICE_BYTES as u64,
-                millis(began.elapsed()),
-            );
-            let all = self.node().likely_row_bytes().await;
-            progress = all.map(|all| WalkProgress::estimate(done, all.get(), took_ms));
-        }
-        store.note_rewriting(progress);
-        let written = written.map_err(MetadataError::Unavailable)?;
-        Ok(written.is_none())
+    async fn rewrite_rows(&self) -> Result<bool, MetadataError> {
+        let (store, likely) = (
+            self.node().applied_rows(),
+            self.node().likely_row_bytes().await,
+        );
+        let written = tokio::task::spawn_blocking(move || store.rewrite_for(REWRITING, likely));
+        let written = written
+            .await
+            .map_err(|error| MetadataError::Unavailable(error.to_string()))?;
+        written.map_err(|error| MetadataError::Unavailable(describe(&error)))
     }
 
     fn erase_rings(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {
@@ -223,20 +207,6 @@ impl Registrar {
         }
         Ok(missing)
     }
-}
-
-/// Returns how many slices it has written. `None`: the old files are gone.
-fn rewrite_slices(store: &Store) -> Result<Option<u64>, StoreError> {
-    let (began, mut slices) = (std::time::Instant::now(), 0);
-    while began.elapsed() < REWRITING {
-        if store.rewrite_next_slice()? {
-            return Ok(None);
-        }
-        slices += 1;
-        // Lets a batch in that waits for the slice.
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    Ok(Some(slices))
 }
 
 /// The metadata servers that have joined with a token, and are or are not removed.

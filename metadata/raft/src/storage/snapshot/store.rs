@@ -86,6 +86,11 @@ impl SnapshotStore {
         self.current.lock().await.clone()
     }
 
+    /// About how many bytes the rows have: nothing counts them, but the snapshot has about as many.
+    pub(crate) async fn likely_row_bytes(&self) -> Option<ByteCount> {
+        self.current().await.map(|file| file.bytes)
+    }
+
     /// Whether there is a current snapshot that could not be opened.
     pub(crate) fn is_unread(&self) -> bool {
         self.unread().is_some()
