@@ -60,7 +60,11 @@ impl RebuildError {
     pub(crate) fn is_state_alone(&self) -> bool {
         let damaged = matches!(
             self,
-            Self::Snapshot(SnapshotError::Damaged(_) | SnapshotError::OtherRows)
+            Self::Snapshot(
+                SnapshotError::Damaged(_)
+                    | SnapshotError::DamagedRows { .. }
+                    | SnapshotError::OtherRows
+            )
         );
         damaged || matches!(self, Self::Lost { .. })
     }

@@ -86,6 +86,14 @@ pub enum SnapshotError {
     /// The bytes are damaged, or come from another server.
     #[error("the snapshot file is damaged: {0}")]
     Damaged(&'static str),
+    /// One of the files of rows that it names is damaged or missing.
+    #[error("the file {name} is damaged: {fault}")]
+    DamagedRows {
+        /// The file, in the folder of the server or of the backup.
+        name: String,
+        /// What is wrong with it.
+        fault: &'static str,
+    },
     /// Its files are intact, but their rows do not have the digest that it names.
     #[error("the snapshot's rows do not match its digest")]
     OtherRows,

@@ -171,12 +171,14 @@ async fn backups_share_files_and_stand_alone() {
     }
     assert_restores(&at("friday"), ROWS + 2).await;
 
-    let base = at("friday").join(&names(&server.disk, is_row_file)[0]);
+    let rotten = names(&server.disk, is_row_file).remove(0);
+    let base = at("friday").join(&rotten);
     let base = fs::File::options().write(true).open(base).unwrap();
     base.write_all_at(b"rotten", 100_000).unwrap();
     backup(&node, folder.path(), "sunday").await.unwrap();
     node.shutdown().await;
     let refused = Place::new().restore(&at("friday"), &[ring()]).await;
-    refused.unwrap_err();
+    let why = strongroom_metadata::store::describe(&refused.unwrap_err());
+    assert!(why.contains(&rotten), "{why}");
     assert_restores(&at("sunday"), ROWS + 2).await;
 }

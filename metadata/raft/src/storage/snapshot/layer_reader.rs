@@ -105,10 +105,15 @@ impl LayerReader {
                 return Ok(());
             };
             let read = cursor.read_part(&self.rows, &id).await;
+            let damaged = |fault| SnapshotError::DamagedRows {
+                name: id.name.clone(),
+                fault,
+            };
             read.map_err(|error| match error {
                 SnapshotError::Disk(error) if is_missing(&error) => {
-                    SnapshotError::Damaged("a file of rows is missing, or ends early")
+                    damaged("it is missing, or ends early")
                 }
+                SnapshotError::Damaged(fault) => damaged(fault),
                 error => error,
             })
             .inspect_err(|error| self.rows.note_failure(&id.name, error))?;
