@@ -93,10 +93,26 @@ impl ReadCache {
         }
     }
 
+    /// A small sample may lie across two blocks, which its neighbours have brought one by one. So such blocks count too.
     pub(crate) fn get(&self, read: &CachedRead) -> Option<VecDeque<Bytes>> {
-        let blocks = self.0.as_ref()?.get(read)?;
+        let cache = self.0.as_ref()?;
+        let single = |first_block| {
+            let one = CachedRead {
+                first_block,
+                blocks: 1,
+                ..*read
+            };
+            cache.get(&one)?.first().cloned()
+        };
+        let blocks = match cache.get(read) {
+            Some(blocks) => blocks.iter().cloned().collect(),
+            None => (read.first_block..)
+                .take(read.blocks)
+                .map(single)
+                .collect::<Option<_>>()?,
+        };
         metrics::counter!("strongroom_gateway_read_cache_total", "outcome" => "hit").increment(1);
-        Some(blocks.iter().cloned().collect())
+        Some(blocks)
     }
 
     pub(crate) fn insert(&self, read: CachedRead, blocks: &VecDeque<Bytes>) {
@@ -161,6 +177,23 @@ mod tests {
                 .as_ref()
                 .is_some_and(|cache| cache.weight() <= 1000 * entry)
         );
+    }
+
+    /// Blocks that were read one by one serve a read of several, if all of them are there.
+    #[test]
+    fn single_blocks_serve_a_longer_read() {
+        let cache = ReadCache::new(ByteCount::new(1 << 30));
+        let at = |first_block, blocks| CachedRead {
+            first_block,
+            blocks,
+            ..read(1)
+        };
+        let block = |number: u8| Bytes::from(vec![number]);
+        for number in [3, 4, 6] {
+            cache.insert(at(number.into(), 1), &[block(number)].into());
+        }
+        assert_eq!(cache.get(&at(3, 2)), Some([block(3), block(4)].into()));
+        assert_eq!(cache.get(&at(4, 3)), None);
     }
 
     /// A shard with a damaged block is read from its disk again; others stay. Without memory, nothing is kept.
