@@ -97,9 +97,7 @@ def entries(
     while True:
         # `at` is beyond the buffer while the padding of the last item has not arrived.
         while len(buffer) - at < BLOCK:
-            more = source.read1(at + ahead - len(buffer) if ahead == BLOCK else ahead)
-            if not more:
-                raise BrokenAnswerError("the answer of a batch ends early")
+            more = _more(source, at + ahead - len(buffer) if ahead == BLOCK else ahead)
             buffer, at = buffer[at:] + more, max(at - len(buffer), 0)
         if not buffer[at]:
             break
@@ -112,8 +110,12 @@ def entries(
         if size < 0:
             raise BrokenAnswerError("the answer of a batch is no tar")
         begin = at + BLOCK
-        at = end = begin + size
         is_data = kind != PAX and kind != GLOBAL_PAX and "STRONGROOM.status" not in pax
+        if size < LARGE and not memory:
+            # Reading only the rest would take two calls for each of the items that follow.
+            while len(buffer) < begin + size:
+                buffer, begin = buffer[begin:] + _more(source, READ_BYTES), 0
+        at = end = begin + size
         body: bytes | memoryview
         if memory and is_data:
             body = memory(number, size)
@@ -141,6 +143,12 @@ def entries(
     # The connection can be used again only when the answer has been read to its end.
     while source.read1(READ_BYTES):
         pass
+
+
+def _more(source: Source, most: int) -> bytes:
+    if more := source.read1(most):
+        return more
+    raise BrokenAnswerError("the answer of a batch ends early")
 
 
 def _fill(source: Source, known: memoryview, target: memoryview) -> None:
