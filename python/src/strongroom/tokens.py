@@ -154,16 +154,18 @@ class Tokens(Source[Any]):
         (origin, prefix), width = self._index.folder, windows.itemsize
         stretches = list(_stretches(pieces))
         items = []
-        for first, *others in stretches:
-            file, end = first.file, max(each.first + each.tokens for each in [first, *others])
-            span = file.details[1] + first.first * width, (end - first.first) * width
+        for file, first, end, _ in stretches:
+            span = file.details[1] + first * width, (end - first) * width
             items.append(origin.item(prefix + file.name, span, file.etag))
         bodies = yield from origin.read(items)
-        for stretch, body in zip(stretches, bodies, strict=True):
-            found = numpy.frombuffer(body, stretch[0].file.details[0])
-            for window, at, _, begin, tokens in stretch:
-                offset = begin - stretch[0].first
-                windows[window, at : at + tokens] = found[offset : offset + tokens]
+        # numpy takes longer to make a view than to copy a window.
+        target, own = memoryview(windows.reshape(-1).view("u1")), windows.dtype.str
+        for (file, first, _, of_stretch), body in zip(stretches, bodies, strict=True):
+            is_swapped = file.details[0] != own
+            found = numpy.frombuffer(body, own).byteswap().tobytes() if is_swapped else body
+            for window, at, _, begin, tokens in of_stretch:
+                to, offset = (window * self.length + at) * width, (begin - first) * width
+                target[to : to + tokens * width] = found[offset : offset + tokens * width]
 
     def _mark(self, begins: Any, pieces: list[_Piece]) -> Reads[None]:
         """Marks the tokens with which a document begins."""
@@ -210,15 +212,16 @@ class Tokens(Source[Any]):
             raise ValueError(f"eos={self.eos} is no token of {limits.dtype}, which {address} has")
 
 
-def _stretches(pieces: list[_Piece]) -> Iterator[list[_Piece]]:
-    """Groups pieces that follow or overlap each other in a file, so that one range has them."""
-    stretch: list[_Piece] = []
-    for piece in pieces:
-        if stretch:
-            last = stretch[-1]
-            if piece.file != last.file or not 0 <= piece.first - last.first <= last.tokens:
-                yield stretch
-                stretch = []
-        stretch.append(piece)
-    if stretch:
-        yield stretch
+def _stretches(pieces: list[_Piece]) -> Iterator[tuple[Entry, int, int, list[_Piece]]]:
+    """Groups pieces that follow or overlap each other in a file, so that one range has them.
+
+    Yields the file, the first token and the end of the range, and its pieces.
+    """
+    rest = iter(pieces)
+    piece = next(rest, None)
+    while piece:
+        file, first, end, own = piece.file, piece.first, piece.first + piece.tokens, [piece]
+        while (piece := next(rest, None)) and first <= piece.first <= end and piece.file == file:
+            end = max(end, piece.first + piece.tokens)
+            own.append(piece)
+        yield file, first, end, own
