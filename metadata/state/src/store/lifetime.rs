@@ -232,6 +232,7 @@ impl Store {
         let RowWalks {
             verifying,
             rewriting,
+            ..
         } = *self.progress();
         Some(RowCacheState {
             engine: self.engine.config()?.engine,
