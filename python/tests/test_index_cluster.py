@@ -111,3 +111,12 @@ def test_policies_apply_to_shard_and_index_apart(bucket):
         Shards(bucket).read([0])
     put(bucket, "0.tar", shard({"a.txt": b"other"}))
     assert client.get(bucket, [MEMBER]) == [b"other"], "the stale table is not read"
+
+
+def test_one_file_needs_no_right_to_list(bucket):
+    put(bucket, "a/0.jsonl", b"1\n2")
+    listed = Lines(bucket, "a/0.jsonl")
+    deny(bucket, "s3:ListBucket", "")
+    lines = Lines(bucket, "a/0.jsonl")
+    assert lines.read([0, 1]) == [1, 2]
+    assert (lines.fingerprint, lines.contents) == (listed.fingerprint, listed.contents)

@@ -24,6 +24,7 @@ from strongroom.index.build import (
 )
 from strongroom.index.kind import Folder, Kind, Listed, table_name
 from strongroom.index.lookup import Index
+from strongroom.outage import status
 from strongroom.reads import Origin, run
 
 PAGE = 1000
@@ -50,10 +51,7 @@ def open_index(
     parent, slash, name = prefix.rpartition("/")
     if kind.is_shard(Listed(name, "", 0)):
         folder = Folder(origin, parent + slash)
-        names = name, table_name(name), kind.companion(name)
-        starts = prefix.rpartition(".")[0], table_name(prefix)
-        near = chain.from_iterable(origin.client.listing(bucket, each) for each in starts)
-        own = [each for each in listed(folder, near) if each.name in names]
+        own = _files_of_shard(kind, folder, name)
         # Spark names its folders like files.
         if any(each.name == name for each in own):
             return index_in_memory(kind, folder, iter(own))
@@ -78,8 +76,7 @@ def stored_index(
         page = list(islice(rest, PAGE))
     except ClientError as error:
         # The permission to read a data set need not include listing.
-        is_denied = error.response["Error"].get("Code") == "AccessDenied"
-        if is_denied and (index := _catalog(kind, folder)) is not None:
+        if _is_denied(error) and (index := _catalog(kind, folder)) is not None:
             return index, iter(())
         raise
     may_exist = len(page) == PAGE or any(each.name == catalog_name(kind) for each in page)
@@ -95,6 +92,33 @@ def stored_index(
         refuse_compressed(kind, folder, found)
         warn_of_other_files(kind, folder, found)
     return index, chain(page, rest)
+
+
+def _files_of_shard(kind: Kind, folder: Folder, name: str) -> list[Listed]:
+    """A shard, its table and its companion, as far as they exist."""
+    origin, prefix = folder
+    names = list(filter(None, [name, table_name(name), kind.companion(name)]))
+    starts = name.rpartition(".")[0], table_name(name)
+    near = (origin.client.listing(origin.bucket, prefix + each) for each in starts)
+    try:
+        return [each for each in listed(folder, chain.from_iterable(near)) if each.name in names]
+    except ClientError as error:
+        if not _is_denied(error):
+            raise
+    found = []
+    for each in names:
+        try:
+            head = origin.client.call("head_object", Bucket=origin.bucket, Key=prefix + each)
+            found.append(Listed(each, head["ETag"].strip('"'), head["ContentLength"]))
+        except ClientError as error:
+            # S3 tells only those who may list that an object does not exist.
+            if status(error) not in (403, 404):
+                raise
+    return found
+
+
+def _is_denied(error: ClientError) -> bool:
+    return bool(error.response["Error"].get("Code") == "AccessDenied")
 
 
 def _catalog(kind: Kind, folder: Folder) -> Index | None:
