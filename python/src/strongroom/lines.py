@@ -12,17 +12,18 @@ from zlib import crc32
 from strongroom.client import Client
 from strongroom.index.kind import PIECE_BYTES, Folder, Kind, Listed, Scan
 from strongroom.index.opening import open_index
+from strongroom.index.source import IndexedSource
 from strongroom.index.table import SPAN
 from strongroom.reads import Reads, changed
 from strongroom.shard_index import INDEX
-from strongroom.source import Source, Undecodable
+from strongroom.source import Undecodable
 
 MOST_LINE_BYTES = 256 << 20
 GZIP_MAGIC = b"\x1f\x8b"
 WIDE_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
-class Lines(Source[Any]):
+class Lines(IndexedSource[Any]):
     """Each line that is not blank is a sample, as `json.loads` returns it.
 
     `prefix` is a folder, or one file. Without an index, every data set reads all files from front
@@ -33,17 +34,6 @@ class Lines(Source[Any]):
         self, bucket: str, prefix: str = "", *, client: Client | None = None, index: bool = True
     ) -> None:
         self._index = open_index(LineKind(), bucket, prefix, client, use_stored=index)
-
-    def __len__(self) -> int:
-        return len(self._index)
-
-    @property
-    def fingerprint(self) -> str:
-        return self._index.head.fingerprint
-
-    @property
-    def contents(self) -> str:
-        return self._index.head.contents
 
     def name_of(self, index: Any) -> str:
         return self._index.name_of(index, "record")

@@ -22,9 +22,10 @@ from strongroom.client import Client
 from strongroom.index.cache import Cache
 from strongroom.index.kind import Entry, Folder, Identity, Kind, Listed, Scan
 from strongroom.index.opening import open_index
+from strongroom.index.source import IndexedSource
 from strongroom.order import Permutation
 from strongroom.reads import Reads
-from strongroom.source import Order, Source
+from strongroom.source import Order
 
 MAGIC = b"PAR1"
 TAIL_BYTES = 8
@@ -41,7 +42,7 @@ class _Footer(NamedTuple):
     """The first row of each row group."""
 
 
-class Rows(Source[dict[str, Any]]):
+class Rows(IndexedSource[dict[str, Any]]):
     """Each row is a sample: a dictionary of its `columns`, as pyarrow's `to_pylist` returns it.
 
     `prefix` is a folder, or one file. The shuffled order takes `run` rows from each of `streams`
@@ -71,16 +72,9 @@ class Rows(Source[dict[str, Any]]):
         self._footers: Cache[_Footer] = Cache(CACHE_BYTES // 4)
         self._groups: Cache[Any] = Cache(CACHE_BYTES, KEPT_ROWS)
 
-    def __len__(self) -> int:
-        return len(self._index)
-
     @property
     def fingerprint(self) -> str:
         return f"{self._index.head.fingerprint}/{self._group_rows}/{self.streams}/{self.run}"
-
-    @property
-    def contents(self) -> str:
-        return self._index.head.contents
 
     def order(self, seed: int | None, epoch: int) -> Order:
         if seed is None:

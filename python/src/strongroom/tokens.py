@@ -15,10 +15,11 @@ from zlib import crc32
 from strongroom.client import Client
 from strongroom.index.kind import Entry
 from strongroom.index.opening import open_index
+from strongroom.index.source import IndexedSource
 from strongroom.index.table import SPAN, row_offset
 from strongroom.order import Permutation
 from strongroom.reads import Reads, together
-from strongroom.source import Order, Source
+from strongroom.source import Order
 from strongroom.token_files import BLOCK_TOKENS, TokenKind, token_type
 
 
@@ -34,7 +35,7 @@ class _Piece(NamedTuple):
     tokens: int
 
 
-class Tokens(Source[Any]):
+class Tokens(IndexedSource[Any]):
     """Windows of `length` tokens as arrays of numpy. One begins every `stride` tokens.
 
     `prefix` is a folder, or one file. `dtype` is needed for files that have only tokens.
@@ -90,10 +91,6 @@ class Tokens(Source[Any]):
     def fingerprint(self) -> str:
         run = f"/{self.run}" if self.run > 1 else ""
         return f"{self._index.head.fingerprint}/{self.length}/{self.stride}{run}"
-
-    @property
-    def contents(self) -> str:
-        return self._index.head.contents
 
     def order(self, seed: int | None, epoch: int) -> Order:
         """Runs begin at a random window, so each epoch cuts them elsewhere. The rest comes last."""

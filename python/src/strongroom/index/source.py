@@ -1,0 +1,27 @@
+"""What the sources that have one index share."""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+from strongroom.index.lookup import Index
+from strongroom.source import Source
+
+S = TypeVar("S")
+
+
+class IndexedSource(Source[S]):
+    """By default, each unit of the index is a sample, and no setting changes their order."""
+
+    _index: Index
+
+    def __len__(self) -> int:
+        return len(self._index)
+
+    @property
+    def fingerprint(self) -> str:
+        return self._index.head.fingerprint
+
+    @property
+    def contents(self) -> str:
+        return self._index.head.contents
