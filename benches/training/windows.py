@@ -143,10 +143,31 @@ def litdata() -> Loader:
     return batches
 
 
+def memory() -> Loader:
+    """No store: what PyTorch's loader alone costs, if windows are collated and handed over."""
+    import torch.utils.data
+
+    files = [tokens(file) for file in range(FILES)]
+
+    class Windows(torch.utils.data.Dataset[Any]):
+        def __len__(self) -> int:
+            return WINDOWS
+
+        def __getitem__(self, number: int) -> Any:
+            return files[number // WINDOWS_OF_A_FILE][number % WINDOWS_OF_A_FILE]
+
+    def batches(cache: str, seed: int) -> Batches:
+        torch.manual_seed(seed)
+        return torch.utils.data.DataLoader(Windows(), BATCH, shuffle=True, num_workers=WORKERS)
+
+    return batches
+
+
 LOADERS: dict[str, Callable[[], Loader]] = {
     "strongroom": lambda: strongroom(is_mixture=False),
     "runs": lambda: strongroom(is_mixture=False, run=16),
     "mixture": lambda: strongroom(is_mixture=True),
+    "memory": memory,
     "mosaic": mosaic,
     "litdata": litdata,
 }

@@ -49,7 +49,7 @@ pub(super) const ROWS: [Row; 10] = [
         name: "tokens",
         fill: &["windows.py", "fill", "mosaic", "litdata"],
         script: Script::Windows,
-        ours: &["runs", "strongroom"],
+        ours: &["memory", "runs", "strongroom"],
         others: &["mosaic", "litdata"],
     },
     Row {
