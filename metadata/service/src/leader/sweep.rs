@@ -7,7 +7,7 @@ use super::clock::ROUND;
 use crate::server::MetadataServer;
 use futures::future::join_all;
 use metadata_raft::time::millis;
-use metadata_state::apply::{MAX_ROWS_PER_COUNT, forgettable_runs};
+use metadata_state::apply::{BLOBS_PER_COMMAND, MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_dataset;
@@ -24,6 +24,8 @@ use types::wire::metadata::MetadataError;
 
 /// Most commands before the round looks again.
 const MAX_COMMANDS: usize = 8;
+/// While many blobs are due, so many commands condemn them together. A commit waits for all of them.
+const CONDEMNATIONS: usize = 3;
 
 /// How long dead data is kept, in milliseconds of cluster time.
 #[derive(Clone, Copy)]
@@ -140,7 +142,24 @@ fn due_commands(
         push_sweep_commands(store, SweepKind::Superseded, died_by_ms, &mut due)?;
     }
     due.truncate(MAX_COMMANDS);
+    repeat_condemnation(store, &mut due)?;
     Ok(due)
+}
+
+/// A command condemns fewer than a hundred blobs. Sent one at a time, they leave the state machine idle for half of the
+/// time.
+fn repeat_condemnation(store: &Store, due: &mut Vec<NamespaceCommand>) -> Result<(), StoreError> {
+    let before_ms = due.iter().find_map(|command| match command {
+        NamespaceCommand::Condemn { died_before_ms } => Some(*died_before_ms),
+        _ => None,
+    });
+    if let Some(died_before_ms) = before_ms {
+        let mut dead = DEAD_BLOBS.range(store, &0_u64.bytes(), &died_before_ms.bytes());
+        if dead.nth(BLOBS_PER_COMMAND).transpose()?.is_some() {
+            due.extend((1..CONDEMNATIONS).map(|_| NamespaceCommand::Condemn { died_before_ms }));
+        }
+    }
+    Ok(())
 }
 
 /// Turns on usage, and then counts everything from before.
