@@ -117,6 +117,9 @@ def mosaic() -> Loader:
         dataset = StreamingDataset(
             remote=remote, local=cache, batch_size=BATCH, shuffle=True, shuffle_seed=seed
         )
+        # Forked workers would share the connection that has fetched the index, and mix responses.
+        for stream in dataset.streams:
+            stream._downloader.clean_up()
         loader = StreamingDataLoader(dataset, batch_size=BATCH, num_workers=WORKERS)
         return (batch["tokens"] for batch in loader)
 
