@@ -23,7 +23,7 @@ from strongroom.batch import Item, Missing, address, entries, request_line
 from strongroom.call import TOO_MANY, Body, Call, Items, Part, read_ahead_of_use
 from strongroom.call import missing_error as missing_error
 from strongroom.errors import BrokenAnswerError
-from strongroom.outage import Outage, may_pass, status
+from strongroom.outage import Outage, error_code, may_pass, status
 from strongroom.response import Response
 from strongroom.session import models as models
 from strongroom.session import open_s3
@@ -290,7 +290,7 @@ class Client:
         except ClientError as error:
             if may_pass(error):
                 raise
-            if _code(error) == "InvalidRequest" and "unknown field `etag`" in str(error):
+            if error_code(error) == "InvalidRequest" and "unknown field `etag`" in str(error):
                 _without_etags[endpoint] = time.monotonic() + ASKED_AGAIN
                 return None
             refusal = error
@@ -301,10 +301,10 @@ class Client:
         except ClientError as error:
             if may_pass(error):
                 raise
-            if _code(error) == "NoSuchBucket":
+            if error_code(error) == "NoSuchBucket":
                 # That says nothing about the store. Strongroom would have marked the item.
                 return None
-            if _code(error) == "AccessDenied" or status(error) in UNKNOWN_CALL:
+            if error_code(error) == "AccessDenied" or status(error) in UNKNOWN_CALL:
                 _without_batches[endpoint] = time.monotonic() + ASKED_AGAIN
                 return None
         raise refusal
@@ -358,10 +358,6 @@ class Client:
         try:
             return self._insist(read, address(bucket, item))
         except ClientError as error:
-            if status(error) in (404, 412, 416) or _code(error) == "AccessDenied":
-                return Missing(status(error), _code(error))
+            if status(error) in (404, 412, 416) or error_code(error) == "AccessDenied":
+                return Missing(status(error), error_code(error))
             raise
-
-
-def _code(error: ClientError) -> str:
-    return str(error.response["Error"].get("Code", ""))

@@ -61,6 +61,10 @@ def may_pass(error: Exception) -> bool:
     return isinstance(error, BROKEN) and not isinstance(error, UnavailableError)
 
 
+def error_code(error: ClientError) -> str:
+    return str(error.response["Error"].get("Code", ""))
+
+
 def status(error: ClientError) -> int:
     """The status of HTTP."""
     return int(error.response["ResponseMetadata"]["HTTPStatusCode"])

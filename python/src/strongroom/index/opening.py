@@ -24,7 +24,7 @@ from strongroom.index.build import (
 )
 from strongroom.index.kind import Folder, Kind, Listed, table_name
 from strongroom.index.lookup import Index
-from strongroom.outage import status
+from strongroom.outage import error_code, status
 from strongroom.reads import Origin, run
 
 PAGE = 1000
@@ -76,7 +76,7 @@ def stored_index(
         page = list(islice(rest, PAGE))
     except ClientError as error:
         # The permission to read a data set need not include listing.
-        if _is_denied(error) and (index := _catalog(kind, folder)) is not None:
+        if error_code(error) == "AccessDenied" and (index := _catalog(kind, folder)) is not None:
             return index, iter(())
         raise
     may_exist = len(page) == PAGE or any(each.name == catalog_name(kind) for each in page)
@@ -103,7 +103,7 @@ def _files_of_shard(kind: Kind, folder: Folder, name: str) -> list[Listed]:
     try:
         return [each for each in listed(folder, chain.from_iterable(near)) if each.name in names]
     except ClientError as error:
-        if not _is_denied(error):
+        if error_code(error) != "AccessDenied":
             raise
     found = []
     for each in names:
@@ -115,10 +115,6 @@ def _files_of_shard(kind: Kind, folder: Folder, name: str) -> list[Listed]:
             if status(error) not in (403, 404):
                 raise
     return found
-
-
-def _is_denied(error: ClientError) -> bool:
-    return bool(error.response["Error"].get("Code") == "AccessDenied")
 
 
 def _catalog(kind: Kind, folder: Folder) -> Index | None:
