@@ -2,12 +2,14 @@
 
 use crate::Client;
 use crate::error::BucketError;
-use types::wire::metadata::{Bucket, Dataset, DatasetStaging, DropDataset, NameDataset};
+use types::wire::metadata::{
+    Bucket, Dataset, DatasetDescription, DatasetIdentity, DatasetStaging, DropDataset, NameDataset,
+};
 use types::{BucketId, ObjectKey};
 
 impl Client {
     /// Makes a version of a data set: a read-only bucket with everything that `bucket` shows now, or with the keys that
-    /// begin with `prefix`.
+    /// begin with `prefix`. Below feature level 8 it gets no random identity, and `description` must be `None`.
     ///
     /// # Errors
     /// `Exists` if there is such a version. Also when the bucket does not exist or has too many versions.
@@ -16,16 +18,46 @@ impl Client {
         bucket: &Bucket,
         number: u32,
         prefix: Option<&ObjectKey>,
+        description: Option<&DatasetDescription>,
     ) -> Result<Dataset, BucketError> {
+        let level = DatasetDescription::FEATURE_LEVEL;
+        let is_described = description.is_some() || self.has_feature_level(level).await?;
+        let identity = DatasetIdentity(*self.context.random_version().as_bytes());
+        let metadata = &self.context.metadata;
         let send = |request| {
-            self.context.metadata.name_dataset(NameDataset {
+            let name = NameDataset {
                 request,
                 bucket: bucket.id,
                 number,
                 prefix: prefix.cloned(),
-            })
+            };
+            let description = description.cloned().unwrap_or_default();
+            match is_described {
+                true => metadata.name_described_dataset(name, identity, description),
+                false => metadata.name_dataset(name),
+            }
         };
         Ok(self.context.execute(send).await?)
+    }
+
+    /// What a version of a data set says about itself. `version` is the read-only bucket.
+    ///
+    /// # Errors
+    /// When it does not exist, or the metadata service does not answer.
+    pub async fn dataset_description(
+        &self,
+        version: &Bucket,
+    ) -> Result<DatasetDescription, BucketError> {
+        if !self
+            .has_feature_level(DatasetDescription::FEATURE_LEVEL)
+            .await?
+        {
+            return Ok(DatasetDescription::default());
+        }
+        let metadata = &self.context.metadata;
+        Ok(metadata
+            .call(|| metadata.dataset_description(version.id))
+            .await?)
     }
 
     /// Removes a version of a data set. `version` is the read-only bucket.

@@ -80,7 +80,7 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 use types::size::ByteCount;
 use types::wire::metadata::{
-    Bucket, DeleteObject, ListObjects, ListPage, LookupRange, WriteCondition,
+    Bucket, DeleteObject, DigestPage, ListObjects, ListPage, LookupRange, WriteCondition,
 };
 use types::wire::{MetadataService, ShardStore};
 use types::{ObjectKey, VersionId};
@@ -234,6 +234,15 @@ impl Client {
     /// When the bucket does not exist, or the metadata service does not answer.
     pub async fn list(&self, list: ListObjects) -> Result<ListPage, ListError> {
         let ask = || self.context.metadata.list(list.clone());
+        Ok(self.context.metadata.call(ask).await?)
+    }
+
+    /// One page of a listing with digests. Needs feature level 8.
+    ///
+    /// # Errors
+    /// As [`Self::list`].
+    pub async fn list_digests(&self, list: ListObjects) -> Result<DigestPage, ListError> {
+        let ask = || self.context.metadata.list_digests(list.clone());
         Ok(self.context.metadata.call(ask).await?)
     }
 }

@@ -53,6 +53,7 @@ pub use admin::{
 };
 pub use auth::authenticator::Authenticator;
 pub use auth::identity_keys::{IdentityProvider, IdentityProviderError};
+pub use checksum::digest::{BodyDigests, BodyHasher};
 pub use config::{AdminConfig, GatewayConfig, LeaderConfig, SharingConfig};
 pub use direct_client::direct_client;
 pub use events::{

@@ -1,5 +1,5 @@
 //! Sealed values in metadata rows: attributes and tags of an object version, data of a multipart upload or one of its
-//! parts, a bucket's tags and settings, and the position of a walk over its rows.
+//! parts, a bucket's tags and settings, the position of a walk over its rows, and descriptions of its data set versions.
 //!
 //! ```text
 //! sealed row       suite (1) ‖ KEK version (4) ‖ sealed (`item_key`)
@@ -7,6 +7,7 @@
 //!   of a part      … ‖ part number (4)
 //!   of a bucket    suite (1) ‖ KEK version (4) ‖ kind (1) ‖ bucket id (8)
 //!   of a setting   … ‖ number of the setting (4)
+//!   of a data set  … ‖ identity of the data set version (16)
 //! key              HKDF-SHA-256 of the bucket's KEK
 //! ```
 //!
@@ -20,6 +21,7 @@ use crate::provider::{OpenError, Provider};
 use crate::wrap::object_digest;
 use crate::{SUITE, SUITE_ITEM_KEYS};
 use bytes::Bytes;
+use types::wire::metadata::DatasetIdentity;
 use types::{BucketId, ObjectKey, VersionId};
 use zeroize::Zeroizing;
 
@@ -29,6 +31,8 @@ const BUCKET_TAGS: u8 = 3;
 const BUCKET_SETTING: u8 = 6;
 /// The kind of the position of a walk; no [`RowKind`] has this id.
 const WALK_POSITION: u8 = 7;
+/// The kind of the description of a data set version; no [`RowKind`] has this id.
+const DATASET_DESCRIPTION: u8 = 8;
 
 /// Why a row does not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -148,6 +152,16 @@ fn walk_position_data(bucket: BucketId) -> Vec<u8> {
     [&[WALK_POSITION][..], &bucket.to_be_bytes()].concat()
 }
 
+/// The same for the description of a bucket's data set version.
+fn description_data(bucket: BucketId, identity: DatasetIdentity) -> Vec<u8> {
+    [
+        &[DATASET_DESCRIPTION][..],
+        &bucket.to_be_bytes(),
+        &identity.0,
+    ]
+    .concat()
+}
+
 /// Seals a value for its row.
 pub fn seal_row(
     provider: &dyn Provider,
@@ -186,6 +200,15 @@ pub fn seal_walk_position(
     seal(provider, key, &walk_position_data(bucket), plain)
 }
 
+pub fn seal_description(
+    provider: &dyn Provider,
+    key: &RowKey,
+    (bucket, identity): (BucketId, DatasetIdentity),
+    plain: &[u8],
+) -> Bytes {
+    seal(provider, key, &description_data(bucket, identity), plain)
+}
+
 fn seal(provider: &dyn Provider, key: &RowKey, context: &[u8], plain: &[u8]) -> Bytes {
     let header = key.header.to_bytes();
     let associated = [&header[..], context].concat();
@@ -206,6 +229,19 @@ pub fn open_row(
     sealed: &[u8],
 ) -> Result<Vec<u8>, RowError> {
     open(provider, key, &context.associated_data(), sealed)
+}
+
+/// Opens the description of a data set version.
+///
+/// # Errors
+/// When it is damaged or of another version, or was sealed under another KEK.
+pub fn open_description(
+    provider: &dyn Provider,
+    key: &RowKey,
+    (bucket, identity): (BucketId, DatasetIdentity),
+    sealed: &[u8],
+) -> Result<Vec<u8>, RowError> {
+    open(provider, key, &description_data(bucket, identity), sealed)
 }
 
 /// Opens the tags of a bucket.

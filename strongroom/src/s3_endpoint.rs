@@ -9,6 +9,7 @@
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
 use reqwest::{Certificate, Client, Method, NoProxy, Proxy, StatusCode, Url};
 use s3s_sigv4::{AmzDate, Payload};
@@ -30,6 +31,14 @@ const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 const BACKUP_PROXY: &str = "STRONGROOM_BACKUP_PROXY";
 /// The first of these that is set names the proxy of a user.
 const USER_PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"];
+
+/// What is encoded in a path, as in the text that is signed.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
 
 /// Who signs.
 #[derive(Debug, PartialEq, Eq)]
@@ -60,7 +69,20 @@ pub(crate) struct S3Refusal {
     pub(crate) status: StatusCode,
     /// The wait after which the request may be sent again.
     pub(crate) retry_after: Option<Duration>,
+    /// S3's name of the error. Empty if the answer has none.
+    pub(crate) code: String,
+    pub(crate) headers: HeaderMap,
     message: String,
+}
+
+/// Another S3 store, which has its own key and trusts other authorities.
+pub(crate) struct ForeignStore<'a> {
+    /// `None`: the user's usual endpoint.
+    pub(crate) endpoint: Option<&'a Url>,
+    pub(crate) profile: &'a str,
+    pub(crate) region: Option<&'a str>,
+    /// `None`: those of the system.
+    pub(crate) ca: Option<&'a Path>,
 }
 
 /// A variable of the environment that is not empty.
@@ -84,10 +106,33 @@ impl S3Endpoint {
 
     /// The same for a user's command, which reaches an https endpoint as the user's other S3 clients do.
     pub(crate) fn of_user() -> Result<Self> {
-        let proxy = USER_PROXIES.into_iter().find_map(variable);
-        let proxy = proxy.and_then(|address| Proxy::https(address).ok());
-        let proxy = proxy.map(|proxy| proxy.no_proxy(NoProxy::from_env()));
-        Self::new(find_endpoint()?, find_credentials()?, None, proxy)
+        Self::new(find_endpoint()?, find_credentials()?, None, user_proxy())
+    }
+
+    /// The store that a user imports from. The variables with the user's usual key are not used for it.
+    pub(crate) fn of_foreign(store: &ForeignStore<'_>) -> Result<Self> {
+        let credentials = credentials_of_profile(store.profile)?;
+        let mut found = match store.endpoint {
+            Some(endpoint) => {
+                let trusted = store.ca.map(|ca| ("the source's authority", ca));
+                Self::trusting(
+                    endpoint.clone(),
+                    credentials,
+                    trusted.as_slice(),
+                    user_proxy(),
+                )?
+            }
+            None => Self::new(find_endpoint()?, credentials, store.ca, user_proxy())?,
+        };
+        if let Some(region) = store.region {
+            region.clone_into(&mut found.region);
+        }
+        Ok(found)
+    }
+
+    /// Its address, without a user or a password.
+    pub(crate) fn address(&self) -> String {
+        self.endpoint.origin().ascii_serialization()
     }
 
     /// A gateway of this cluster, asked with one of its access keys. `ca` is the file with the cluster's authority.
@@ -115,6 +160,20 @@ impl S3Endpoint {
         ca: Option<&Path>,
         proxy: Option<Proxy>,
     ) -> Result<Self> {
+        let bundle = variable("AWS_CA_BUNDLE").map(PathBuf::from);
+        let bundle = bundle.as_deref().map(|path| ("AWS_CA_BUNDLE", path));
+        let ca = ca.map(|path| ("the cluster's authority", path));
+        let trusted: Vec<_> = bundle.into_iter().chain(ca).collect();
+        Self::trusting(endpoint, credentials, &trusted, proxy)
+    }
+
+    /// `trusted` has files with certificates, and what errors call each.
+    fn trusting(
+        endpoint: Url,
+        credentials: AwsCredentials,
+        trusted: &[(&str, &Path)],
+        proxy: Option<Proxy>,
+    ) -> Result<Self> {
         let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
         let mut http = gateway::direct_client()
             .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")))
@@ -123,17 +182,12 @@ impl S3Endpoint {
         if let Some(proxy) = proxy {
             http = http.proxy(proxy);
         }
-        let bundle = variable("AWS_CA_BUNDLE").map(PathBuf::from);
         let mut roots = Vec::new();
-        for (name, path) in [
-            ("AWS_CA_BUNDLE", bundle.as_deref()),
-            ("the cluster's authority", ca),
-        ] {
-            let Some(path) = path else { continue };
+        for (name, path) in trusted {
             let read = || -> Result<_> { Ok(Certificate::from_pem_bundle(&fs::read(path)?)?) };
             roots.extend(read().with_context(|| format!("reading {name}, {}", path.display()))?);
         }
-        if bundle.is_some() || ca.is_some() {
+        if !trusted.is_empty() {
             http = http.tls_certs_only(roots);
         }
         Ok(Self {
@@ -165,13 +219,15 @@ impl S3Endpoint {
         body: Bytes,
     ) -> Result<S3Answer> {
         let mut url = self.endpoint.clone();
-        url.set_path(&format!("/{path}"));
+        ensure!(is_addressable(path), "a URL cannot name {path:?}");
+        let path = format!("/{path}");
+        url.set_path(&utf8_percent_encode(&path, ENCODED).to_string());
         url.query_pairs_mut().clear().extend_pairs(query);
         // A form has a plus for a space. In a signed query it is a plus.
         let encoded = url.query().unwrap_or_default().replace('+', "%20");
         url.set_query(Some(&encoded));
         let headers =
-            self.signed_headers(method, &url, query, headers, OffsetDateTime::now_utc())?;
+            self.signed_headers(method, &path, query, headers, OffsetDateTime::now_utc())?;
         let request = self.http.request(method.clone(), url).headers(headers);
         let answer = async {
             let response = request.body(body).send().await?;
@@ -199,6 +255,8 @@ impl S3Endpoint {
         Err(S3Refusal {
             status,
             retry_after,
+            code: element(&body, "Code").unwrap_or_default(),
+            headers,
             message,
         }
         .into())
@@ -207,13 +265,14 @@ impl S3Endpoint {
     fn signed_headers(
         &self,
         method: &Method,
-        url: &Url,
+        path: &str,
         query: &[(&str, &str)],
         further: &[(&str, &str)],
         now: OffsetDateTime,
     ) -> Result<HeaderMap> {
         let format = format_description!("[year][month][day]T[hour][minute][second]Z");
         let date = now.format(format)?;
+        let url = &self.endpoint;
         let host = url.host_str().unwrap_or_default();
         let host = match url.port() {
             Some(port) => format!("{host}:{port}"),
@@ -232,7 +291,7 @@ impl S3Endpoint {
         let names: Vec<&str> = signed.iter().map(|(name, _)| *name).collect();
         let request = s3s_sigv4::create_canonical_request(
             method.as_str(),
-            url.path(),
+            path,
             query,
             &signed,
             Payload::Unsigned,
@@ -260,6 +319,16 @@ impl S3Endpoint {
     }
 }
 
+/// Whether a URL can have this path. URLs resolve `.` and `..`, so a request would be about another object.
+pub(crate) fn is_addressable(path: &str) -> bool {
+    !path.split('/').any(|part| part == "." || part == "..")
+}
+
+fn user_proxy() -> Option<Proxy> {
+    let proxy = Proxy::https(USER_PROXIES.into_iter().find_map(variable)?).ok()?;
+    Some(proxy.no_proxy(NoProxy::from_env()))
+}
+
 fn find_endpoint() -> Result<Url> {
     let endpoint = variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL"));
     let endpoint = endpoint.context(
@@ -285,10 +354,14 @@ fn find_credentials() -> Result<AwsCredentials> {
             token: variable("AWS_SESSION_TOKEN"),
         });
     }
+    let profile = variable("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
+    credentials_of_profile(&profile)
+}
+
+fn credentials_of_profile(profile: &str) -> Result<AwsCredentials> {
     let path = variable("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
     let home = || std::env::home_dir().map(|home| home.join(".aws/credentials"));
     let path = path.or_else(home).context("there is no home folder")?;
-    let profile = variable("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
     let Ok(text) = fs::read_to_string(&path).map(Zeroizing::new) else {
         bail!(
             "there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE \
@@ -296,7 +369,7 @@ fn find_credentials() -> Result<AwsCredentials> {
             path.display()
         );
     };
-    parse_credentials(&text, &profile)
+    parse_credentials(&text, profile)
         .with_context(|| format!("{} has no key of the profile {profile}", path.display()))
 }
 

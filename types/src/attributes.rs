@@ -37,6 +37,12 @@ pub struct Attributes {
     /// A lookup returns the present class, which lifecycle rules may have changed since this was sealed.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub storage_class: StorageClass,
+    /// Of an object in parts: the SHA-256 of all its bytes in hex, as its uploader has declared it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub declared_sha256: Option<String>,
+    /// Of an imported object: what tells the importer that its source has not changed. Copies have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_stamp: Option<String>,
 }
 
 /// The standard content headers.

@@ -174,6 +174,7 @@ fn clients(report: &Report, workspace: &Workspace, python: Option<&Python>) {
     let others = |python| {
         let mut cluster = Cluster::start("python")?;
         let mut tests = pytest(python, &cluster, "");
+        tests.env("STRONGROOM_BIN", strongroom_tests::program()?);
         report.go_on(report.tests_beside("boto3 and awscli", &mut tests));
         let mut package = python_package::quick(workspace, python, &cluster);
         report.go_on(report.tests_beside("Python package", &mut package));

@@ -9,7 +9,7 @@ use seal::md5::{self, Md5};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 
 /// Computes the MD5 and the checksums of a body.
-pub(crate) struct BodyHasher {
+pub struct BodyHasher {
     /// `None`: it is not needed.
     md5: Option<Md5>,
     checksums: Vec<ChecksumHasher>,
@@ -47,7 +47,7 @@ pub(crate) enum Md5Use {
 }
 
 /// The MD5 and the checksums of a body.
-pub(crate) struct BodyDigests {
+pub struct BodyDigests {
     /// `None`: it was not needed.
     pub(crate) md5: Option<[u8; 16]>,
     /// In the order in which they were requested.
@@ -56,7 +56,7 @@ pub(crate) struct BodyDigests {
 
 impl BodyHasher {
     /// Computes MD5 and each of `algorithms`. An algorithm that is named twice is computed once.
-    pub(crate) fn new(algorithms: &[ChecksumAlgorithm]) -> Self {
+    pub fn new(algorithms: &[ChecksumAlgorithm]) -> Self {
         let first =
             |(at, algorithm): &(usize, &ChecksumAlgorithm)| !algorithms[..*at].contains(algorithm);
         let once = algorithms.iter().enumerate().filter(first);
@@ -69,12 +69,13 @@ impl BodyHasher {
     }
 
     /// The same without the MD5.
-    pub(crate) fn without_md5(self) -> Self {
+    #[must_use]
+    pub fn without_md5(self) -> Self {
         Self { md5: None, ..self }
     }
 
     /// Adds the next bytes.
-    pub(crate) fn update(&mut self, bytes: &[u8]) {
+    pub fn update(&mut self, bytes: &[u8]) {
         if let Some(md5) = &mut self.md5 {
             md5.update(bytes);
         }
@@ -102,7 +103,7 @@ impl BodyHasher {
     }
 
     /// The results for all bytes.
-    pub(crate) fn finish(self) -> BodyDigests {
+    pub fn finish(self) -> BodyDigests {
         BodyDigests {
             md5: self.md5.map(Md5::finalize),
             checksums: self
@@ -145,7 +146,7 @@ impl BodyDigests {
     ///
     /// # Panics
     /// It was not requested.
-    pub(crate) fn of(&self, algorithm: ChecksumAlgorithm) -> &Checksum {
+    pub fn of(&self, algorithm: ChecksumAlgorithm) -> &Checksum {
         let mut all = self.checksums.iter();
         all.find(|checksum| checksum.algorithm == algorithm)
             .expect("every checksum that is compared was computed")

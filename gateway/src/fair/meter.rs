@@ -57,7 +57,7 @@ impl Meter {
     ) -> Arc<Self> {
         let transfer = match operation {
             "GetObject" | "BatchGetObjects" => Some(Transfer::Download),
-            "PutObject" | "PostObject" | "UploadPart" => Some(Transfer::Upload),
+            "PutObject" | "PostObject" | "UploadPart" | "BatchPutObjects" => Some(Transfer::Upload),
             "CopyObject" | "UploadPartCopy" | "CopyDatasetVersion" => Some(Transfer::Copy),
             _ => None,
         };

@@ -3,8 +3,8 @@
 //! An operation that is added here needs a row in the table of `tests/it/gate/`, or that test fails.
 
 use super::bucket::{
-    audit_report, buckets, create, known_settings, label, list, list_versions, object_lock, policy,
-    versioning,
+    audit_report, buckets, create, digests, known_settings, label, list, list_versions,
+    object_lock, policy, versioning,
 };
 use super::call::{Call, Payload};
 use super::copy::copy_source::COPY_SOURCE as COPY;
@@ -48,9 +48,12 @@ macro_rules! settings {
 
 static OPERATIONS: &[Operation] = operations! {
     BatchGetObjects             POST   Bucket  ["batch"]                        batch::get(body);
-    PutDatasetVersion           PUT    Bucket  ["dataset"]                      dataset::name();
+    BatchPutObjects             PUT    Bucket  ["batch"]                        batch::put(body);
+    ListObjectDigests           GET    Bucket  ["digests"]                      digests::list();
+    PutDatasetVersion           PUT    Bucket  ["dataset"]                      dataset::name(body);
     CompareDatasetVersions      GET    Bucket  ["dataset", "since"]             dataset::compare();
     GetDatasetManifest          GET    Bucket  ["dataset", "manifest"]          dataset::manifest();
+    GetDatasetDescription       GET    Bucket  ["dataset", "description"]       dataset::description();
     GetDatasetStaging           GET    Bucket  ["dataset", "stage"]             dataset::staging::get();
     StageDatasetVersion         POST   Bucket  ["dataset", "stage"]             dataset::staging::stage();
     UnstageDatasetVersion       POST   Bucket  ["dataset", "unstage"]           dataset::staging::unstage();

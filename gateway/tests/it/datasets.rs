@@ -192,7 +192,7 @@ async fn versions_are_listed_compared_and_removed() {
     let answer = compare.send(at).await;
     let changes = answer.text();
     for change in [
-        r#"{"bytes":5,"change":"changed","key":"open/a"}"#,
+        r#"{"bytes":5,"change":"changed","key":"open/a","what":["bytes"]}"#,
         r#"{"bytes":3,"change":"removed","key":"open/b"}"#,
         r#"{"bytes":3,"change":"added","key":"zebra"}"#,
     ] {

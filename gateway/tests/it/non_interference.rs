@@ -85,6 +85,7 @@ impl Observer {
             10 => ask("GET", &of_object),
             11 => ask("DELETE", &of_object),
             12 => ask("PUT", &of_object).header("x-amz-copy-source", &source),
+            13 if pick % 2 == 0 => on_bucket("GET", "digests", ""),
             13 => on_bucket("GET", "max-keys", "1"),
             14 => on_bucket("GET", "max-keys", "1").query("list-type", "2"),
             15 => on_bucket("GET", "continuation-token", &self.token).query("list-type", "2"),
@@ -103,7 +104,9 @@ impl Observer {
             28 => on_bucket("GET", "acl", ""),
             29 => on_bucket("PUT", "dataset", "v1"),
             30 => on_bucket("GET", "dataset", ""),
-            31 => on_bucket("GET", "dataset", "v1").query("manifest", ""),
+            31 => {
+                on_bucket("GET", "dataset", "v1").query(["manifest", "description"][pick % 2], "")
+            }
             32 => ask("GET", format!("/{bucket}--v1/{}", step.object)),
             33 => on_bucket("POST", "batch", "")
                 .header("x-strongroom-missing", "mark")
@@ -137,7 +140,11 @@ impl Observer {
             text = signed.to_owned();
         }
         let ids = ID_ELEMENTS.iter().flat_map(|name| reply.all(name));
-        for id in ids.chain(reply.header("x-amz-version-id").map(str::to_owned)) {
+        let identities = text.split(r#""identity":""#).skip(1);
+        let identities = identities.filter_map(|rest| rest.split('"').next());
+        let headers = ["x-amz-version-id", "x-strongroom-dataset-identity"];
+        let others = identities.chain(headers.into_iter().filter_map(|name| reply.header(name)));
+        for id in ids.chain(others.map(str::to_owned)) {
             if id.len() >= 16 && !self.ids.contains(&id) {
                 self.ids.push(id);
             }

@@ -36,8 +36,8 @@ pub use healing::HealingCommand;
 pub use lifecycle::{Expire, ExpiredKind, ExpiredVersion};
 pub use namespace::{
     Commit, CopiedManifest, CopyObject, CopyPart, Delete, GroupSummary, MakeBucket,
-    NamespaceCommand, ResealRows, ResealedRow, SetAttributes, SetBucketSetting, SetBucketTags,
-    SetTags,
+    NameDescribedDataset, NamespaceCommand, ResealRows, ResealedRow, SetAttributes,
+    SetBucketSetting, SetBucketTags, SetTags,
 };
 pub use policies::{PolicyCommand, RoleCommand, SealedPolicy};
 pub use recoding::RecodeCommand;

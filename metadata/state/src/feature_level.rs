@@ -182,6 +182,10 @@ pub const WALK_COUNTS: u32 = 8;
 pub const INTACT_KEYS: u32 = 8;
 /// A lease notes the length of its longest run.
 pub const LONGEST_RUNS: u32 = 8;
+/// Data set versions have random identities, and may have descriptions.
+pub const DESCRIPTIONS: u32 = types::wire::metadata::DatasetDescription::FEATURE_LEVEL;
+/// Objects keep what their uploaders declare, and are listed with their digests.
+pub const DIGESTS: u32 = types::wire::metadata::DigestPage::FEATURE_LEVEL;
 
 /// The level of the cluster half.
 ///

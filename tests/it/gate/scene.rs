@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! {b}         gets closed. It has an object lock, and the objects shut/a to shut/g with the versions {id-a} to {id-g}.
-//!             shut/a is a tar with the member `sample`. {parts} and {aborted} are uploads; {etag} is of a first part
+//!             shut/a is a tar with one member. {parts} and {aborted} are uploads; {etag} is of a first part
 //! {b}--v1     shut/a alone
 //! {b}--v2     all objects
 //! {b}-empty   gets closed like {b}
@@ -99,16 +99,25 @@ impl Scene {
         let put = step("PUT /{b}/shut/{key}").header("x-amz-grant-read", "id={guest}");
         for key in SHUT {
             self.name("key", key);
-            self.name("bytes", &if key == "a" { tar() } else { CONTENT.into() });
+            self.name(
+                "bytes",
+                &if key == "a" {
+                    tar("sample")
+                } else {
+                    CONTENT.into()
+                },
+            );
             let reply = self.prepare(put.body("{bytes}")).await;
             self.name(
                 &format!("id-{key}"),
                 reply.header("x-amz-version-id").expect("a version"),
             );
             if key == "a" {
-                self.prepare(step("PUT /{b}?dataset=v1")).await;
+                self.prepare(step("PUT /{b}?dataset=v1").body(r#"{"card":"a secret card"}"#))
+                    .await;
             }
         }
+        self.name("tar", &tar("shut/batched"));
         self.prepare(step("PUT /{b}?dataset=v2")).await;
         for key in ["parts", "aborted"] {
             self.name("key", key);
@@ -253,11 +262,11 @@ impl Scene {
 }
 
 /// A tar with the member `sample`. It is too large for the metadata, so its bytes lie on the disks.
-fn tar() -> String {
+fn tar(member: &str) -> String {
     let mut bytes = vec![0; 10_240];
     let size = format!("{:011o}", CONTENT.len());
     for (at, field) in [
-        (0, "sample"),
+        (0, member),
         (100, "0000644"),
         (124, &size),
         (148, "        0"),

@@ -49,10 +49,13 @@ pub(super) const READS: &[Way] = &[
     way("ListObjectsV2",           "LAP.....", "GET /{b}?list-type=2").shows("shut/a"),
     way("ListObjectsV2",           "LAP.....", "GET /{b}--v1?list-type=2").shows("shut/a"),
     way("ListObjectVersions",      "LAP.....", "GET /{b}?versions").shows("shut/a"),
+    way("ListObjectDigests",       "LAP.....", "GET /{b}?digests").shows("shut/a"),
+    way("ListObjectDigests",       "LAP.....", "GET /{b}--v1?digests").shows("shut/a"),
     way("ListMultipartUploads",    "LAP.....", "GET /{b}?uploads").shows("shut/parts"),
     way("ListParts",               "LAP.....", "GET /{b}/shut/parts?uploadId={parts}").shows("<Part>"),
     way("ListDatasetVersions",     "LAP.....", "GET /{b}?dataset").shows("--v1"),
     way("GetDatasetManifest",      "LAP.....", "GET /{b}?dataset=v1&manifest").shows("shut/a"),
+    way("GetDatasetDescription",   "LAP.....", "GET /{b}?dataset=v1&description").shows("a secret card"),
     way("CompareDatasetVersions",  "LAP.....", "GET /{b}?dataset=v2&since=v1").shows("shut/b"),
 ];
 
@@ -70,6 +73,7 @@ pub(super) const CHANGES: &[Way] = &[
     // New objects.
     way("PutObject",               "LAP..N..", "PUT /{b}/shut/put").body("new"),
     way("PutObject",               "LAP..N..", "PUT /{b}/shut/presigned").body("new").presigned(),
+    way("BatchPutObjects",         "LAP..N..", "PUT /{b}?batch").body("{tar}").shows("shut/batched").of(&["{b}/shut/batched"]),
     way("PostObject",              "LAP..N..", "POST /{b}").form("shut/form").of(&["{b}/shut/form"]),
     copy(                          "LAP..N..", "PUT /{b}/shut/copy", "{b}-out/own"),
     way("CopyDatasetVersion",      "LAP..N..", "POST /{b}-out?dataset=v1&fork={b}").of(&["{b}/shut/own"]),

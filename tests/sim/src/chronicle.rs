@@ -149,6 +149,7 @@ pub(crate) fn number(proposal: &Proposal) -> Option<RequestId> {
         NamespaceCommand::SetObjectLock(set) => Some(set.request),
         NamespaceCommand::CopyObject(copy) => Some(copy.request),
         NamespaceCommand::NameDataset(name) => Some(name.request),
+        NamespaceCommand::NameDescribedDataset(it) => Some(it.name.request),
         NamespaceCommand::DropDataset(drop) => Some(drop.request),
         _ => None,
     }

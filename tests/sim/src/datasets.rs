@@ -23,7 +23,11 @@ impl Worker {
         let begun = (0..KEYS).map(|key| self.history.begin(key, Did::Named(number)));
         let begun: Vec<_> = begun.collect();
         let version = u32::try_from(number).expect("a run has few versions");
-        let did = match self.client.name_dataset(&self.bucket, version, None).await {
+        let did = match self
+            .client
+            .name_dataset(&self.bucket, version, None, None)
+            .await
+        {
             Ok(dataset) => {
                 let found = self.client.buckets_named(&dataset.name).await;
                 let found = found.ok().and_then(|mut found| found.pop());

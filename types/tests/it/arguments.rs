@@ -96,6 +96,7 @@ fn metadata_calls(line: &Line) {
     let [of_part, _]: [Lookup; 2] = stored("lookups-of-parts");
     send(line.lookup(of_part));
     send(line.lookups(stored("lookups")));
+    send(line.list_digests(stored("list")));
     send(line.list(stored("list")));
     send(line.set_tags(stored("set-tags")));
     send(line.tags(BUCKET, key()));
@@ -127,6 +128,12 @@ fn version_calls(line: &Line) {
     send(line.bucket_setting(BUCKET, BucketSetting::Policy));
     send(line.set_object_acl(versions::set_object_acl(), version));
     send(line.name_dataset(datasets::name_dataset()));
+    send(line.name_described_dataset(
+        datasets::name_dataset(),
+        datasets::IDENTITY,
+        datasets::description(),
+    ));
+    send(line.dataset_description(BUCKET));
     send(line.drop_dataset(datasets::drop_dataset()));
     send(line.raise_label(BUCKET, Label::default(), super::label()));
     send(line.release_bucket(BUCKET));

@@ -24,6 +24,60 @@ pub(super) fn drop_dataset() -> DropDataset {
     }
 }
 
+pub(super) const IDENTITY: DatasetIdentity = DatasetIdentity([0x1d; 16]);
+
+pub(super) fn description() -> DatasetDescription {
+    DatasetDescription {
+        card: Some("# Corpus\nä".to_owned()),
+        source: Some("an import".to_owned()),
+        parent: Some(ParentDataset {
+            name: "bucket--v2".to_owned(),
+            identity: IDENTITY.to_string(),
+        }),
+    }
+}
+
+#[test]
+fn messages_about_descriptions_and_digests() {
+    golden(
+        "dataset-descriptions",
+        &[description(), DatasetDescription::default()],
+    );
+    let object = ListedObject {
+        key: "a".to_owned(),
+        sha256: Some("00".repeat(32)),
+        sha256_by: Some(DigestAuthor::Uploader),
+        ..ListedObject::default()
+    };
+    let objects = vec![ObjectDigests {
+        object,
+        source_stamp: Some("stamp".to_owned()),
+        metadata: [1; 16],
+        tags: [2; 16],
+    }];
+    golden(
+        "digest-page",
+        &DigestPage {
+            objects,
+            truncated: true,
+        },
+    );
+    let declared = Attributes {
+        declared_sha256: Some("00".repeat(32)),
+        source_stamp: Some("stamp".to_owned()),
+        ..Attributes::default()
+    };
+    golden("attributes-of-import", &declared);
+}
+
+/// Loader states and audit records keep the identity of a version from below level 8, so its formula never changes.
+/// Method: `printf 'corpus--v3 1700000000000' | sha256sum`.
+#[test]
+fn derived_identities_stay() {
+    let identity = DatasetIdentity::derived("corpus--v3", WallTime(1_700_000_000_000));
+    assert_eq!(identity.to_string(), "d45b5966e7930ff670853c7862880ceb");
+}
+
 #[test]
 fn messages_about_datasets() {
     let whole = NameDataset {
@@ -39,6 +93,7 @@ fn messages_about_datasets() {
         created: WallTime(1_700_000_000_000),
         size: Some(OWN),
         own,
+        identity: None,
     };
     let datasets = [
         dataset(Some(key()), OWN),

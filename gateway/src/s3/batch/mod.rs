@@ -1,4 +1,4 @@
-//! Many objects, ranges and members of tar shards in one request, and one tar as the answer.
+//! Many objects, ranges and members of tar shards in one request, and one tar as the answer. `put` is the other way.
 //!
 //! ```text
 //! lines          JSON lines -> items
@@ -16,7 +16,11 @@
 mod entry_stream;
 mod lines;
 mod plan;
+mod put;
+mod tar_reader;
 mod tar_writer;
+
+pub(crate) use put::put;
 
 use crate::auth::action::GET_OBJECT;
 use crate::auth::caller::Requester;
@@ -34,6 +38,7 @@ use lines::Lines;
 use plan::{MissingItems, Planner};
 use s3s::{Body, S3Error, S3ErrorCode, S3Result, StdError, s3_error};
 use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
 
 /// The most lines of a batch.
 const MAX_LINES: usize = 100_000;
@@ -55,22 +60,9 @@ pub(crate) async fn get(call: &Call, payload: Payload) -> S3Result<Response> {
             .check_possible(&*call.bucket().await?, GET_OBJECT, None)
             .await?;
     }
-    let declared = DeclaredChecksum::from_headers(call.request.headers())?;
-    let read = call
-        .long_document(payload, declared, MAX_LINES_BYTES)
-        .await
-        .map_err(|error| match error.code() {
-            S3ErrorCode::EntityTooLarge => s3_error!(
-                EntityTooLarge,
-                "The lines of a batch have at most {} MiB.",
-                MAX_LINES_BYTES >> 20
-            ),
-            _ => error,
-        })?;
-    let bytes = u32::try_from(read.bytes.len() + BATCH_BYTES).unwrap_or(u32::MAX);
-    let memory = Arc::clone(&call.resources.batch_memory).try_acquire_many_owned(bytes);
-    let memory = memory.map_err(|_| S3ErrorCode::SlowDown)?;
-    let lines = Lines::check(read.into_bytes().into())?;
+    let (body, memory) =
+        read_body(call, payload, MAX_LINES_BYTES, "The lines of a batch have").await?;
+    let lines = Lines::check(body)?;
     let mut reader = EntryReader::new(Planner::new(call, missing)?, lines);
     if missing == MissingItems::Fail {
         reader.find_first(FOUND_FIRST).await?;
@@ -89,6 +81,29 @@ pub(crate) async fn get(call: &Call, payload: Payload) -> S3Result<Response> {
         "application/x-tar",
         Body::http_body_unsync(StreamBody::new(pieces)),
     ))
+}
+
+/// Reads the body of a batch, and reserves the memory for answering it. `subject` begins the message about a long one.
+async fn read_body(
+    call: &Call,
+    payload: Payload,
+    max_bytes: usize,
+    subject: &str,
+) -> S3Result<(Bytes, OwnedSemaphorePermit)> {
+    let declared = DeclaredChecksum::from_headers(call.request.headers())?;
+    let read = call
+        .long_document(payload, declared, max_bytes)
+        .await
+        .map_err(|error| match error.code() {
+            S3ErrorCode::EntityTooLarge => {
+                s3_error!(EntityTooLarge, "{subject} at most {} MiB.", max_bytes >> 20)
+            }
+            _ => error,
+        })?;
+    let bytes = u32::try_from(read.bytes.len() + BATCH_BYTES).unwrap_or(u32::MAX);
+    let memory = Arc::clone(&call.resources.batch_memory).try_acquire_many_owned(bytes);
+    let memory = memory.map_err(|_| S3ErrorCode::SlowDown)?;
+    Ok((read.into_bytes().into(), memory))
 }
 
 /// What a request wants for missing items.

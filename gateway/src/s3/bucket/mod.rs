@@ -4,6 +4,7 @@ pub(crate) mod audit_report;
 pub(crate) mod buckets;
 mod continuation_token;
 pub(crate) mod create;
+pub(crate) mod digests;
 mod entry;
 pub(crate) mod fixed_settings;
 pub(crate) mod known_settings;

@@ -42,6 +42,8 @@ enum BodyEnd {
 
 enum PayloadSource {
     Sent(UploadBody),
+    /// An entry of a batch, until it is read.
+    Entry(Option<Bytes>),
     /// The file of a form, and the lengths that its policy allows.
     File(Body, LengthRange),
 }
@@ -55,21 +57,25 @@ pub(crate) struct LengthRange {
 
 impl Payload {
     pub(crate) fn sent(body: UploadBody, length: Option<u64>) -> Self {
-        Self {
-            source: PayloadSource::Sent(body),
-            meter: UploadMeter::default(),
-            length,
-            trailers: HeaderMap::new(),
-            kept: None,
-        }
+        Self::of(PayloadSource::Sent(body), length)
     }
 
     /// The file of a form. Its length is not known before it ends.
     pub(crate) fn file(body: Body, allowed: LengthRange) -> Self {
+        Self::of(PayloadSource::File(body, allowed), None)
+    }
+
+    /// An entry of a batch. Its bytes were counted with the batch.
+    pub(crate) fn entry(bytes: Bytes) -> Self {
+        let length = Some(bytes.len() as u64);
+        Self::of(PayloadSource::Entry(Some(bytes)), length)
+    }
+
+    fn of(source: PayloadSource, length: Option<u64>) -> Self {
         Self {
-            source: PayloadSource::File(body, allowed),
+            source,
             meter: UploadMeter::default(),
-            length: None,
+            length,
             trailers: HeaderMap::new(),
             kept: None,
         }
@@ -83,7 +89,7 @@ impl Payload {
     /// The lengths that the policy of a form allows. `None`: this is no file of a form.
     pub(crate) fn form_lengths(&self) -> Option<LengthRange> {
         match self.source {
-            PayloadSource::Sent(_) => None,
+            PayloadSource::Sent(_) | PayloadSource::Entry(_) => None,
             PayloadSource::File(_, allowed) => Some(allowed),
         }
     }
@@ -145,6 +151,7 @@ impl Payload {
             self.meter.ready().await;
             let frame = match &mut self.source {
                 PayloadSource::Sent(body) => body.frame().await,
+                PayloadSource::Entry(bytes) => return Ok(bytes.take().filter(|it| !it.is_empty())),
                 PayloadSource::File(body, _) => body.frame().await,
             };
             match frame

@@ -262,6 +262,8 @@ impl CopyTarget {
             content,
             user: origin.user.clone(),
             checksums: head.attributes.checksums.clone(),
+            declared_sha256: head.attributes.declared_sha256.clone(),
+            source_stamp: None,
             // Encryption, storage class, owner and list are never those of the source.
             ..self.object.attributes.clone()
         }

@@ -5,7 +5,7 @@ use crate::s3::protocol::error::ToS3;
 use s3s::S3Result;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
-use types::wire::metadata::ListEntry;
+use types::wire::metadata::{DigestPage, ListEntry, ObjectDigests};
 
 /// Objects of each version that are looked at for one answer, at most.
 const MAX_PAGES: usize = 20;
@@ -13,11 +13,29 @@ const MAX_PAGES: usize = 20;
 const PAGE: u32 = 1000;
 
 /// What is compared of an object. Bytes that were uploaded again are the same.
-#[derive(PartialEq, Eq)]
 struct Object {
     key: String,
     length: u64,
     etag: String,
+    /// Digests. Below feature level 8 they are zeros.
+    metadata: [u8; 16],
+    tags: [u8; 16],
+}
+
+impl Object {
+    /// What differs between the two.
+    fn differences(&self, other: &Self) -> Vec<&'static str> {
+        let parts = [
+            (
+                "bytes",
+                (self.length, &self.etag) != (other.length, &other.etag),
+            ),
+            ("metadata", self.metadata != other.metadata),
+            ("tags", self.tags != other.tags),
+        ];
+        let differing = parts.into_iter().filter(|(_, differs)| *differs);
+        differing.map(|(part, _)| part).collect()
+    }
 }
 
 /// The objects of a version, from a key on.
@@ -27,6 +45,7 @@ struct Objects<'a> {
     page: Vec<Object>,
     after: Option<String>,
     more: bool,
+    has_digests: bool,
     pages_left: usize,
 }
 
@@ -35,13 +54,28 @@ impl Objects<'_> {
     async fn fill(&mut self) -> S3Result<()> {
         while self.page.is_empty() && self.more && self.pages_left > 0 {
             self.pages_left -= 1;
-            let page = self
-                .version
-                .objects(self.after.clone(), PAGE)
-                .await
-                .map_err(ToS3::to_s3)?;
-            self.more = page.truncated;
-            self.page = page.entries.into_iter().rev().filter_map(object).collect();
+            let after = self.after.clone();
+            (self.page, self.more) = if self.has_digests {
+                let page = self
+                    .version
+                    .digests(after, PAGE)
+                    .await
+                    .map_err(ToS3::to_s3)?;
+                (
+                    page.objects.into_iter().rev().map(with_digests).collect(),
+                    page.truncated,
+                )
+            } else {
+                let page = self
+                    .version
+                    .objects(after, PAGE)
+                    .await
+                    .map_err(ToS3::to_s3)?;
+                (
+                    page.entries.into_iter().rev().filter_map(object).collect(),
+                    page.truncated,
+                )
+            };
             if let Some(last) = self.page.first() {
                 self.after = Some(last.key.clone());
             }
@@ -55,6 +89,16 @@ impl Objects<'_> {
     }
 }
 
+fn with_digests(digests: ObjectDigests) -> Object {
+    Object {
+        key: digests.object.key,
+        length: digests.object.bytes,
+        etag: digests.object.etag,
+        metadata: digests.metadata,
+        tags: digests.tags,
+    }
+}
+
 fn object(entry: ListEntry) -> Option<Object> {
     match entry {
         ListEntry::Object {
@@ -63,6 +107,8 @@ fn object(entry: ListEntry) -> Option<Object> {
             key: key.into(),
             length: length.get(),
             etag,
+            metadata: [0; 16],
+            tags: [0; 16],
         }),
         ListEntry::CommonPrefix(_) => None,
     }
@@ -78,7 +124,9 @@ pub(super) async fn compare(
     to: &Permit<Listing>,
     after: Option<String>,
 ) -> S3Result<Value> {
+    let has_digests = to.has_feature_level(DigestPage::FEATURE_LEVEL).await?;
     let objects = |version| Objects {
+        has_digests,
         version,
         page: Vec::new(),
         after: after.clone(),
@@ -102,17 +150,19 @@ pub(super) async fn compare(
         };
         let gone = (order != Ordering::Greater).then(|| old.page.pop());
         let come = (order != Ordering::Less).then(|| new.page.pop());
-        let (change, object) = match (gone.flatten(), come.flatten()) {
-            (Some(old), Some(new)) if old == new => {
-                last = Some(new.key);
-                continue;
-            }
-            (Some(_), Some(new)) => ("changed", new),
-            (Some(old), None) => ("removed", old),
-            (None, Some(new)) => ("added", new),
+        let (change, differences, object) = match (gone.flatten(), come.flatten()) {
+            (Some(old), Some(new)) => ("changed", Some(old.differences(&new)), new),
+            (Some(old), None) => ("removed", None, old),
+            (None, Some(new)) => ("added", None, new),
             (None, None) => continue,
         };
-        changes.push(json!({ "change": change, "key": object.key, "bytes": object.length }));
+        if differences.as_ref().is_none_or(|parts| !parts.is_empty()) {
+            let mut change = json!({ "change": change, "key": object.key, "bytes": object.length });
+            if let Some(parts) = differences {
+                change["what"] = parts.into();
+            }
+            changes.push(change);
+        }
         last = Some(object.key);
     }
 }

@@ -5,6 +5,7 @@
 //! GET    /corpus?dataset                      lists the versions
 //! GET    /corpus?dataset=v4&since=v3          says what has changed from version 3 to 4
 //! GET    /corpus?dataset=v4&manifest          lists its objects, signed by a metadata server
+//! GET    /corpus?dataset=v4&description       returns its identity, card, source and parent
 //! POST   /corpus?dataset=v4&fork=other        copies its objects into the bucket `other`
 //! POST   /corpus?dataset=v4&stage             brings it to flash; `unstage` lets it go back
 //! GET    /corpus?dataset=v4&stage             says how far that is
@@ -20,17 +21,19 @@ pub(crate) mod staging;
 use crate::auth::action::{
     Action, DELETE_BUCKET, LIST_BUCKET, LIST_BUCKET_VERSIONS, PUT_BUCKET_VERSIONING,
 };
-use crate::s3::call::Call;
+use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Listing, Permit, SeenBucket, Whole};
+use crate::s3::protocol::declarations::require_level;
 use crate::s3::protocol::error::{ToS3, invalid_argument};
 use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::request::{Request, bucket_name, object_key};
 use crate::s3::protocol::response::{self, Response, no_content, typed};
 use client::BucketError;
 use s3s::{S3Error, S3Result, s3_error};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use types::wire::metadata::Dataset;
+use types::wire::metadata::{Dataset, DatasetDescription};
 
 /// The parameter that all of them have.
 const PARAMETER: &str = "dataset";
@@ -44,14 +47,22 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     Ok(response::json(&json!({ "versions": versions })))
 }
 
-pub(crate) async fn name(call: &Call) -> S3Result<Response> {
+pub(crate) async fn name(call: &Call, payload: Payload) -> S3Result<Response> {
     let number = parse_number(&call.request, PARAMETER)?;
     let prefix = call.request.text("prefix")?.map(object_key).transpose()?;
     let permit = call
         .permit(Access::new(PUT_BUCKET_VERSIONING, Whole))
         .await?;
+    let description = parse_description(&call.document(payload).await?.bytes)?;
+    if description.is_some() {
+        require_level(
+            permit
+                .has_feature_level(DatasetDescription::FEATURE_LEVEL)
+                .await?,
+        )?;
+    }
     let made = permit
-        .name_dataset(number, prefix.as_ref())
+        .name_dataset(number, prefix.as_ref(), description.as_ref())
         .await
         .map_err(|error| match error {
             BucketError::Exists { .. } => s3_error!(
@@ -78,6 +89,20 @@ pub(crate) async fn manifest(call: &Call) -> S3Result<Response> {
     let (names, _) = all_names(call, parse_number(&call.request, PARAMETER)?).await?;
     let page = names.manifest(call.request.text("after")?).await;
     Ok(typed("application/jsonl", page.map_err(ToS3::to_s3)?))
+}
+
+pub(crate) async fn description(call: &Call) -> S3Result<Response> {
+    let (names, _) = all_names(call, parse_number(&call.request, PARAMETER)?).await?;
+    let description = names.description().await.map_err(ToS3::to_s3)?;
+    let version = names.bucket();
+    Ok(response::json(&json!({
+        "name": version.name.as_str(),
+        "identity": version.dataset_identity().map(|identity| identity.to_string()),
+        "created": document_date(&timestamp(version.created)),
+        "parent": description.parent,
+        "source": description.source,
+        "card": description.card,
+    })))
 }
 
 pub(crate) async fn fork(call: &Call) -> S3Result<Response> {
@@ -132,11 +157,39 @@ fn parse_number(request: &Request, name: &'static str) -> S3Result<u32> {
     })
 }
 
+/// The body of a request that names a version. `None`: it is empty.
+fn parse_description(body: &[u8]) -> S3Result<Option<DatasetDescription>> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Sent {
+        card: Option<String>,
+        source: Option<String>,
+    }
+    if body.trim_ascii().is_empty() {
+        return Ok(None);
+    }
+    let Sent { card, source } = serde_json::from_slice(body).map_err(|_| {
+        s3_error!(
+            InvalidRequest,
+            "The body is a JSON object with the texts \"card\" and \"source\"."
+        )
+    })?;
+    let description = DatasetDescription {
+        card,
+        source,
+        parent: None,
+    };
+    let checked = description.check_lengths();
+    checked.map_err(|why| s3_error!(EntityTooLarge, "The version was not named: {why}."))?;
+    Ok(Some(description))
+}
+
 fn to_json(dataset: &Dataset) -> Value {
     let shared = dataset.size.and_then(|size| size.minus(dataset.own));
     json!({
         "name": dataset.name.as_str(),
         "version": dataset.name.version_number(),
+        "identity": dataset.shown_identity().to_string(),
         "prefix": dataset.prefix.as_ref().map(|prefix| prefix.as_str()),
         "created": document_date(&timestamp(dataset.created)),
         "own_objects": dataset.own.objects,

@@ -47,6 +47,8 @@ use types::wire::trail::RefusedRequest;
 
 static HOST_ID_HEADER: LazyLock<HeaderValue> =
     LazyLock::new(|| HeaderValue::try_from(HOST_ID.as_str()).expect("base64 is a header value"));
+/// In responses from a data set version.
+const DATASET_IDENTITY: &str = "x-strongroom-dataset-identity";
 /// The operation in the metrics of a request that did not get as far as one.
 const NO_OPERATION: &str = "none";
 
@@ -150,6 +152,11 @@ impl S3Frontend {
             && let Some(label) = self.label_header.value(&label).await
         {
             response.headers_mut().insert(LABEL, label);
+        }
+        if response.status().is_success()
+            && let Some(identity) = gate.as_ref().and_then(Gate::dataset_identity)
+        {
+            response = response.with(DATASET_IDENTITY, Some(identity.to_string()));
         }
         if let Some(page) = page {
             let requester = gate.as_ref().map(Gate::requester);

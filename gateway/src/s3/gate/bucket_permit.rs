@@ -10,8 +10,9 @@ use client::{BucketError, ListError};
 use s3s::S3Result;
 use types::wire::accounts::AccessKeyState;
 use types::wire::metadata::{
-    Bucket, BucketLock, BucketSetting, Dataset, DatasetStaging, ListObjects, ListPage, ListUploads,
-    ListVersions, Tags, UploadPage, VersionPage, VersionPosition, Versioning,
+    Bucket, BucketLock, BucketSetting, Dataset, DatasetDescription, DatasetStaging, DigestPage,
+    ListObjects, ListPage, ListUploads, ListVersions, Tags, UploadPage, VersionPage,
+    VersionPosition, Versioning,
 };
 use types::wire::trail::{AuditFilter, BucketReport, BucketReportPage};
 use types::{Label, LabelCatalogue, ObjectKey, VersionId};
@@ -154,8 +155,9 @@ impl Permit<Whole> {
         &self,
         number: u32,
         prefix: Option<&ObjectKey>,
+        description: Option<&DatasetDescription>,
     ) -> Result<Dataset, BucketError> {
-        self.write(|client, bucket| client.name_dataset(bucket, number, prefix))
+        self.write(|client, bucket| client.name_dataset(bucket, number, prefix, description))
             .await
     }
 }
@@ -166,17 +168,17 @@ impl Permit<Listing> {
         after: Option<String>,
         limit: u32,
     ) -> Result<ListPage, ListError> {
-        let (prefix, delimiter) = self.bounds();
-        self.read(|client, bucket| {
-            client.list(ListObjects {
-                bucket: bucket.id,
-                prefix,
-                delimiter,
-                after,
-                limit,
-            })
-        })
-        .await
+        self.read(|client, _| client.list(self.page(after, limit)))
+            .await
+    }
+
+    pub(crate) async fn digests(
+        &self,
+        after: Option<String>,
+        limit: u32,
+    ) -> Result<DigestPage, ListError> {
+        self.read(|client, _| client.list_digests(self.page(after, limit)))
+            .await
     }
 
     pub(crate) async fn versions(
@@ -220,6 +222,27 @@ impl Permit<Listing> {
         assert!(self.target.prefix.is_none(), "a manifest has all names");
         self.read(|client, version| client.signed_list(version, after))
             .await
+    }
+
+    /// What a data set version says about itself.
+    pub(crate) async fn description(&self) -> Result<DatasetDescription, BucketError> {
+        assert!(
+            self.target.prefix.is_none(),
+            "a description is about all names"
+        );
+        self.read(|client, version| client.dataset_description(version))
+            .await
+    }
+
+    fn page(&self, after: Option<String>, limit: u32) -> ListObjects {
+        let (prefix, delimiter) = self.bounds();
+        ListObjects {
+            bucket: self.bucket().id,
+            prefix,
+            delimiter,
+            after,
+            limit,
+        }
     }
 
     /// The prefix and the delimiter that were decided.

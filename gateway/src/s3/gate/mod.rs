@@ -46,6 +46,7 @@ use http::StatusCode;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use types::wire::metadata::DatasetIdentity;
 use types::wire::trail::RefusedRequest;
 use types::{BucketName, Label, ObjectKey};
 
@@ -374,6 +375,11 @@ impl Gate {
         self.last()
             .as_ref()
             .map(|(seen, ..)| seen.bucket.label.clone())
+    }
+
+    /// The identity of the data set version that a successful request is about.
+    pub(crate) fn dataset_identity(&self) -> Option<DatasetIdentity> {
+        self.last().as_ref()?.0.bucket.dataset_identity()
     }
 
     /// Ends a request that has failed: returns the error that its caller may see, and records it if it is a refusal that

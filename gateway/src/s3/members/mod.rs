@@ -9,7 +9,7 @@
 //!
 //! What was read stays in the memory of this gateway. An index says of which version it is, and counts only for that one.
 
-mod pax;
+pub(crate) mod pax;
 mod scanner;
 mod stored;
 mod table;
@@ -23,6 +23,7 @@ use futures::StreamExt;
 use http::StatusCode;
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use scanner::Scanner;
+pub(crate) use scanner::checked_size;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -16,13 +16,11 @@ pub(super) struct Records {
 
 impl Records {
     /// `None`: the header is damaged.
-    pub(super) fn parse(mut bytes: &[u8]) -> Option<Self> {
+    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         let mut records = Self::default();
-        while bytes.first().is_some_and(|byte| *byte != 0) {
-            let (digits, _) = split_once(bytes, b' ')?;
-            let (record, rest) = bytes.split_at_checked(usize::try_from(number(digits)?).ok()?)?;
-            let (key, value) = split_once(record.get(digits.len() + 1..)?, b'=')?;
-            let value = Some(value.strip_suffix(b"\n")?).filter(|value| !value.is_empty());
+        for record in pairs(bytes) {
+            let (key, value) = record?;
+            let value = Some(value).filter(|value| !value.is_empty());
             let name = || value.map(|value| until_nul(value).to_vec());
             match (key, value) {
                 (b"path", _) => records.path = name(),
@@ -32,14 +30,30 @@ impl Records {
                 _ => {}
             }
             records.is_sparse |= key.starts_with(b"GNU.sparse.");
-            bytes = rest;
         }
         Some(records)
     }
 }
 
+/// The key and the value of each record. `None`, as the last item: the header is damaged.
+pub(crate) fn pairs(mut bytes: &[u8]) -> impl Iterator<Item = Option<(&[u8], &[u8])>> {
+    std::iter::from_fn(move || {
+        let all = std::mem::take(&mut bytes);
+        all.first().filter(|byte| **byte != 0)?;
+        let mut next = || {
+            let (digits, _) = split_once(all, b' ')?;
+            let (record, rest) = all.split_at_checked(usize::try_from(number(digits)?).ok()?)?;
+            let (key, value) = split_once(record.get(digits.len() + 1..)?, b'=')?;
+            let value = value.strip_suffix(b"\n")?;
+            bytes = rest;
+            Some((key, value))
+        };
+        Some(next())
+    })
+}
+
 /// A name ends at the first NUL.
-pub(super) fn until_nul(bytes: &[u8]) -> &[u8] {
+pub(crate) fn until_nul(bytes: &[u8]) -> &[u8] {
     split_once(bytes, 0).map_or(bytes, |(name, _)| name)
 }
 

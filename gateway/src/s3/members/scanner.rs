@@ -264,7 +264,7 @@ fn is_zeros(bytes: &[u8]) -> bool {
 }
 
 /// The size in a header whose checksum is right. The checksum counts its own field as spaces.
-fn checked_size(header: &Header) -> Option<u64> {
+pub(crate) fn checked_size(header: &Header) -> Option<u64> {
     let bytes = header.as_bytes();
     let counted = || bytes[..148].iter().chain(b"        ").chain(&bytes[156..]);
     let stored = i64::from(header.cksum().ok()?);

@@ -13,6 +13,7 @@ use crate::s3::gate::{Access, Change};
 use crate::s3::object::body::{DeclaredBody, ReceivedBody};
 use crate::s3::object::new_encryption::NewEncryption;
 use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::declarations::SOURCE_STAMP;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::page_limit;
@@ -100,7 +101,7 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     let (initiator, owner) = initiator_and_owner(&permit, &upload).await?;
     let (checksum_algorithm, checksum_type) = checksum_names(upload.checksum);
     let last = page.parts.last().map_or(after, |part| part.number);
-    response::xml(&ListPartsOutput {
+    let listed = response::xml(&ListPartsOutput {
         bucket: Some(permit.bucket().name.to_string()),
         key: Some(xml::mask_control_characters(upload.key.into())),
         upload_id: Some(upload.id.to_string()),
@@ -117,7 +118,9 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
         is_truncated: Some(page.truncated),
         parts: Some(page.parts.into_iter().map(part_output).collect()),
         ..Default::default()
-    })
+    })?;
+    // By this an interrupted import tells its own upload from those of other programs.
+    Ok(listed.with(SOURCE_STAMP, upload.attributes.source_stamp))
 }
 
 fn part_output(part: UploadedPart) -> ShownPart {

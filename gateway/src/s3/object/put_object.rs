@@ -14,10 +14,11 @@ use crate::events::object_events::{ObjectChange, ObjectState};
 use crate::s3::call::{Call, Payload};
 use crate::s3::protocol::condition::{commit_error, creation_condition};
 use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::{Response, WithHeaders, ok};
 use http::header::ETAG;
 use s3s::{S3Result, s3_error};
-use types::wire::metadata::ObjectLock;
+use types::wire::metadata::{ObjectLock, WriteCondition};
 
 /// The longest body that is kept until its commit. Beside a longer one, the call that finds the bucket costs little.
 const MAX_KEPT_BYTES: usize = 256 << 10;
@@ -39,22 +40,55 @@ pub(crate) async fn put(call: &Call, mut payload: Payload) -> S3Result<Response>
 }
 
 async fn put_once(call: &Call, payload: &mut Payload) -> S3Result<Response> {
-    let request = &call.request;
-    let condition = creation_condition(request)?;
-    let requested = RequestedObject::created_by(request)?;
-    let declared = DeclaredBody::of(request.headers(), payload)?;
-    if requested.change.lock != ObjectLock::default() && !declared.has_checksum() {
-        return Err(s3_error!(
-            InvalidRequest,
-            "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters"
-        ));
+    let (requested, terms) = PutTerms::of(&call.request, payload)?;
+    store(call, requested.permit(call).await?, terms, payload).await
+}
+
+/// What has to hold for the object of a PUT to be stored.
+pub(crate) struct PutTerms {
+    condition: WriteCondition,
+    declared: DeclaredBody,
+}
+
+impl PutTerms {
+    /// Reads the headers of a PUT.
+    pub(crate) fn of(request: &Request, payload: &Payload) -> S3Result<(RequestedObject, Self)> {
+        let condition = creation_condition(request)?;
+        let requested = RequestedObject::created_by(request)?;
+        let declared = DeclaredBody::of(request.headers(), payload)?;
+        if requested.change.lock != ObjectLock::default() && !declared.has_checksum() {
+            return Err(s3_error!(
+                InvalidRequest,
+                "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters"
+            ));
+        }
+        Ok((
+            requested,
+            Self {
+                condition,
+                declared,
+            },
+        ))
     }
+}
+
+/// Receives, commits and reports an object that may be written.
+pub(crate) async fn store(
+    call: &Call,
+    object: NewObject,
+    terms: PutTerms,
+    payload: &mut Payload,
+) -> S3Result<Response> {
+    let PutTerms {
+        condition,
+        declared,
+    } = terms;
     let NewObject {
         permit,
         mut attributes,
         change,
         encryption,
-    } = requested.permit(call).await?;
+    } = object;
     precheck(&permit, &condition).await?;
     let events = call.events(&permit, permit.key()).await?;
     let event = payload.form_lengths().map_or("Put", |_| "Post");

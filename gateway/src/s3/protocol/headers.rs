@@ -2,7 +2,7 @@
 
 use super::error::custom_error;
 use super::request::{Request, malformed};
-use super::storage_class;
+use super::{declarations, storage_class};
 use crate::checksum;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use s3s::dto::{Timestamp, TimestampFormat};
@@ -101,6 +101,7 @@ pub(crate) fn attributes(request: &Request) -> S3Result<Attributes> {
         content,
         user,
         storage_class: class.unwrap_or_default(),
+        source_stamp: declarations::source_stamp(request)?,
         ..Attributes::default()
     })
 }

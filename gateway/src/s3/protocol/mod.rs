@@ -5,6 +5,7 @@ pub(crate) mod checksum_fields;
 pub(crate) mod condition;
 pub(crate) mod cors_rules;
 pub(crate) mod customer_key;
+pub(crate) mod declarations;
 pub(crate) mod default_encryption;
 pub(crate) mod document;
 pub(crate) mod encryption;

@@ -76,6 +76,24 @@ impl Request {
         Ok(())
     }
 
+    /// The PUT that an entry of this batch stands for.
+    pub(crate) fn of_entry(&self, key: String, headers: HeaderMap) -> Self {
+        let (mut parts, ()) = http::Request::new(()).into_parts();
+        (parts.method, parts.headers) = (http::Method::PUT, headers);
+        Self {
+            id: self.id.clone(),
+            parts,
+            query: Query::parse(None),
+            target: Target {
+                bucket: self.target.bucket.clone(),
+                key: Some(key),
+                is_in_host: self.target.is_in_host,
+            },
+            connection: self.connection,
+            is_encrypted: self.is_encrypted,
+        }
+    }
+
     pub(crate) fn headers(&self) -> &HeaderMap {
         &self.parts.headers
     }

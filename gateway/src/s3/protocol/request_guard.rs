@@ -102,6 +102,12 @@ fn check_query(operation: &str, query: &Query) -> S3Result<()> {
         if changes_whole && (is_of_bucket || SUBRESOURCES.contains(&name.as_str())) {
             return Err(methods::not_of_subresource(name));
         }
+        if operation == "PutObject" && name == "batch" {
+            return Err(s3_error!(
+                InvalidRequest,
+                "A batch is sent to the bucket. The names in the tar are the whole keys."
+            ));
+        }
         if operation == "GetObject" && LISTINGS.contains(&name.as_str()) {
             return Err(s3_error!(
                 InvalidRequest,

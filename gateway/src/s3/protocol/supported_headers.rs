@@ -249,8 +249,9 @@ pub(super) const WHOLE_OPERATIONS: [&str; 5] = [
 ];
 
 /// Query parameters that select an operation on a bucket here, and mean nothing for an object.
-pub(super) const BUCKET_SUBRESOURCES: [&str; 6] =
-    ["abac", "audit", "batch", "label", "release", "versions"];
+pub(super) const BUCKET_SUBRESOURCES: [&str; 7] = [
+    "abac", "audit", "batch", "digests", "label", "release", "versions",
+];
 
 /// Query parameters of listings. An object has none.
 pub(super) const LISTINGS: [&str; 2] = ["uploads", "versions"];

@@ -12,8 +12,9 @@ use types::wire::destruction::DestructionTarget;
 use types::wire::destruction_calls::{cancel_destruction, destroy};
 use types::wire::label_calls::relabel;
 use types::wire::metadata::{CopySource, MetadataError};
+use types::wire::metadata::{DatasetIdentity, NameDataset};
 use types::wire::metadata_calls::{
-    copy_object, copy_part, drop_dataset, name_dataset, raise_label,
+    copy_object, copy_part, drop_dataset, name_dataset, name_described_dataset, raise_label,
 };
 use types::wire::service::AuditRule;
 use types::wire::usage::QuotaHolder;
@@ -50,14 +51,11 @@ impl MetadataServer {
             }
             name_dataset::PATH => {
                 let name_dataset::Arguments { request: named } = decode(body)?;
-                let text = format!("names the data set version v{}", named.number);
-                vec![CallSubject {
-                    object: named
-                        .prefix
-                        .map_or_else(String::new, |it| it.as_str().to_owned()),
-                    new_dataset: Some(named.number),
-                    ..whole(named.bucket, text)
-                }]
+                vec![new_dataset(named, None)]
+            }
+            name_described_dataset::PATH => {
+                let arguments: name_described_dataset::Arguments = decode(body)?;
+                vec![new_dataset(arguments.request, Some(arguments.identity))]
             }
             drop_dataset::PATH => {
                 let drop_dataset::Arguments { request: dropped } = decode(body)?;
@@ -212,4 +210,13 @@ fn duration(ms: u64) -> String {
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, MetadataError> {
     codec::decode(body).map_err(|error| MetadataError::Malformed(error.to_string()))
+}
+
+fn new_dataset(named: NameDataset, identity: Option<DatasetIdentity>) -> CallSubject {
+    let text = format!("names the data set version v{}", named.number);
+    CallSubject {
+        object: named.prefix.map_or_else(String::new, Into::into),
+        new_dataset: Some((named.number, identity)),
+        ..whole(named.bucket, text)
+    }
 }

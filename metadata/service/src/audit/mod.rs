@@ -187,9 +187,9 @@ impl CallAudit {
                 ..common.clone()
             };
             if let Some(bucket) = bucket {
-                record.bucket = match subject.new_dataset {
-                    Some(number) => format!("{}--v{number}", bucket.name),
-                    None => bucket.name.clone(),
+                (record.bucket, record.dataset_identity) = match subject.new_dataset {
+                    Some((number, identity)) => (format!("{}--v{number}", bucket.name), identity),
+                    None => (bucket.name.clone(), bucket.dataset_identity),
                 };
                 (record.bucket_id, record.dataset_of) = (Some(bucket.id), bucket.dataset_of);
                 record.label.clone_from(&bucket.label);

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use types::wire::account_calls::note_refused;
 use types::wire::calls::CallOrigins;
+use types::wire::metadata::DatasetIdentity;
 use types::wire::metadata::{MetadataError, ObjectVersion};
 use types::wire::origin::RequestOrigin;
 use types::wire::service::AuditRule;
@@ -40,7 +41,7 @@ pub(super) struct CallSubject {
     /// The name of a bucket that has no id yet, or may have none any more.
     pub(super) bucket_name: String,
     /// The number of the data set version that the call makes of the bucket.
-    pub(super) new_dataset: Option<u32>,
+    pub(super) new_dataset: Option<(u32, Option<DatasetIdentity>)>,
     pub(super) object: String,
     /// As in [`AuditRecord`].
     pub(super) covers_all: bool,

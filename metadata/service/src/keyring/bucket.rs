@@ -22,6 +22,7 @@ use types::name::ObjectKey;
 use types::secret::DataKey;
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{BucketSetting, Tags};
+use types::wire::metadata::{DatasetDescription, DatasetIdentity};
 
 /// One version of one bucket's key.
 pub struct BucketKey {
@@ -253,6 +254,30 @@ impl BucketKey {
         let setting = (self.bucket, kind.number());
         let plain = row::open_bucket_setting(&*self.provider, &self.row, setting, sealed);
         String::from_utf8(plain.map_err(|_| KeyError::Refused)?).map_err(|_| KeyError::Refused)
+    }
+
+    /// Seals the description of a data set version for its row.
+    pub fn seal_description(
+        &self,
+        identity: DatasetIdentity,
+        description: &DatasetDescription,
+    ) -> Bytes {
+        let plain = codec::encode(description);
+        row::seal_description(&*self.provider, &self.row, (self.bucket, identity), &plain)
+    }
+
+    /// Opens the description of a data set version.
+    ///
+    /// # Errors
+    /// When the row belongs to another bucket or version.
+    pub fn open_description(
+        &self,
+        identity: DatasetIdentity,
+        sealed: &[u8],
+    ) -> Result<DatasetDescription, KeyError> {
+        let plain =
+            row::open_description(&*self.provider, &self.row, (self.bucket, identity), sealed);
+        codec::decode(&plain.map_err(|_| KeyError::Refused)?).map_err(|_| KeyError::Refused)
     }
 
     pub(crate) fn seal_position(&self, position: &ResealPosition) -> Bytes {

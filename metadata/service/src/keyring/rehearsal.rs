@@ -4,8 +4,8 @@ use super::{Keyring, Resealer};
 use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, BucketRow, HeadRow, KEKS, KeptVersion, MANIFESTS, PARTS,
-    SealedRow, TAGS, TableKey, prefix_end,
+    BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, BucketRow, DESCRIPTIONS, HeadRow, KEKS, KeptVersion,
+    MANIFESTS, PARTS, SealedRow, TAGS, TableKey, prefix_end,
 };
 use std::collections::BTreeMap;
 use types::name::ObjectKey;
@@ -62,6 +62,10 @@ impl Rehearsal {
             let sealed = BUCKET_SETTINGS.get(store, &(bucket, kind.number()))?;
             let sealed = sealed.ok_or(StoreError::Damaged)?;
             self.open(&opener, &SealedRow::BucketSetting { kind, sealed });
+        }
+        for description in DESCRIPTIONS.entries(store, &bucket.bytes()) {
+            let ((_, dataset), row) = description?;
+            self.open(&opener, &SealedRow::Description { dataset, row });
         }
         let end = prefix_end(&bucket.bytes()).ok_or(StoreError::Damaged)?;
         for found in versions::walk(store, &VersionCursor::at(bucket.bytes()), &end) {

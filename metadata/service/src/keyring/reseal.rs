@@ -2,6 +2,7 @@
 
 use super::{BucketKey, KeyError};
 use bytes::Bytes;
+use metadata_state::tables::DescriptionRow;
 use metadata_state::tables::{
     BucketRow, ExtentRow, GuardsRow, HeadRow, KeptHeadRow, KeptVersion, LabelDigests, ManifestRow,
     OldVersionRow, PartRow, SealedRow, UploadRow,
@@ -51,6 +52,15 @@ impl Resealer {
                 SealedRow::BucketSetting {
                     kind: *kind,
                     sealed: self.present.seal_setting(*kind, &document),
+                }
+            }
+            SealedRow::Description { dataset, row } => {
+                let (opener, identity) = (self.under(row::kek_version(&row.sealed))?, row.identity);
+                let description = opener.open_description(identity, &row.sealed)?;
+                let sealed = self.present.seal_description(identity, &description);
+                SealedRow::Description {
+                    dataset: *dataset,
+                    row: DescriptionRow { identity, sealed },
                 }
             }
             SealedRow::Upload { key, began, row } => SealedRow::Upload {

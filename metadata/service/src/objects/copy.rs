@@ -43,7 +43,7 @@ const MAX_COPY_BYTES: usize = MAX_COMMAND_BYTES - 1024;
 /// What a copy request finds.
 enum CopyLookup {
     /// It was carried out before, with this answer.
-    Answered(Reply),
+    Answered(Box<Reply>),
     Source(Box<SourceVersion>),
 }
 
@@ -133,7 +133,7 @@ impl MetadataServer {
         let label = to.bucket.label.digest();
         let target = (to.bucket.id, class);
         let find = move |store: &Store| match known_reply(store, &request, asked)? {
-            Some(reply) => Ok(Ok(CopyLookup::Answered(reply))),
+            Some(reply) => Ok(Ok(CopyLookup::Answered(reply.into()))),
             None => Ok(
                 copy_source::read_source(store, from, range, &label, target)?
                     .map(|source| CopyLookup::Source(Box::new(source))),

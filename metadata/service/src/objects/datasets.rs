@@ -27,10 +27,18 @@ impl MetadataServer {
         request: NameDataset,
     ) -> Result<Dataset, MetadataError> {
         self.require_level(feature_level::DATASETS).await?;
-        let bucket = request.bucket;
+        self.propose_dataset(request.bucket, NamespaceCommand::NameDataset(request))
+            .await
+    }
+
+    /// Proposes a command that makes a version of `bucket`.
+    pub(super) async fn propose_dataset(
+        &self,
+        bucket: BucketId,
+        command: NamespaceCommand,
+    ) -> Result<Dataset, MetadataError> {
         self.read(move |store| check_counted(store, bucket))
             .await??;
-        let command = NamespaceCommand::NameDataset(request);
         match self.propose(Command::Namespace(command)).await? {
             Reply::Dataset(dataset) => Ok(dataset),
             _ => Err(unexpected_reply()),

@@ -5,6 +5,8 @@ mod class_changes;
 mod conditional_writes;
 mod copy;
 pub(crate) mod datasets;
+mod descriptions;
+mod digests;
 mod encryption;
 mod fence;
 mod guards;

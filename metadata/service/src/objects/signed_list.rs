@@ -1,17 +1,14 @@
 //! Pages of the [signed list](types::wire::metadata::ListLine) of a data set version.
 
+use super::digests::listed;
 use crate::server::MetadataServer;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use metadata_state::queries::datasets;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
-use metadata_state::tables::HeadRow;
-use types::attributes::{Attributes, Checksum, ChecksumKind};
+use types::LabelCatalogue;
 use types::id::BucketId;
-use types::name::ObjectKey;
 use types::wire::metadata::{
-    ListEnd, ListLine, ListObjects, ListSignature, ListStart, ListedObject, MetadataError,
+    DatasetDescription, ListEnd, ListLine, ListObjects, ListSignature, ListStart, MetadataError,
 };
 
 /// A page ends early behind this many bytes. Long keys take much more space than usual ones.
@@ -25,8 +22,17 @@ impl MetadataServer {
         after: Option<String>,
     ) -> Result<String, MetadataError> {
         let found = self.read(move |store| datasets::find_dataset(store, dataset));
-        let version = found.await?.ok_or(MetadataError::NoSuchBucket)?.dataset;
+        let found = found.await?.ok_or(MetadataError::NoSuchBucket)?;
+        let version = found.dataset.shown(dataset);
+        let names = LabelCatalogue::of_checked(self.label_names().await?);
+        let description = match after {
+            None => self.dataset_description(dataset).await?,
+            Some(_) => DatasetDescription::default(),
+        };
         let start = ListStart {
+            identity: Some(version.shown_identity().to_string()),
+            label: Some(names.text(&found.source.bucket.label)),
+            description: (description != DatasetDescription::default()).then(|| description.into()),
             list: version.name.as_str().to_owned(),
             id: version.created.0,
             made: version.created.0 / 1000,
@@ -58,6 +64,7 @@ impl MetadataServer {
         let end = ListEnd {
             until: last.filter(|_| !ends),
             signed: self.log.wall_now().0 / 1000,
+            lines: Some(text.lines().map(ListLine::mark).collect()),
         };
         text += &ListLine::End(end).to_text();
         text += &self.sign(&text)?.to_text();
@@ -76,27 +83,5 @@ impl MetadataServer {
             certificate: hex::encode(&signed.certificate),
             signature: hex::encode(&signed.signature),
         }))
-    }
-}
-
-fn listed(key: &ObjectKey, head: &HeadRow, attributes: Attributes) -> ListedObject {
-    let parts = head.manifest.map_or(0, |manifest| manifest.parts);
-    let text = |sum: &Checksum| {
-        let value = STANDARD.encode(&sum.value);
-        match sum.kind {
-            ChecksumKind::Composite => format!("{value}-{parts}"),
-            _ => value,
-        }
-    };
-    ListedObject {
-        key: key.as_str().to_owned(),
-        bytes: head.length.get(),
-        etag: attributes.etag,
-        checksums: attributes
-            .checksums
-            .iter()
-            // S3's names are those of the variants in capitals.
-            .map(|sum| (format!("{:?}", sum.algorithm).to_uppercase(), text(sum)))
-            .collect(),
     }
 }

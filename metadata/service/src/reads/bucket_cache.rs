@@ -16,6 +16,7 @@ use metadata_state::tables::{BUCKETS, BucketRow, DATASETS, KEKS, ReadKey};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Once};
+use types::wire::metadata::DatasetIdentity;
 use types::wire::metadata::{Bucket, MetadataError};
 use types::{BucketId, Label, codec};
 
@@ -36,12 +37,14 @@ pub(crate) struct NamedBucket {
     pub(crate) name: String,
     pub(crate) label: Label,
     pub(crate) dataset_of: Option<BucketId>,
+    pub(crate) dataset_identity: Option<DatasetIdentity>,
 }
 
 impl From<Bucket> for NamedBucket {
     fn from(bucket: Bucket) -> Self {
         Self {
             id: bucket.id,
+            dataset_identity: bucket.dataset_identity(),
             name: bucket.name.into(),
             label: bucket.label,
             dataset_of: bucket.dataset.map(|source| source.bucket),

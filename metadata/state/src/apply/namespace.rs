@@ -222,7 +222,13 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
         NamespaceCommand::NameDataset(name) => {
             let asked = RequestDigest::name_dataset(name);
             request_deduplication::apply_once(txn, &name.request, asked, |txn| {
-                datasets::name(txn, wall, name)
+                datasets::name(txn, wall, name, None)
+            })
+        }
+        NamespaceCommand::NameDescribedDataset(described) => {
+            let asked = RequestDigest::name_dataset(&described.name);
+            request_deduplication::apply_once(txn, &described.name.request, asked, |txn| {
+                datasets::name_described(txn, wall, described)
             })
         }
         NamespaceCommand::DropDataset(drop) => {

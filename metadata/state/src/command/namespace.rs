@@ -15,8 +15,8 @@ use types::id::{
 use types::placement::{Epoch, Slot};
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{
-    AbortUpload, BucketFence, BucketSetting, CreateBucket, DeleteBucket, DropDataset, NameDataset,
-    SetBucketLock, SetVersioning,
+    AbortUpload, BucketFence, BucketSetting, CreateBucket, DatasetIdentity, DeleteBucket,
+    DropDataset, NameDataset, SetBucketLock, SetVersioning,
 };
 use types::wire::upkeep::{CompletedRepair, RunSlot};
 use types::wire::usage::{QuotaChange, QuotaHolder};
@@ -214,6 +214,8 @@ pub enum NamespaceCommand {
     NameDataset(NameDataset),
     /// Removes a version of a data set.
     DropDataset(DropDataset),
+    /// Makes a version of a data set with an identity and a description. Needs level 8.
+    NameDescribedDataset(NameDescribedDataset),
     /// Goes on removing what a removed version of a data set has kept.
     ClearDataset {
         /// The id of its read-only bucket.
@@ -451,4 +453,16 @@ pub struct ResealedRow {
     pub was: [u8; 32],
     /// The new row.
     pub now: SealedRow,
+}
+
+/// Makes a version of a data set with an identity and a description.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameDescribedDataset {
+    pub name: NameDataset,
+    pub identity: DatasetIdentity,
+    /// The version of the bucket's key that seals `sealed`.
+    pub kek_version: u32,
+    /// The description. `None`: it is empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sealed: Option<Bytes>,
 }

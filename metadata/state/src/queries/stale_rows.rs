@@ -1,8 +1,8 @@
 //! Finds the rows of a bucket that are sealed under an earlier version of its key, page by page.
 //!
 //! ```text
-//! the bucket's tags and settings -> uploads and their parts -> versions, their tags, parts and manifests
-//!                                                           -> what versions of data sets keep, the same way
+//! tags, settings and descriptions -> uploads and their parts -> versions, their tags, parts and manifests
+//!                                                            -> what versions of data sets keep, the same way
 //! ```
 //!
 //! The order matters, because requests go on meanwhile, and an upload's part rows become an object's without a change.
@@ -14,9 +14,9 @@ use crate::queries::versions::{self, FoundVersion, VersionCursor};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, HeadRow, KEPT_HEADS, KeptHeadRow, KeptVersion,
-    LAST_GUARDS, MANIFESTS, OldVersionRow, PARTS, ReadKey, SealedRow, TAGS, TableKey, UPLOADS,
-    UploadRow, decode_upload_key, prefix_end,
+    BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, DESCRIPTIONS, HeadRow, KEPT_HEADS, KeptHeadRow,
+    KeptVersion, LAST_GUARDS, MANIFESTS, OldVersionRow, PARTS, ReadKey, SealedRow, TAGS, TableKey,
+    UPLOADS, UploadRow, decode_upload_key, prefix_end,
 };
 use serde::{Deserialize, Serialize};
 use types::codec;
@@ -34,7 +34,7 @@ const MAX_ROWS_READ: usize = 2000;
 /// The position of a walk over a bucket's rows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResealPosition {
-    /// At the bucket's tags and settings, before everything else.
+    /// At the bucket's tags and settings and the descriptions of its data set versions, before everything else.
     Beginning,
     /// At the upload with this row key, or after it.
     Uploads(Vec<u8>),
@@ -85,6 +85,13 @@ pub fn find_stale_rows(
                 if walk.is_full() {
                     break;
                 }
+            }
+            for description in DESCRIPTIONS.entries(rows, &bucket.bytes()) {
+                if walk.is_full() {
+                    break;
+                }
+                let ((_, dataset), row) = description?;
+                walk.look_at(SealedRow::Description { dataset, row });
             }
             // The rows of a full page are not stale any more when the walk comes here again.
             Some(match walk.is_full() {

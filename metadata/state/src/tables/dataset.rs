@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use types::id::BucketId;
 use types::name::{BucketName, ObjectKey};
-use types::wire::metadata::{Dataset, DatasetObjects, WallTime};
+use types::wire::metadata::{Dataset, DatasetIdentity, DatasetObjects, WallTime};
 
 /// A data set version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +37,18 @@ pub struct DatasetRow {
     /// The kept heads of which it is the newest version.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub own: DatasetObjects,
+    /// `None`: it was named below feature level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<DatasetIdentity>,
+}
+
+/// What a data set version says about itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DescriptionRow {
+    /// That of the version. The seal is bound to it.
+    pub identity: DatasetIdentity,
+    /// `DatasetDescription`, sealed, with the version of the bucket's key.
+    pub sealed: Bytes,
 }
 
 /// A named revision, as [`super::NAMED_REVISIONS`] has it.
@@ -86,6 +98,7 @@ impl DatasetRow {
             created: self.created,
             size: self.size,
             own: self.own,
+            identity: self.identity,
         }
     }
 }

@@ -60,7 +60,7 @@ pub use cluster::{
     TrailAnchorRow, TrustRow, UserRow,
 };
 pub use copies::{CopyKey, CopyRow, HashedObject};
-pub use dataset::{DatasetRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
+pub use dataset::{DatasetRow, DescriptionRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
 pub use disk_classes::{SharedBlobRow, StagedBlobRow, StagingRow};
 pub use disk_content::DiskContentRow;
 pub use healing::{AbsenceRow, MaintenanceRow};
@@ -303,6 +303,9 @@ pub const KEPT_HEADS: Table<(BucketId, ObjectKey, u64), KeptHeadRow> =
 pub const KEPT_BY: Table<(BucketId, ObjectKey, u64), ()> = Table::new(0x6f, "kept by");
 /// Removed versions of data sets, with the cluster time of that, until nothing is left of them.
 pub const DROPPED_DATASETS: Table<BucketId, u64> = Table::new(0x70, "dropped data sets");
+/// Descriptions of data set versions, by bucket and version. An empty description has no row.
+pub const DESCRIPTIONS: Table<(BucketId, BucketId), DescriptionRow> =
+    Table::new(0x85, "descriptions");
 /// What guarded an object version when its bucket lost it, if a kept head may say otherwise.
 pub const LAST_GUARDS: Table<VersionId, GuardsRow> = Table::new(0x74, "last guards");
 /// Buckets that got another label while uploads into them were under way.

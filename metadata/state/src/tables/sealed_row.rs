@@ -1,9 +1,9 @@
 //! Rows with values that are sealed under their bucket's key. They are sealed again before that key can be destroyed.
 
 use super::{
-    BUCKET_SETTINGS, BUCKET_TAGS, Descending, GuardsRow, HEADS, HeadRow, KEPT_HEADS, KeptHeadRow,
-    KeptVersion, LAST_GUARDS, LockRow, MANIFESTS, ManifestRow, OLD_VERSIONS, OldVersionRow, PARTS,
-    PartRow, TAGS, UPLOADS, UploadRow,
+    BUCKET_SETTINGS, BUCKET_TAGS, DESCRIPTIONS, Descending, DescriptionRow, GuardsRow, HEADS,
+    HeadRow, KEPT_HEADS, KeptHeadRow, KeptVersion, LAST_GUARDS, LockRow, MANIFESTS, ManifestRow,
+    OLD_VERSIONS, OldVersionRow, PARTS, PartRow, TAGS, UPLOADS, UploadRow,
 };
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -84,6 +84,11 @@ pub enum SealedRow {
         version: VersionId,
         row: GuardsRow,
     },
+    /// The description of a data set version.
+    Description {
+        dataset: BucketId,
+        row: DescriptionRow,
+    },
 }
 
 impl SealedRow {
@@ -119,6 +124,7 @@ impl SealedRow {
                     && head.extents.iter().all(|extent| wrapped(&extent.wrap))
             }
             Self::LastGuards { row, .. } => sealed(&row.attributes) && row.tags.iter().all(sealed),
+            Self::Description { row, .. } => sealed(&row.sealed),
             // Nothing in a delete marker is sealed.
             Self::OldVersion { .. } => true,
         }
@@ -182,6 +188,9 @@ impl SealedRow {
                 take(row, KEPT_HEADS.get(rows, &(bucket, key.clone(), *until))?)
             }
             Self::LastGuards { version, row, .. } => take(row, LAST_GUARDS.get(rows, version)?),
+            Self::Description { dataset, row } => {
+                take(row, DESCRIPTIONS.get(rows, &(bucket, *dataset))?)
+            }
         };
         Ok(there.then_some(now))
     }
@@ -216,6 +225,7 @@ impl SealedRow {
                 KEPT_HEADS.put(txn, &(bucket, key.clone(), *until), row);
             }
             Self::LastGuards { version, row, .. } => LAST_GUARDS.put(txn, version, row),
+            Self::Description { dataset, row } => DESCRIPTIONS.put(txn, &(bucket, *dataset), row),
         }
     }
 }

@@ -5,6 +5,8 @@
 
 use super::super::signed_text::signer;
 use super::super::{write_json, write_line};
+use super::description;
+use super::findings::printable;
 use crate::command::client::s3_client::S3Client;
 use crate::command::output::display::{date, size};
 use anyhow::{Context, Result, bail, ensure};
@@ -14,10 +16,11 @@ use reqwest::Method;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::json;
+use std::cmp::Ordering;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use types::wire::metadata::{ListEnd, ListLine, ListSignature, ListStart, WallTime};
+use types::wire::metadata::{ListEnd, ListLine, ListSignature, ListStart, ListedObject, WallTime};
 
 /// Prints the manifest of a version.
 pub(super) fn print(client: &S3Client, bucket: &str, version: &str) -> Result<()> {
@@ -50,13 +53,23 @@ pub(super) fn print(client: &S3Client, bucket: &str, version: &str) -> Result<()
     }
 }
 
+/// Gets each object with its line, before its page is verified.
+type EachObject<'a> = &'a mut dyn FnMut(ListedObject, u64) -> Result<()>;
+
 /// Verifies a manifest, and prints what it is about.
-pub(super) fn verify(manifest: &Path, ca: &Path, as_json: bool) -> Result<()> {
+pub(super) fn verify(
+    manifest: &Path,
+    ca: &Path,
+    as_json: bool,
+    each: EachObject<'_>,
+) -> Result<()> {
     let ca = CertificateDer::from_pem_file(ca)
         .with_context(|| format!("reading the certificate {}", ca.display()))?;
-    let read = || -> Result<_> { read(BufReader::new(File::open(manifest)?), &ca) };
+    let mut read = || -> Result<_> { read(BufReader::new(File::open(manifest)?), &ca, each) };
     let found = read().with_context(|| format!("verifying {}", manifest.display()))?;
     let (name, cluster) = (&found.list.list, &found.signer.cluster);
+    let (identity, label) = (found.list.shown_identity(), &found.list.label);
+    let described = found.list.description.clone().unwrap_or_default();
     if as_json {
         return write_json(&json!({
             "name": name,
@@ -65,14 +78,24 @@ pub(super) fn verify(manifest: &Path, ca: &Path, as_json: bool) -> Result<()> {
             "made": found.list.made,
             "signed": found.signed,
             "cluster": cluster.to_string(),
+            "identity": identity,
+            "label_name": label,
+            "parent": described.parent,
+            "source": described.source,
+            "card": described.card,
         }));
     }
     write_line(&format!(
-        "{name}, made {}: {} objects, {}\nsigned {} by cluster {cluster}",
+        "{name}, made {}: {} objects, {}\nsigned {} by cluster {cluster}\nidentity  {identity}{}{}",
         date(WallTime(found.list.made * 1000)),
         found.objects,
         size(found.bytes),
         date(WallTime(found.signed * 1000)),
+        label.as_ref().map_or_else(String::new, |label| format!(
+            "\nlabel     {}",
+            printable(label)
+        )),
+        description::text(&described),
     ))
 }
 
@@ -94,39 +117,45 @@ struct OpenPage {
     end: Option<ListEnd>,
     /// What is signed.
     text: String,
+    /// The number of each of those lines in the file.
+    numbers: Vec<u64>,
     objects: u64,
     bytes: u64,
 }
 
-fn read(file: impl BufRead, ca: &CertificateDer<'_>) -> Result<VerifiedManifest> {
+fn read(
+    file: impl BufRead,
+    ca: &CertificateDer<'_>,
+    each: EachObject<'_>,
+) -> Result<VerifiedManifest> {
     let lines = BufReader::new(TextReader::new(file)?);
     let mut verified: Option<VerifiedManifest> = None;
     let mut until = None;
     let mut page = OpenPage::default();
-    for (number, line) in lines.lines().enumerate() {
+    for (number, line) in (1..).zip(lines.lines()) {
         let line = line?;
         let line = line.trim_start_matches('\u{feff}').trim();
         if line.is_empty() {
             continue;
         }
-        let mut add = || -> Result<()> {
-            let Some(signature) = page.add(line)? else {
-                return Ok(());
-            };
-            let next = std::mem::take(&mut page).verify(&signature, ca)?;
-            let (found, end) = next;
+        let at_line = || format!("line {number}");
+        let Some(signature) = page.add(line, number, each).with_context(at_line)? else {
+            continue;
+        };
+        let page = std::mem::take(&mut page);
+        page.find_edit()?;
+        let add = || -> Result<_> {
+            let (found, end) = page.verify(&signature, ca)?;
             ensure!(
                 verified.is_none() == found.list.after.is_none() && found.list.after == until,
                 "pages before this one are missing or out of order"
             );
-            until = end;
-            verified = Some(match verified.take() {
-                None => found,
-                Some(before) => before.with(found)?,
-            });
-            Ok(())
+            match verified {
+                None => Ok((Some(found), end)),
+                Some(before) => Ok((Some(before.with(found)?), end)),
+            }
         };
-        add().with_context(|| format!("line {}", number + 1))?;
+        (verified, until) = add().with_context(at_line)?;
     }
     let verified = verified.context("it has no signed page")?;
     ensure!(
@@ -138,12 +167,18 @@ fn read(file: impl BufRead, ca: &CertificateDer<'_>) -> Result<VerifiedManifest>
 
 impl OpenPage {
     /// Adds a line. Returns the signature if the page ends with it.
-    fn add(&mut self, line: &str) -> Result<Option<ListSignature>> {
+    fn add(
+        &mut self,
+        line: &str,
+        number: u64,
+        each: EachObject<'_>,
+    ) -> Result<Option<ListSignature>> {
         match ListLine::parse(line).context("this is no line of a manifest")? {
             ListLine::Start(start) if self.start.is_none() => self.start = Some(start),
             ListLine::Object(object) if self.start.is_some() && self.end.is_none() => {
                 self.objects += 1;
                 self.bytes = self.bytes.saturating_add(object.bytes);
+                each(object, number)?;
             }
             ListLine::End(end) if self.start.is_some() && self.end.is_none() => {
                 self.end = Some(end);
@@ -153,7 +188,31 @@ impl OpenPage {
         }
         self.text.push_str(line);
         self.text.push('\n');
+        self.numbers.push(number);
         Ok(None)
+    }
+
+    /// Names the first line that does not have its mark. Pages of earlier builds have no marks.
+    fn find_edit(&self) -> Result<()> {
+        let Some(marks) = self.end.as_ref().and_then(|end| end.lines.as_deref()) else {
+            return Ok(());
+        };
+        let signed: Vec<&[u8]> = marks.as_bytes().chunks(ListLine::MARK_LENGTH).collect();
+        let mut found: Vec<String> = self.text.lines().map(ListLine::mark).collect();
+        // The line with the marks has none.
+        found.pop();
+        let differs = |at: &usize| found.get(*at).map(String::as_bytes) != signed.get(*at).copied();
+        let Some(at) = (0..=found.len()).find(differs) else {
+            return Ok(());
+        };
+        let number = self.numbers[at];
+        match found.len().cmp(&signed.len()) {
+            Ordering::Less => {
+                bail!("a line is missing before line {number}, or that line was changed")
+            }
+            Ordering::Equal => bail!("line {number} was changed or moved"),
+            Ordering::Greater => bail!("line {number} was added or changed"),
+        }
     }
 
     /// Returns the last key as well, unless the manifest ends here.
@@ -180,7 +239,14 @@ impl OpenPage {
 impl VerifiedManifest {
     /// Together with the next page.
     fn with(self, next: Self) -> Result<Self> {
-        let of = |of: &Self| (of.signer.cluster, of.list.id, of.list.list.clone());
+        let of = |of: &Self| {
+            (
+                of.signer.cluster,
+                of.list.id,
+                of.list.list.clone(),
+                of.list.shown_identity(),
+            )
+        };
         ensure!(of(&self) == of(&next), "this page is of another version");
         Ok(Self {
             objects: self.objects + next.objects,
@@ -195,9 +261,7 @@ impl VerifiedManifest {
 mod tests {
     use super::*;
     use ca::{Authority, Credentials, Role};
-    use std::collections::BTreeMap;
     use std::time::{SystemTime, UNIX_EPOCH};
-    use types::wire::metadata::ListedObject;
     use types::{ClusterId, NodeId};
 
     fn authority() -> Authority {
@@ -215,8 +279,8 @@ mod tests {
             list: "corpus--v3".to_owned(),
             id: 12,
             made: 1,
-            prefix: None,
             after: after.map(str::to_owned),
+            ..ListStart::default()
         })
         .to_text();
         for key in keys {
@@ -224,7 +288,7 @@ mod tests {
                 key: (*key).to_owned(),
                 bytes: 5,
                 etag: "e".to_owned(),
-                checksums: BTreeMap::new(),
+                ..ListedObject::default()
             };
             text += &ListLine::Object(object).to_text();
         }
@@ -232,6 +296,8 @@ mod tests {
         let end = ListEnd {
             until: last.map(|key| (*key).to_owned()),
             signed: now.as_secs(),
+            // Only the last page is as this build writes it.
+            lines: (!until).then(|| text.lines().map(ListLine::mark).collect()),
         };
         text += &ListLine::End(end).to_text();
         let signed = signer.sign(text.as_bytes()).unwrap();
@@ -251,7 +317,7 @@ mod tests {
         let server = signer(&authority, Role::Metadata);
         let first = page(&server, None, &["a", "b"], true);
         let second = page(&server, Some("b"), &["c"], false);
-        let check = |text: &str| read(text.as_bytes(), authority.certificate());
+        let check = |text: &str| read(text.as_bytes(), authority.certificate(), &mut |_, _| Ok(()));
         let whole = format!("{first}{second}");
         let found = check(&whole).unwrap();
         assert_eq!((found.objects, found.bytes), (3, 15));
@@ -259,7 +325,9 @@ mod tests {
         assert_eq!(check(&saved).unwrap().objects, 3);
         let utf16: Vec<u8> = saved.encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(
-            read(&utf16[..], authority.certificate()).unwrap().objects,
+            read(&utf16[..], authority.certificate(), &mut |_, _| Ok(()))
+                .unwrap()
+                .objects,
             3
         );
 
@@ -291,6 +359,42 @@ mod tests {
         damaged.extend((0..whole.lines().count()).map(without));
         for text in damaged {
             assert!(check(&text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_edited_line_is_named() {
+        let authority = authority();
+        let whole = page(
+            &signer(&authority, Role::Metadata),
+            None,
+            &["a", "b", "c"],
+            false,
+        );
+        let lines: Vec<&str> = whole.lines().collect();
+        let of = |order: &[usize]| {
+            order
+                .iter()
+                .map(|at| format!("{}\n", lines[*at]))
+                .collect::<String>()
+        };
+        for (text, why) in [
+            (
+                whole.replace("\"key\":\"b\"", "\"key\":\"B\""),
+                "line 3 was changed",
+            ),
+            (
+                format!("\n{}", whole.replace("\"made\":1", "\"made\":2")),
+                "line 2 was changed",
+            ),
+            (of(&[0, 1, 3, 2, 4, 5]), "line 3 was changed or moved"),
+            (of(&[0, 2, 3, 4, 5]), "a line is missing before line 2"),
+            (of(&[0, 1, 2, 4, 5]), "a line is missing before line 4"),
+            (of(&[0, 1, 2, 2, 3, 4, 5]), "line 4 was added"),
+        ] {
+            let error =
+                read(text.as_bytes(), authority.certificate(), &mut |_, _| Ok(())).unwrap_err();
+            assert!(error.to_string().starts_with(why), "{why}: {error:#}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! `strongroom dataset stage`, `status` and `unstage`.
 
-use super::{Source, whole_bucket};
+use super::location::Location;
 use crate::command::client::s3_client::S3Client;
 use crate::command::output::display::size;
 use crate::command::{write_json, write_line};
@@ -24,13 +24,13 @@ pub(super) struct Staging<'a> {
 impl<'a> Staging<'a> {
     pub(super) fn new(
         client: &'a S3Client,
-        source: &'a Source,
+        source: &'a Location,
         version: &'a str,
         json: bool,
     ) -> Result<Self> {
         Ok(Self {
             client,
-            bucket: whole_bucket(source)?,
+            bucket: source.whole_bucket()?,
             version,
             json,
         })

@@ -6,8 +6,8 @@ use super::{Holds, Invariant, Rows};
 use crate::chronicle::Entry;
 use metadata::command::{Command, Commit, NamespaceCommand};
 use metadata::tables::{
-    BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, CLOCK, HEADS, KEKS, KEPT_HEADS, KeptVersion,
-    LAST_GUARDS, MANIFESTS, OLD_VERSIONS, PARTS, PAST_VERSIONS, TAGS, UPLOADS,
+    BUCKET_SETTINGS, BUCKET_TAGS, BUCKETS, CLOCK, DESCRIPTIONS, HEADS, KEKS, KEPT_HEADS,
+    KeptVersion, LAST_GUARDS, MANIFESTS, OLD_VERSIONS, PARTS, PAST_VERSIONS, TAGS, UPLOADS,
 };
 use metadata::{Reply, StoreError};
 use seal::{manifest, row, wrap};
@@ -107,6 +107,9 @@ fn versions_in_use(rows: &Rows) -> Result<BTreeSet<u32>, StoreError> {
     }
     for tags in TAGS.scan(rows, &[]).chain(BUCKET_TAGS.scan(rows, &[])) {
         sealed.push(tags?.1);
+    }
+    for description in DESCRIPTIONS.scan(rows, &[]) {
+        sealed.push(description?.1.sealed);
     }
     for setting in BUCKET_SETTINGS.scan(rows, &[]) {
         sealed.push(setting?.1);

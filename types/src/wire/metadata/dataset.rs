@@ -3,7 +3,7 @@
 //! Such a version is itself a bucket, which nobody can change: version 3 of the bucket `corpus` is the bucket
 //! `corpus--v3`. Clients read and list it like any other. No byte is copied for it.
 
-use super::{Bucket, Versioning, WallTime};
+use super::{Bucket, DatasetIdentity, Versioning, WallTime};
 use crate::id::{BucketId, RequestId};
 use crate::name::{BucketName, ObjectKey};
 use crate::size::ByteCount;
@@ -17,6 +17,9 @@ const SEPARATOR: &str = "--v";
 pub struct DatasetSource {
     pub bucket: BucketId,
     pub name: BucketName,
+    /// As in [`Dataset`]: that of the version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<DatasetIdentity>,
 }
 
 /// A data set version.
@@ -37,6 +40,9 @@ pub struct Dataset {
     /// Objects that the source has replaced, changed or deleted since, and that no later version of the data set has.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub own: DatasetObjects,
+    /// `None`: it was named below feature level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<DatasetIdentity>,
 }
 
 /// Objects in numbers.
@@ -134,7 +140,21 @@ impl BucketName {
     }
 }
 
+impl Bucket {
+    /// The identity of a data set version. `None`: it is an ordinary bucket.
+    pub fn dataset_identity(&self) -> Option<DatasetIdentity> {
+        let derived = || DatasetIdentity::derived(self.name.as_str(), self.created);
+        Some(self.dataset.as_ref()?.identity.unwrap_or_else(derived))
+    }
+}
+
 impl Dataset {
+    /// Its identity, also if none is stored.
+    pub fn shown_identity(&self) -> DatasetIdentity {
+        let derived = || DatasetIdentity::derived(self.name.as_str(), self.created);
+        self.identity.unwrap_or_else(derived)
+    }
+
     /// The bucket as which clients see it. `source` is the bucket that it belongs to, and still decides about access.
     pub fn as_bucket(&self, source: Bucket) -> Bucket {
         let mut settings = source.settings;
@@ -149,6 +169,7 @@ impl Dataset {
             dataset: Some(DatasetSource {
                 bucket: source.id,
                 name: source.name,
+                identity: self.identity,
             }),
             ..source
         }

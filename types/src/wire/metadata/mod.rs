@@ -6,6 +6,8 @@
 
 mod bucket;
 mod dataset;
+mod dataset_description;
+mod digests;
 mod error;
 mod fence;
 mod guards;
@@ -36,6 +38,10 @@ pub use bucket::{
 pub use dataset::{
     Dataset, DatasetObjects, DatasetSource, DatasetStaging, DropDataset, NameDataset, StagingState,
 };
+pub use dataset_description::{
+    DatasetDescription, DatasetIdentity, MAX_CARD_BYTES, MAX_SOURCE_BYTES, ParentDataset,
+};
+pub use digests::{DigestPage, ObjectDigests};
 pub use error::{ExceededQuota, MetadataError};
 pub use fence::BucketFence;
 pub use guards::ObjectGuards;
@@ -51,7 +57,7 @@ pub use object_lock::{
     RetentionPeriod, SetBucketLock, SetObjectLock,
 };
 pub use session::{IssuedBlob, QuotaCheck, Session, WriteLease};
-pub use signed_list::{ListEnd, ListLine, ListSignature, ListStart, ListedObject};
+pub use signed_list::{DigestAuthor, ListEnd, ListLine, ListSignature, ListStart, ListedObject};
 pub use upload::{
     AbortUpload, CommitPart, CompleteUpload, CreateUpload, ListParts, ListUploads, PartPage,
     SelectedPart, Upload, UploadEntry, UploadPage, UploadedPart,
@@ -149,6 +155,9 @@ service! {
         /// Lists a bucket. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
         fn list(request: ListObjects) -> ListPage;
+        /// Lists a bucket with the digests of its objects. Linearizable. Needs feature level 8.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        fn list_digests(request: ListObjects) -> DigestPage;
 
         /// Sets the tags of an object's current version.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
@@ -271,6 +280,13 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
                scope: own_request(request.request), write(request.bucket))]
         fn name_dataset(request: NameDataset) -> Dataset;
+        /// The same with an identity and a description. Needs feature level 8.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command,
+               scope: own_request(request.request), write(request.bucket))]
+        fn name_described_dataset(request: NameDataset, identity: DatasetIdentity, description: DatasetDescription) -> Dataset;
+        /// What a data set version says about itself. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(dataset))]
+        fn dataset_description(dataset: BucketId) -> DatasetDescription;
         /// Removes a version of a data set.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
                scope: own_request(request.request), write(request.bucket))]

@@ -1,15 +1,17 @@
 //! The signed list of the objects in a data set version. Somebody keeps it in a file, and verifies it later.
 //!
 //! ```text
-//! {"list":"corpus--v3","id":1766…,"made":1766…,"after":null}      a page begins
-//! {"key":"a","bytes":5,"etag":"…","checksums":{"CRC64NVME":"…"}}   its objects, in order
-//! {"until":null,"signed":1766…}                                     it ends; `null`: the list, too
-//! {"certificate":"…","signature":"…"}                               of all lines of the page above
+//! {"list":"corpus--v3","id":1766…,"made":1766…,"after":null,"identity":"…"}   a page begins
+//! {"key":"a","bytes":5,"etag":"…","sha256":"…","sha256_by":"cluster"}         its objects, in order
+//! {"until":null,"signed":1766…,"lines":"…"}                                   it ends; `null`: the list, too
+//! {"certificate":"…","signature":"…"}                                         of all lines of the page above
 //! ```
 //!
 //! A version never changes. So pages that begin where others end are one list, whoever has signed them and when.
 
+use super::{DatasetDescription, DatasetIdentity, WallTime};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,12 +26,11 @@ pub enum ListLine {
 }
 
 /// Which list a page belongs to, and where it begins.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListStart {
     /// The name of the version.
     pub list: String,
-    /// Tells it from earlier and later versions with this name: when it was made, in milliseconds. Its bucket's id would
-    /// say how many buckets there are at all labels.
+    /// When it was made, in milliseconds.
     pub id: u64,
     /// When it was made, in seconds since 1970.
     pub made: u64,
@@ -38,10 +39,19 @@ pub struct ListStart {
     pub prefix: Option<String>,
     /// The last key of the page before. `None`: this is the first one.
     pub after: Option<String>,
+    /// In hex. Earlier builds have written none: see [`Self::shown_identity`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+    /// The label of its bucket when the page was signed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// In the first page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<Box<DatasetDescription>>,
 }
 
 /// An object, as S3 clients see it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedObject {
     pub key: String,
     /// Its length.
@@ -52,15 +62,34 @@ pub struct ListedObject {
     /// of its parts' checksums.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub checksums: BTreeMap<String, String>,
+    /// Of all its bytes, in hex. `None`: nobody has computed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sha256_by: Option<DigestAuthor>,
+}
+
+/// Who has computed the SHA-256 of an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DigestAuthor {
+    /// A gateway, from the bytes that it has stored.
+    Cluster,
+    /// Whoever has completed the multipart upload. Parts arrive at any gateway in any order, so none sees all bytes.
+    Uploader,
 }
 
 /// Where a page ends.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListEnd {
     /// Its last key. `None`: the list ends here.
     pub until: Option<String>,
     /// When it was signed, in seconds since 1970.
     pub signed: u64,
+    /// The [marks](ListLine::mark) of the page's lines before this one, joined. They find an edited line; the signature
+    /// alone proves that there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lines: Option<String>,
 }
 
 /// The signature of a page.
@@ -72,7 +101,25 @@ pub struct ListSignature {
     pub signature: String,
 }
 
+impl ListStart {
+    /// The identity of the version in hex, also in a manifest that has none.
+    pub fn shown_identity(&self) -> String {
+        let derived = || DatasetIdentity::derived(&self.list, WallTime(self.id)).to_string();
+        self.identity.clone().unwrap_or_else(derived)
+    }
+}
+
 impl ListLine {
+    /// The length of a [mark](Self::mark).
+    pub const MARK_LENGTH: usize = 8;
+
+    /// A short digest of a line without its end.
+    pub fn mark(line: &str) -> String {
+        let digest = Sha256::digest(line);
+        let start = digest.first_chunk().expect("SHA-256 has 32 bytes");
+        format!("{:08x}", u32::from_be_bytes(*start))
+    }
+
     /// The line as text, with its end.
     pub fn to_text(&self) -> String {
         let mut text = serde_json::to_string(self).expect("text and numbers have a form in JSON");
@@ -102,22 +149,23 @@ mod tests {
                 list: "corpus--v3".to_owned(),
                 id: 12,
                 made: 1,
-                prefix: None,
                 after: key(),
+                description: Some(Box::default()),
+                ..ListStart::default()
             }),
             ListLine::Object(ListedObject {
                 key: "until".to_owned(),
-                bytes: 0,
-                etag: String::new(),
-                checksums: BTreeMap::new(),
+                ..ListedObject::default()
             }),
             ListLine::End(ListEnd {
                 until: None,
                 signed: 2,
+                lines: None,
             }),
             ListLine::End(ListEnd {
                 until: key(),
                 signed: 2,
+                lines: None,
             }),
             ListLine::Signature(ListSignature {
                 certificate: "00".to_owned(),

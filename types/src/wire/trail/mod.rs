@@ -21,6 +21,7 @@ use super::service::service;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId, VersionId};
 use crate::label::Label;
+use crate::wire::metadata::DatasetIdentity;
 use serde::{Deserialize, Serialize};
 
 /// How the refusal to remove a metadata server begins while its trail is copied. The call has to be repeated.
@@ -63,6 +64,9 @@ pub struct AuditRecord {
     /// If the bucket is a data set version: the id of the bucket that it belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dataset_of: Option<BucketId>,
+    /// If the bucket is a data set version, or the command names one: its identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dataset_identity: Option<DatasetIdentity>,
     /// The label of the bucket.
     #[serde(default, skip_serializing_if = "is_default")]
     pub label: Label,

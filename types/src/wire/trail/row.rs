@@ -42,7 +42,7 @@ pub struct AuditRow {
     pub result: String,
     /// The id of the request.
     pub request: String,
-    /// Other arguments, in plain words.
+    /// Other arguments, in plain words, and the identity of a data set version.
     pub detail: String,
     /// The gateway or operator that called.
     pub caller: String,
@@ -125,7 +125,7 @@ impl AuditRow {
             }
             .to_owned(),
             request: origin.request.clone(),
-            detail: plain_words(&record.subject, record.bucket_id, names),
+            detail: detail(record, names),
             caller: record.caller.clone(),
             server,
             via: origin.via.clone(),
@@ -179,4 +179,13 @@ pub fn parse_time(text: &str) -> Option<WallTime> {
     let time = OffsetDateTime::parse(text, &Rfc3339).ok()?;
     let millis = time.unix_timestamp_nanos() / 1_000_000;
     u64::try_from(millis).ok().map(WallTime)
+}
+
+fn detail(record: &AuditRecord, names: &LabelCatalogue) -> String {
+    let words = plain_words(&record.subject, record.bucket_id, names);
+    match record.dataset_identity {
+        Some(identity) if words.is_empty() => format!("identity {identity}"),
+        Some(identity) => format!("{words}; identity {identity}"),
+        None => words,
+    }
 }

@@ -4,16 +4,21 @@ use super::uploads::head_row;
 use super::{Samples, bucket, bucket_name, request};
 use crate::fixture::key;
 use bytes::Bytes;
-use strongroom_metadata::command::{NamespaceCommand, ResealRows, ResealedRow};
+use strongroom_metadata::command::{
+    NameDescribedDataset, NamespaceCommand, ResealRows, ResealedRow,
+};
 use strongroom_metadata::request_digest::RequestDigest;
 use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply};
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::{Dataset, DatasetObjects, DropDataset, NameDataset, WallTime};
+use types::wire::metadata::{
+    Dataset, DatasetIdentity, DatasetObjects, DropDataset, NameDataset, WallTime,
+};
 
 const BUCKET: BucketId = BucketId::new(41);
 const VERSION: BucketId = BucketId::new(42);
 const MADE: WallTime = WallTime(1_700_000_000_000);
+const IDENTITY: DatasetIdentity = DatasetIdentity([0x1d; 16]);
 const OWN: DatasetObjects = DatasetObjects {
     objects: 3,
     bytes: 5 << 40,
@@ -53,6 +58,38 @@ fn last_guards() -> GuardsRow {
     }
 }
 
+fn description() -> DescriptionRow {
+    DescriptionRow {
+        identity: IDENTITY,
+        sealed: Bytes::from_static(b"sealed description"),
+    }
+}
+
+fn description_commands() -> Vec<(&'static str, NamespaceCommand)> {
+    let described = NameDescribedDataset {
+        name: name(None),
+        identity: IDENTITY,
+        kek_version: 2,
+        sealed: Some(description().sealed),
+    };
+    let now = SealedRow::Description {
+        dataset: VERSION,
+        row: description(),
+    };
+    let reseal = ResealRows {
+        bucket: BUCKET,
+        kek_version: 2,
+        rows: vec![ResealedRow { was: [3; 32], now }],
+    };
+    vec![
+        (
+            "name described dataset",
+            NamespaceCommand::NameDescribedDataset(described),
+        ),
+        ("reseal description", NamespaceCommand::Reseal(reseal)),
+    ]
+}
+
 pub(super) fn commands() -> Vec<(&'static str, NamespaceCommand)> {
     use NamespaceCommand as N;
     let clear = N::ClearDataset {
@@ -84,7 +121,7 @@ pub(super) fn commands() -> Vec<(&'static str, NamespaceCommand)> {
             },
         }],
     });
-    vec![
+    let mut commands = vec![
         ("name dataset", N::NameDataset(name(None))),
         (
             "name dataset of prefix",
@@ -94,7 +131,9 @@ pub(super) fn commands() -> Vec<(&'static str, NamespaceCommand)> {
         ("clear dataset", clear),
         ("reseal kept head", reseal),
         ("reseal last guards", reseal_guards),
-    ]
+    ];
+    commands.extend(description_commands());
+    commands
 }
 
 pub(super) fn replies() -> Vec<(&'static str, Reply)> {
@@ -105,6 +144,7 @@ pub(super) fn replies() -> Vec<(&'static str, Reply)> {
         created: MADE,
         size: Some(OWN),
         own: OWN,
+        identity: None,
     };
     vec![("dataset", Reply::Dataset(dataset))]
 }
@@ -136,8 +176,20 @@ pub(super) fn rows(golden: &mut Samples) {
         created: MADE,
         size: Some(OWN),
         own: OWN,
+        identity: None,
     };
     golden.check_row("dataset", &DATASETS, &VERSION, &dataset);
+    let identified = DatasetRow {
+        identity: Some(IDENTITY),
+        ..dataset
+    };
+    golden.check_row("dataset with identity", &DATASETS, &VERSION, &identified);
+    golden.check_row(
+        "description",
+        &DESCRIPTIONS,
+        &(BUCKET, VERSION),
+        &description(),
+    );
     let named = NamedRevisionRow {
         dataset: VERSION,
         prefix: None,

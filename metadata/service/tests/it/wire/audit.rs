@@ -217,7 +217,7 @@ fn owners_get_the_readers_that_their_key_dominates() {
             bucket(&client, "corpus", 1).await,
             bucket(&client, "corpus", 3).await,
         );
-        client.name_dataset(&low, 1, None).await.unwrap();
+        client.name_dataset(&low, 1, None, None).await.unwrap();
         for part in 0..4 {
             let keys = (0..3000).map(|item| format!("{part}/{item}"));
             let items = keys.map(|key| refused("ada", Some(level(1)), "corpus--v1", &key));
@@ -341,15 +341,18 @@ fn reports_on_data_have_labels_versions_and_destructions() {
     let world = audited();
     let (_, client) = gateway(&world, 8, None);
     let operators = [operator(&world, Some(1)), operator(&world, Some(2))];
-    world.outside.block_on(async {
+    let identity = world.outside.block_on(async {
         let corpus = bucket(&client, "corpus", 2).await;
         for (number, prefix) in [(1, "train/"), (2, "test/")] {
             let prefix = prefix.to_owned().try_into().unwrap();
             client
-                .name_dataset(&corpus, number, Some(&prefix))
+                .name_dataset(&corpus, number, Some(&prefix), None)
                 .await
                 .unwrap();
         }
+        let identity = client.datasets(corpus.id).await.unwrap()[0]
+            .identity
+            .unwrap();
         for operator in &operators {
             let change = Relabel {
                 bucket: corpus.id,
@@ -364,6 +367,7 @@ fn reports_on_data_have_labels_versions_and_destructions() {
             let targets = vec![DestructionTarget::Bucket { id, name }];
             operator.destroy("ended".into(), 0, targets).await.unwrap();
         }
+        identity
     });
     let shown = |bucket| {
         let rows = report(&world, bucket, Some("train/a"), None).into_iter();
@@ -373,7 +377,7 @@ fn reports_on_data_have_labels_versions_and_destructions() {
     eventually("the bucket is deleted", || shown("corpus").len() >= 6);
     let done = world.outside.block_on(operators[0].destructions()).unwrap();
     let expected = [
-        "names the data set version v1: done",
+        &format!("names the data set version v1; identity {identity}: done"),
         "changes the label from level 2 to level 1; reason: released: waits for a second operator",
         "changes the label from level 2 to level 1; reason: released: done",
         "destruction after 0 d; reason: ended: waits for a second operator",

@@ -65,7 +65,7 @@ async fn make_targets(client: &Client) -> Vec<DestructionTarget> {
     put(client, &stays, object, None).await;
     let source = put(client, &goes, content, None).await;
     put(client, &fork, "copy", Some(source)).await;
-    let version = client.name_dataset(&goes, 1, None).await.unwrap();
+    let version = client.name_dataset(&goes, 1, None, None).await.unwrap();
     vec![
         DestructionTarget::Dataset {
             id: version.id,

@@ -13,9 +13,11 @@
 //! Invariants: a head is kept exactly while a version shows it that its key does not show any more. A version's data
 //! stays until neither its bucket nor a kept head has it.
 
+use super::blobs::writable_bucket;
 use super::{allocate_ids, next_revision, usage, versions};
 use crate::apply::namespace::kept_heads::add_to;
 use crate::apply::{ApplyError, ApplyResult, level_checks};
+use crate::command::NameDescribedDataset;
 use crate::feature_level;
 use crate::queries::datasets::newest_dataset;
 use crate::queries::time::cluster_time_ms;
@@ -23,18 +25,39 @@ use crate::reply::{MAX_DATASETS, Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    BUCKET_NAMES, BUCKETS, DATASETS, DROPPED_DATASETS, DatasetRow, Descending, KEPT_BY, KEPT_HEADS,
-    LAST_GUARDS, NAMED_REVISIONS, NamedRevisionRow, NamespaceIdKind, TableKey, VERSION_IDS,
-    VersionRow,
+    BUCKET_NAMES, BUCKETS, DATASETS, DESCRIPTIONS, DROPPED_DATASETS, DatasetRow, Descending,
+    DescriptionRow, KEPT_BY, KEPT_HEADS, LAST_GUARDS, NAMED_REVISIONS, NamedRevisionRow,
+    NamespaceIdKind, TableKey, VERSION_IDS, VersionRow,
 };
 use types::id::BucketId;
 use types::name::{BucketName, ObjectKey};
-use types::wire::metadata::{DatasetObjects, NameDataset, WallTime};
+use types::wire::metadata::{DatasetIdentity, DatasetObjects, NameDataset, WallTime};
 
 /// Most kept heads that one command clears.
 const CLEARED_PER_COMMAND: usize = 80;
 
-pub(super) fn name(txn: &mut Txn<'_>, wall: WallTime, name: &NameDataset) -> ApplyResult {
+pub(super) fn name_described(
+    txn: &mut Txn<'_>,
+    wall: WallTime,
+    described: &NameDescribedDataset,
+) -> ApplyResult {
+    level_checks::require_namespace_level(txn, feature_level::DESCRIPTIONS)?;
+    let (bucket, identity) = (described.name.bucket, described.identity);
+    writable_bucket(txn, bucket, described.kek_version)?;
+    let reply = name(txn, wall, &described.name, Some(identity))?;
+    if let (Reply::Dataset(dataset), Some(sealed)) = (&reply, described.sealed.clone()) {
+        let row = DescriptionRow { identity, sealed };
+        DESCRIPTIONS.put(txn, &(bucket, dataset.id), &row);
+    }
+    Ok(reply)
+}
+
+pub(super) fn name(
+    txn: &mut Txn<'_>,
+    wall: WallTime,
+    name: &NameDataset,
+    identity: Option<DatasetIdentity>,
+) -> ApplyResult {
     level_checks::require_namespace_level(txn, feature_level::DATASETS)?;
     let row = BUCKETS.get(txn, &name.bucket)?;
     let mut source = row.ok_or(Refusal::NoSuchBucket)?;
@@ -67,6 +90,7 @@ pub(super) fn name(txn: &mut Txn<'_>, wall: WallTime, name: &NameDataset) -> App
             Some(_) => None,
         },
         own: DatasetObjects::default(),
+        identity,
     };
     let named = NamedRevisionRow {
         dataset: id,
@@ -92,6 +116,10 @@ pub(super) fn drop(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
     let label = source.ok_or(StoreError::Damaged)?.bucket.label;
     NAMED_REVISIONS.delete(txn, &(dataset.source, Descending(dataset.revision)));
     BUCKET_NAMES.delete(txn, &(dataset.name, label.digest()));
+    if DESCRIPTIONS.contains(txn, &(dataset.source, id))? {
+        DESCRIPTIONS.delete(txn, &(dataset.source, id));
+        super::losses::note_loss(txn, dataset.source)?;
+    }
     DROPPED_DATASETS.put(txn, &id, &cluster_time_ms(txn)?);
     next_revision(txn)?;
     Ok(Reply::Done)

@@ -49,6 +49,7 @@ pub(super) fn note_refusal(
         NamespaceCommand::SetAttributes(it) => it.bucket,
         NamespaceCommand::SetBucketTags(it) => it.bucket,
         NamespaceCommand::SetBucketSetting(it) => it.bucket,
+        NamespaceCommand::NameDescribedDataset(it) if it.sealed.is_some() => it.name.bucket,
         _ => return Ok(()),
     };
     note_loss(txn, bucket)

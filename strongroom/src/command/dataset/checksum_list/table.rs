@@ -1,0 +1,143 @@
+//! Lists as CSV: from `Export-Csv`, or from a spreadsheet with titles, other separators and further columns.
+
+use super::{ALGORITHMS, ListedSum, parse_sum, plain_word};
+use anyhow::{Context, Result, ensure};
+use csv::{ByteRecord, Reader, ReaderBuilder};
+use gateway::TextError;
+use std::io::{self, Read};
+
+/// The heading or the first checksum is within this many bytes.
+const SEARCHED_BYTES: u64 = 64 << 10;
+/// Headings, the preferred ones first.
+const NAME_HEADINGS: [&str; 8] = [
+    "relativepath",
+    "path",
+    "filepath",
+    "fullname",
+    "key",
+    "file",
+    "filename",
+    "name",
+];
+const SUM_HEADINGS: [&str; 4] = ["hash", "checksum", "digest", "sum"];
+
+/// Where the checksums are.
+pub(super) struct Layout {
+    separator: u8,
+    /// How many rows come before the first checksum.
+    skipped: usize,
+    name: usize,
+    sum: usize,
+    algorithm: Option<usize>,
+}
+
+impl Layout {
+    /// `None`: the text is no such table.
+    pub(super) fn find<R: Read>(open: impl Fn() -> io::Result<R>) -> Result<Option<Self>> {
+        for separator in *b",;\t|" {
+            let mut rows = reader(open()?.take(SEARCHED_BYTES), separator);
+            for (at, row) in rows.byte_records().map_while(Result::ok).enumerate() {
+                let cells: Vec<_> = row.iter().map(String::from_utf8_lossy).collect();
+                let cells: Vec<&str> = cells.iter().map(|cell| cell.trim()).collect();
+                let found = Self::of_heading(separator, at, &cells)
+                    .or_else(|| Self::of_row(separator, at, &cells));
+                if found.is_some() {
+                    return Ok(found);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn of_heading(separator: u8, at: usize, cells: &[&str]) -> Option<Self> {
+        let words: Vec<String> = cells.iter().map(|cell| plain_word(cell)).collect();
+        let column = |heading: &str| words.iter().position(|word| word == heading);
+        let of_algorithm = |name: &str| {
+            words
+                .iter()
+                .position(|word| word.starts_with(name) && word.len() < 16)
+        };
+        let sum = ALGORITHMS
+            .iter()
+            .find_map(|(_, name, _)| of_algorithm(name));
+        Some(Self {
+            separator,
+            skipped: at + 1,
+            name: NAME_HEADINGS.into_iter().find_map(column)?,
+            sum: sum.or_else(|| SUM_HEADINGS.into_iter().find_map(column))?,
+            algorithm: column("algorithm"),
+        })
+    }
+
+    /// Without a known heading, the name is the one cell that is no checksum, algorithm or number.
+    fn of_row(separator: u8, at: usize, cells: &[&str]) -> Option<Self> {
+        let sum = cells
+            .iter()
+            .position(|cell| parse_sum(cell, None).is_ok())?;
+        let is_algorithm = |cell: &&str| {
+            ALGORITHMS
+                .iter()
+                .any(|(_, name, _)| *name == plain_word(cell))
+        };
+        let algorithm = cells.iter().position(is_algorithm);
+        let others = (0..cells.len())
+            .filter(|at| *at != sum && Some(*at) != algorithm && !cells[*at].is_empty());
+        let others: Vec<usize> = others
+            .filter(|at| cells[*at].parse::<u64>().is_err())
+            .collect();
+        let [name] = others[..] else { return None };
+        Some(Self {
+            separator,
+            skipped: at,
+            name,
+            sum,
+            algorithm,
+        })
+    }
+
+    pub(super) fn read(
+        &self,
+        text: impl Read,
+        each: &mut dyn FnMut(ListedSum) -> Result<()>,
+    ) -> Result<()> {
+        for (number, row) in (1..)
+            .zip(reader(text, self.separator).byte_records())
+            .skip(self.skipped)
+        {
+            let row = row?;
+            if row.iter().all(|cell| cell.trim_ascii().is_empty()) {
+                continue;
+            }
+            // The reader counts line feeds, and a file may have none.
+            let line = row.position().map_or(0, csv::Position::line).max(number);
+            let cell = |at| cell(&row, at, line);
+            let (name, sum) = (cell(self.name)?, cell(self.sum)?);
+            let algorithm = self
+                .algorithm
+                .map(cell)
+                .transpose()?
+                .filter(|name| !name.is_empty());
+            let sum = parse_sum(sum.trim(), algorithm).with_context(|| format!("line {line}"))?;
+            ensure!(!name.is_empty(), "line {line}: the name is missing");
+            each(ListedSum {
+                name: name.to_owned(),
+                sum: Some(sum),
+                line,
+            })?;
+        }
+        Ok(())
+    }
+}
+
+fn cell(row: &ByteRecord, at: usize, line: u64) -> Result<&str> {
+    let line = usize::try_from(line)?;
+    Ok(str::from_utf8(row.get(at).unwrap_or_default()).map_err(|_| TextError::NotUtf8 { line })?)
+}
+
+fn reader<R: Read>(text: R, separator: u8) -> Reader<R> {
+    ReaderBuilder::new()
+        .delimiter(separator)
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(text)
+}

@@ -1,0 +1,382 @@
+//! `strongroom dataset import`.
+//!
+//! ```text
+//! round.rs      scans the source, matches it with the list and the bucket, and has the workers take each file
+//! transfer.rs   one file, or a batch of small ones: read, verify, compare, send
+//! parts.rs      a large file, also after an interruption
+//! target.rs     the requests to the cluster
+//! ```
+//!
+//! An import keeps no state of its own. The bucket's digests say what has arrived, so any later run, on any machine, goes
+//! on from there. What always holds:
+//!
+//! - A file that differs from its listed checksum never becomes an object.
+//! - Nothing is deleted, and no version stays named, unless every file was found right.
+
+mod parts;
+mod round;
+mod target;
+mod transfer;
+
+use super::Version;
+use super::checksum_list::ChecksumList;
+use super::description::{self, CardOption};
+use super::findings::{Findings, Kind, printable};
+use super::location::Location;
+use super::source::{Source, SourceOptions};
+use super::workers::run_all;
+use crate::command::client::s3_client::{S3Client, refusal};
+use crate::command::output::display::size;
+use crate::command::{quota, write_json, write_line};
+use anyhow::{Context, Result, bail, ensure};
+use reqwest::Method;
+use round::{Import, Round};
+use serde_json::json;
+use std::path::PathBuf;
+use target::Target;
+use types::wire::usage::LimitChange;
+
+/// A source that changes during a round gets another one, up to this many.
+const MAX_ROUNDS: u32 = 3;
+
+#[derive(clap::Args)]
+#[group(id = "import")]
+pub(super) struct Options {
+    /// A folder, or a bucket such as s3://delivery/2026/
+    source: String,
+    /// The bucket or prefix, such as s3://corpus or s3://corpus/train/; a missing bucket is made
+    target: Location,
+    /// The supplier's checksums: from sha256sum, md5sum, PowerShell or a spreadsheet. A BagIt bag brings its own
+    #[arg(long, value_name = "FILE")]
+    checksums: Option<PathBuf>,
+    /// Name this version, such as v1, if everything matches
+    #[arg(long, value_name = "VERSION")]
+    tag: Option<String>,
+    #[command(flatten)]
+    card: CardOption,
+    /// Delete the objects that the source does not have, if everything else matches
+    #[arg(long)]
+    delete: bool,
+    /// Read and compare everything, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// The most bytes to send a second, such as 50MiB; what is read from another store counts separately
+    #[arg(long, value_name = "RATE", value_parser = quota::bytes)]
+    bandwidth: Option<LimitChange>,
+    #[command(flatten)]
+    reading: SourceOptions,
+}
+
+/// The version to name.
+struct Tag {
+    text: String,
+    number: u32,
+    card: Option<String>,
+    /// An earlier run has named it. It is compared with the source, and nothing is changed.
+    exists: bool,
+}
+
+pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result<()> {
+    let location = options.target.clone().into_folder();
+    let source = Source::open(&options.source, &options.reading)?;
+    ensure!(
+        !source
+            .bucket()
+            .is_some_and(|bucket| bucket.overlaps(client, &location)),
+        "{location} overlaps the source; name another bucket or prefix"
+    );
+    let list = ChecksumList::find(options.checksums.as_deref(), source.folder())?;
+    let tag = Tag::of(client, options, &location)?;
+    let named_before = tag.as_ref().filter(|tag| tag.exists);
+    let compared = named_before.map_or(location.clone(), |tag| {
+        description::location_of(&location, tag.number)
+    });
+    let import = Import {
+        source: &source,
+        list: list.as_ref(),
+        target: Target::open(client, compared, options.rate()?)?,
+        is_dry: options.dry_run || named_before.is_some(),
+        jobs: options.reading.jobs.into(),
+    };
+    let (round, findings) = until_unchanged(&import)?;
+    settle_leftovers(
+        &import,
+        &round,
+        &findings,
+        options.delete && named_before.is_none(),
+        tag.is_some(),
+    )?;
+    let mut named = Ok(None);
+    if let Some(tag) = tag
+        .as_ref()
+        .filter(|_| !import.is_dry && findings.problems() == 0)
+    {
+        named = tag.name(client, &import, &round, &findings);
+    }
+    let problems = findings.problems();
+    findings.print(as_json)?;
+    print_summary(
+        &import,
+        &round,
+        problems,
+        named.as_ref().ok().and_then(Option::as_ref),
+        as_json,
+    )?;
+    named?;
+    match &tag {
+        Some(Tag {
+            text, exists: true, ..
+        }) if problems + round.totals.changes() > 0 => {
+            bail!(
+                "{} has a version {text} already, which differs from the source; name another one",
+                location.bucket
+            )
+        }
+        Some(Tag {
+            text, exists: true, ..
+        }) if !as_json => write_line(&format!(
+            "{text} was named before, and is equal to the source"
+        )),
+        Some(Tag { text, .. }) if problems > 0 => bail!(
+            "{text} was not named; problems: {problems}. Resolve them, and run the import again"
+        ),
+        _ if problems > 0 => bail!(
+            "the import is not complete; problems: {problems}. Resolve them, and run it again"
+        ),
+        _ => Ok(()),
+    }
+}
+
+impl Options {
+    fn rate(&self) -> Result<Option<u64>> {
+        match self.bandwidth {
+            Some(LimitChange::AtMost(0)) => bail!("--bandwidth 0 would send nothing"),
+            Some(LimitChange::AtMost(rate)) => Ok(Some(rate)),
+            _ => Ok(None),
+        }
+    }
+}
+
+impl Tag {
+    /// Refuses what could not be named, before anything is sent.
+    fn of(client: &S3Client, options: &Options, location: &Location) -> Result<Option<Self>> {
+        let card = options.card.read()?;
+        let Some(text) = &options.tag else {
+            ensure!(card.is_none(), "a card belongs to a version; add --tag");
+            return Ok(None);
+        };
+        let number = description::parse_number(text)?;
+        let exists = description::exists(client, location, number)?;
+        if exists && card.is_some() {
+            match description::Description::get(client, &location.bucket, text) {
+                Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 403) => {
+                    eprintln!("{text} exists; its card is not compared, since you may not read it");
+                }
+                frozen => ensure!(
+                    frozen?.card == card,
+                    "{} has a version {text} already, without this card",
+                    location.bucket
+                ),
+            }
+        }
+        Ok(Some(Self {
+            text: text.clone(),
+            number,
+            card,
+            exists,
+        }))
+    }
+
+    /// Somebody else may write to the bucket. So it is compared with the source again before the version is named, and
+    /// the version after that. `None`: they differ.
+    fn name(
+        &self,
+        client: &S3Client,
+        import: &Import<'_>,
+        round: &Round,
+        findings: &Findings,
+    ) -> Result<Option<Version>> {
+        ensure!(
+            round.files > 0,
+            "the source has no files, so {} was not named",
+            self.text
+        );
+        let location = &import.target.location;
+        round.compare_with(&import.target, findings)?;
+        if findings.problems() > 0 {
+            return Ok(None);
+        }
+        let mut source = format!("an import of {}", import.source.describe());
+        if let Some(list) = import.list {
+            source += &format!(", verified against {}", list.describe()?);
+        }
+        let named = description::name(
+            client,
+            location,
+            &self.text,
+            self.card.clone(),
+            Some(source),
+        )?;
+        let version = Target::open(
+            client,
+            description::location_of(location, self.number),
+            None,
+        )?;
+        let compared = round.compare_with(&version, findings);
+        compared.with_context(|| {
+            format!(
+                "{} is named, and not verified; run the import again",
+                self.text
+            )
+        })?;
+        if findings.problems() > 0 {
+            let removed = client.request(
+                &Method::DELETE,
+                &location.bucket,
+                &[("dataset", &self.text)],
+            );
+            removed.with_context(|| {
+                format!(
+                    "{} differs from the source; remove it with: strongroom dataset rm",
+                    self.text
+                )
+            })?;
+            return Ok(None);
+        }
+        Ok(Some(named))
+    }
+}
+
+/// Runs rounds until one finds the source as it was before that round.
+fn until_unchanged(import: &Import<'_>) -> Result<(Round, Findings)> {
+    let (mut rounds, mut sent_before) = (1, (0, 0));
+    loop {
+        let findings = Findings::new()?;
+        let mut round = import.run_round(&findings)?;
+        let totals = &mut round.totals;
+        (totals.sent_files, totals.sent_bytes) = (
+            totals.sent_files + sent_before.0,
+            totals.sent_bytes + sent_before.1,
+        );
+        if import.source.digest()? == round.source_digest {
+            return Ok((round, findings));
+        }
+        if rounds == MAX_ROUNDS || import.is_dry {
+            findings.add(
+                Kind::Changed,
+                ".",
+                "the source has changed while it was read; stop what writes to it",
+            )?;
+            return Ok((round, findings));
+        }
+        eprintln!("the source has changed meanwhile; comparing it again");
+        (rounds, sent_before) = (rounds + 1, (totals.sent_files, totals.sent_bytes));
+    }
+}
+
+/// Deletes or reports the objects that the source does not have. Without a version to name, they may stay.
+fn settle_leftovers(
+    import: &Import<'_>,
+    round: &Round,
+    findings: &Findings,
+    deletes: bool,
+    is_tagged: bool,
+) -> Result<()> {
+    if !deletes && !is_tagged {
+        return Ok(());
+    }
+    // An empty folder may be a disk that is not mounted.
+    let is_safe = findings.problems() == 0 && round.files > 0;
+    run_all(round.leftovers.iter()?, import.jobs, |(name, ())| {
+        match (deletes, is_safe) {
+            (true, true) if import.is_dry => {
+                findings.add(Kind::ToDelete, &name, "the source does not have it")
+            }
+            (true, true) => {
+                import
+                    .target
+                    .delete(&name)
+                    .with_context(|| format!("deleting {name:?}"))?;
+                findings.add(Kind::Deleted, &name, "the source does not have it")
+            }
+            (true, false) => findings.add(
+                Kind::OnlyInBucket,
+                &name,
+                "it is not deleted while the source is empty or has problems",
+            ),
+            (false, _) => findings.add(
+                Kind::OnlyInBucket,
+                &name,
+                "the source does not have it; see --delete",
+            ),
+        }
+    })
+}
+
+fn print_summary(
+    import: &Import<'_>,
+    round: &Round,
+    problems: u64,
+    named: Option<&Version>,
+    as_json: bool,
+) -> Result<()> {
+    let totals = &round.totals;
+    let left_behind = import
+        .source
+        .bucket()
+        .map(|bucket| bucket.left_behind())
+        .unwrap_or_default();
+    if as_json {
+        return write_json(&json!({
+            "files": round.files,
+            "bytes": round.bytes,
+            "sent_files": totals.sent_files,
+            "sent_bytes": totals.sent_bytes,
+            "replaced_files": totals.replaced_files,
+            "unchanged_files": totals.unchanged_files,
+            "retagged_files": totals.retagged_files,
+            "only_in_bucket": round.leftover_count,
+            "problems": problems,
+            "dry_run": import.is_dry,
+            "left_behind": left_behind,
+            "named": named.map(|version| &version.name),
+            "identity": named.and_then(|version| version.identity.as_ref()),
+        }));
+    }
+    let files = if round.files == 1 { "file" } else { "files" };
+    let sent = if import.is_dry { "to send" } else { "sent" };
+    let (bytes, sent_bytes) = (size(round.bytes), size(totals.sent_bytes));
+    let mut text = format!(
+        "{} {files}, {bytes}: {} {sent} ({sent_bytes}), {} unchanged",
+        round.files, totals.sent_files, totals.unchanged_files
+    );
+    for (count, what) in [
+        (totals.replaced_files, "in place of other objects"),
+        (totals.retagged_files, "with other tags"),
+        (round.leftover_count, "only in the bucket"),
+    ] {
+        if count > 0 {
+            text += &format!(", {count} {what}");
+        }
+    }
+    for what in left_behind {
+        text += &format!("\nleft behind: {}", printable(&what));
+    }
+    match import.list {
+        Some(list) if problems == 0 => {
+            text += &format!("\n{} {}", list.scope(), printable(&list.describe()?))
+        }
+        None if import.source.folder().is_some() => {
+            text += "\nthere is no list of checksums, so nothing shows that the folder is complete"
+        }
+        _ => {}
+    }
+    if let Some(version) = named {
+        text += &format!(
+            "\nthe version is the read-only bucket {}, identity {}",
+            version.name,
+            version.identity.as_deref().unwrap_or_default()
+        );
+    }
+    write_line(&text)
+}

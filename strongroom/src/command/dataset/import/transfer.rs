@@ -1,0 +1,292 @@
+//! Takes files into the bucket: reads each, verifies it, and sends it unless the bucket has it.
+//!
+//! A file in a folder is read in every run, since its dates prove nothing: suppliers fix them, and media lose them. An
+//! object of another store is not read again while its ETag and date are those of its last import.
+
+use super::parts::{PART_BYTES, PartUpload};
+use super::target::{NewObject, SOURCE_STAMP, StoredObject, Target, of_object, stamp_of};
+use crate::command::dataset::checksum_list::ListedSum;
+use crate::command::dataset::findings::Findings;
+use crate::command::dataset::source::{FileReader, Piece, Source, SourceFile};
+use crate::command::dataset::spool::{Sorted, Spool};
+use crate::command::dataset::tags;
+use crate::command::dataset::workers::lock;
+use anyhow::{Context, Result};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use gateway::BodyDigests;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use types::attributes::ChecksumAlgorithm::{Crc64Nvme, Sha256};
+use types::size::{KIB, MIB};
+
+/// Longer files have a request of their own.
+pub(super) const MAX_SMALL_BYTES: u64 = 256 * KIB;
+/// A batch ends at either of these. With the longest headers it is still below the gateway's 8 MiB.
+pub(super) const BATCH_FILES: usize = 200;
+pub(super) const BATCH_BYTES: u64 = 2 * MIB;
+
+/// A file, what the list says about it, and the object with its name.
+pub(super) struct Job {
+    pub(super) file: SourceFile,
+    pub(super) sums: Vec<ListedSum>,
+    pub(super) stored: Option<StoredObject>,
+}
+
+/// In a dry run, what would be sent counts as sent.
+#[derive(Default)]
+pub(super) struct Totals {
+    pub(super) sent_files: u64,
+    pub(super) sent_bytes: u64,
+    /// Those of the sent files whose key had an object.
+    pub(super) replaced_files: u64,
+    pub(super) unchanged_files: u64,
+    pub(super) retagged_files: u64,
+}
+
+pub(super) struct Transfer<'a> {
+    source: &'a Source,
+    target: &'a Target<'a>,
+    findings: &'a Findings,
+    is_dry: bool,
+    pub(super) done_bytes: AtomicU64,
+    /// With the SHA-256 of each file that has arrived.
+    results: Mutex<(Totals, Spool<String>)>,
+}
+
+enum Outcome {
+    Unchanged,
+    Retagged,
+    Sent { bytes: u64, replaces: bool },
+}
+
+impl Job {
+    fn sent(&self, bytes: u64) -> Outcome {
+        Outcome::Sent {
+            bytes,
+            replaces: self.stored.is_some(),
+        }
+    }
+}
+
+impl Totals {
+    pub(super) fn changes(&self) -> u64 {
+        self.sent_files + self.retagged_files
+    }
+}
+
+impl<'a> Transfer<'a> {
+    pub(super) fn new(
+        source: &'a Source,
+        target: &'a Target<'a>,
+        findings: &'a Findings,
+        is_dry: bool,
+    ) -> Result<Self> {
+        let results = Mutex::new((Totals::default(), Spool::new()?));
+        Ok(Self {
+            source,
+            target,
+            findings,
+            is_dry,
+            done_bytes: AtomicU64::new(0),
+            results,
+        })
+    }
+
+    pub(super) fn finish(self) -> Result<(Totals, Sorted<String>)> {
+        let (totals, arrived) = self
+            .results
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner);
+        Ok((totals, arrived.finish()?))
+    }
+
+    pub(super) fn take(&self, jobs: Vec<Job>) -> Result<()> {
+        let mut waiting = Vec::new();
+        for job in jobs {
+            waiting.extend(
+                self.findings
+                    .catch(&job.file.name, self.prepare(&job))?
+                    .flatten(),
+            );
+        }
+        for object in self.target.put_all(waiting, self.findings)? {
+            let length = object.bytes.len() as u64;
+            self.done_bytes.fetch_add(length, Relaxed);
+            self.note(
+                &object.name,
+                object.sha256,
+                Outcome::Sent {
+                    bytes: length,
+                    replaces: object.replaces,
+                },
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Returns a file that fits into one request, and is done with any other.
+    fn prepare(&self, job: &Job) -> Result<Option<NewObject>> {
+        let Job { file, sums, .. } = job;
+        let stamp = stamp_of(&file.revision);
+        // What the bucket has, if that can be this file. At another store, a new date may mean new metadata.
+        let stored = job
+            .stored
+            .as_ref()
+            .filter(|stored| stored.bytes == file.length);
+        let stored = stored.filter(|stored| {
+            self.source.bucket().is_none() || stored.source_stamp.as_ref() == Some(&stamp)
+        });
+        let stored = stored.and_then(|stored| stored.sha256.clone());
+        let is_listed_as = |sha256: &str| {
+            let is_same = |(algorithm, value): &(_, Vec<u8>)| {
+                *algorithm == Sha256 && hex::encode(value) == sha256
+            };
+            sums.iter()
+                .all(|listed| listed.sum.as_ref().is_some_and(is_same))
+        };
+        if let Some(sha256) = stored
+            .as_ref()
+            .filter(|it| self.source.bucket().is_some() && is_listed_as(it))
+        {
+            self.done_bytes.fetch_add(file.length, Relaxed);
+            return self.keep(file, sha256.clone()).map(|()| None);
+        }
+        if self.is_dry && stored.is_none() && sums.is_empty() && self.source.bucket().is_some() {
+            return self
+                .note(&file.name, String::new(), job.sent(file.length))
+                .map(|()| None);
+        }
+        if file.length <= PART_BYTES {
+            return self.prepare_whole(job, stored);
+        }
+        if stored.is_some() || self.is_dry {
+            let mut reader = self.source.reader(file, sums, &[Sha256]);
+            while let Some(piece) = self.read(&mut reader, PART_BYTES)? {
+                self.done_bytes.fetch_add(piece.bytes.len() as u64, Relaxed);
+            }
+            let sha256 = sha256_of(&reader.finish()?);
+            if stored.as_ref() == Some(&sha256) {
+                return self.keep(file, sha256).map(|()| None);
+            }
+            if self.is_dry {
+                return self
+                    .note(&file.name, sha256, job.sent(file.length))
+                    .map(|()| None);
+            }
+            self.done_bytes.fetch_sub(file.length, Relaxed);
+        }
+        self.send_in_parts(job).map(|()| None)
+    }
+
+    fn prepare_whole(&self, job: &Job, stored: Option<String>) -> Result<Option<NewObject>> {
+        let Job { file, sums, .. } = job;
+        let mut reader = self.source.reader(file, sums, &[Sha256]);
+        let piece = self
+            .read(&mut reader, PART_BYTES)?
+            .expect("a file has a first piece");
+        let digests = reader.finish()?;
+        let sha256 = sha256_of(&digests);
+        let is_stored = stored.as_ref() == Some(&sha256);
+        if is_stored || self.is_dry {
+            self.done_bytes.fetch_add(file.length, Relaxed);
+            match is_stored {
+                true => self.keep(file, sha256)?,
+                false => self.note(&file.name, sha256, job.sent(file.length))?,
+            }
+            return Ok(None);
+        }
+        let mut headers = self.headers(file, piece.headers)?;
+        headers.push((
+            "x-amz-checksum-sha256".to_owned(),
+            STANDARD.encode(&digests.of(Sha256).value),
+        ));
+        Ok(Some(NewObject {
+            name: file.name.clone(),
+            headers,
+            bytes: piece.bytes,
+            replaces: job.stored.is_some(),
+            sha256,
+        }))
+    }
+
+    fn send_in_parts(&self, job: &Job) -> Result<()> {
+        let Job { file, sums, .. } = job;
+        let mut reader = self.source.reader(file, sums, &[Sha256, Crc64Nvme]);
+        let part_bytes = PartUpload::part_bytes(file.length);
+        let first = self
+            .read(&mut reader, part_bytes)?
+            .expect("a file has a first piece");
+        let mut upload =
+            PartUpload::begin(self.target, &file.name, self.headers(file, first.headers)?)?;
+        let rest = std::iter::from_fn(|| self.read(&mut reader, part_bytes).transpose());
+        let parts = [Ok(first.bytes)]
+            .into_iter()
+            .chain(rest.map(|piece| Ok(piece?.bytes)));
+        let sent = upload.send(parts, &self.done_bytes);
+        let (sent, digests) = sent
+            .and_then(|sent| Ok((sent, reader.finish()?)))
+            .inspect_err(|error| upload.abort_after(error))?;
+        let sha256 = sha256_of(&digests);
+        upload.complete(&sha256, &digests)?;
+        self.note(&file.name, sha256, job.sent(sent))
+    }
+
+    fn read(&self, reader: &mut FileReader<'_>, length: u64) -> Result<Option<Piece>> {
+        let piece = reader.next(length)?;
+        if let (Some(piece), Some(_)) = (&piece, self.source.bucket()) {
+            self.target.download_pace.wait_for(piece.bytes.len());
+        }
+        Ok(piece)
+    }
+
+    /// The bucket has the bytes. Tags change at another store without a new date, so they are compared each time.
+    fn keep(&self, file: &SourceFile, sha256: String) -> Result<()> {
+        let mut outcome = Outcome::Unchanged;
+        if let Some(bucket) = self.source.bucket() {
+            let (tags, path) = (bucket.tags(file)?, self.target.location.path_of(&file.name));
+            if tags
+                != tags::get(self.target.client, &path).context("reading its tags in the bucket")?
+            {
+                outcome = Outcome::Retagged;
+                if !self.is_dry {
+                    tags::put(self.target.client, &path, &tags).map_err(of_object)?;
+                }
+            }
+        }
+        self.note(&file.name, sha256, outcome)
+    }
+
+    fn headers(
+        &self,
+        file: &SourceFile,
+        mut headers: Vec<(String, String)>,
+    ) -> Result<Vec<(String, String)>> {
+        if let Some(bucket) = self.source.bucket() {
+            let tags = bucket.tags(file)?;
+            if !tags.is_empty() {
+                headers.push(("x-amz-tagging".to_owned(), tags::header(&tags)));
+            }
+            headers.push((SOURCE_STAMP.to_owned(), stamp_of(&file.revision)));
+        }
+        Ok(headers)
+    }
+
+    fn note(&self, name: &str, sha256: String, outcome: Outcome) -> Result<()> {
+        let (totals, arrived) = &mut *lock(&self.results);
+        match outcome {
+            Outcome::Unchanged => totals.unchanged_files += 1,
+            Outcome::Retagged => totals.retagged_files += 1,
+            Outcome::Sent { bytes, replaces } => {
+                totals.sent_files += 1;
+                totals.sent_bytes += bytes;
+                totals.replaced_files += u64::from(replaces);
+            }
+        }
+        arrived.push(name.to_owned(), &sha256)
+    }
+}
+
+fn sha256_of(digests: &BodyDigests) -> String {
+    hex::encode(&digests.of(Sha256).value)
+}

@@ -1,0 +1,256 @@
+//! A bucket of any S3 store as a source. It is only read, with ListObjectsV2, GetObject and GetObjectTagging.
+
+use super::left_behind::LeftBehind;
+use super::{Piece, SourceFile, SourceOptions};
+use crate::command::client::s3_client::{S3Client, refusal};
+use crate::command::dataset::findings::{Findings, Kind};
+use crate::command::dataset::location::Location;
+use crate::command::dataset::tags::{self, Tag};
+use crate::s3_endpoint::{ForeignStore, S3Endpoint, is_addressable};
+use anyhow::{Context, Result, anyhow, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use percent_encoding::percent_decode_str;
+use reqwest::Method;
+use reqwest::header::HeaderMap;
+use serde::Deserialize;
+use std::ops::Range;
+
+/// What an object keeps beside `x-amz-meta-*`.
+const CONTENT_HEADERS: [&str; 7] = [
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
+    "x-amz-website-redirect-location",
+];
+
+pub(in crate::command::dataset) struct SourceBucket {
+    client: S3Client,
+    location: Location,
+    left_behind: LeftBehind,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listing {
+    #[serde(default)]
+    contents: Vec<Listed>,
+    is_truncated: bool,
+    next_continuation_token: Option<String>,
+    encoding_type: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    key: String,
+    size: u64,
+    e_tag: String,
+    last_modified: String,
+}
+
+impl SourceBucket {
+    pub(super) fn open(url: &str, options: &SourceOptions) -> Result<Self> {
+        let endpoint = match &options.source_profile {
+            None => S3Endpoint::of_user()?,
+            Some(profile) => S3Endpoint::of_foreign(&ForeignStore {
+                endpoint: options.source_endpoint.as_ref(),
+                profile,
+                region: options.source_region.as_deref(),
+                ca: options.source_ca.as_deref(),
+            })?,
+        };
+        let location = url
+            .parse::<Location>()
+            .map_err(|why| anyhow!("{url}: {why}"))?;
+        let source = Self {
+            client: S3Client::new(endpoint)?,
+            location: location.into_folder(),
+            left_behind: LeftBehind::default(),
+        };
+        // Later requests wait for a store that is away. A wrong address is reported at once.
+        let query = [
+            ("list-type", "2"),
+            ("prefix", &source.location.prefix),
+            ("max-keys", "1"),
+        ];
+        let listed = source
+            .client
+            .request(&Method::GET, &source.location.bucket, &query);
+        listed.with_context(|| format!("listing {}", source.describe()))?;
+        Ok(source)
+    }
+
+    pub(super) fn describe(&self) -> String {
+        format!("{} at {}", self.location, self.client.address())
+    }
+
+    /// Whether writing there changes this source.
+    pub(in crate::command::dataset) fn overlaps(
+        &self,
+        client: &S3Client,
+        target: &Location,
+    ) -> bool {
+        self.client.address() == client.address() && self.location.overlaps(target)
+    }
+
+    /// Sentences about what an import of this bucket does not bring along.
+    pub(in crate::command::dataset) fn left_behind(&self) -> Vec<String> {
+        self.left_behind.report(&self.client, &self.location.bucket)
+    }
+
+    /// In order. A store that does not know tags has none.
+    pub(in crate::command::dataset) fn tags(&self, file: &SourceFile) -> Result<Vec<Tag>> {
+        match tags::get(&self.client, &self.location.path_of(&file.name)) {
+            Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 501) => {
+                Ok(Vec::new())
+            }
+            tags => tags.map_err(|error| of_object(error, "its tags")),
+        }
+    }
+
+    pub(super) fn walk(
+        &self,
+        findings: &Findings,
+        each: &mut dyn FnMut(SourceFile) -> Result<()>,
+    ) -> Result<()> {
+        let mut token = None;
+        loop {
+            let page = self
+                .list(token.as_deref())
+                .with_context(|| format!("listing {}", self.describe()))?;
+            for listed in page.contents {
+                let key = match page.encoding_type.as_deref() {
+                    Some("url") => percent_decode_str(&listed.key.replace('+', " "))
+                        .decode_utf8()?
+                        .into_owned(),
+                    _ => listed.key,
+                };
+                let name = key
+                    .strip_prefix(&self.location.prefix)
+                    .context("the store lists a key outside the prefix")?;
+                if !is_addressable(&key) {
+                    findings.add(
+                        Kind::InvalidName,
+                        name,
+                        "its key has . or .. as a folder, which no URL can name",
+                    )?;
+                } else if !name.is_empty() || listed.size > 0 {
+                    let revision = format!("{} {}", listed.e_tag, listed.last_modified);
+                    each(SourceFile {
+                        name: name.to_owned(),
+                        length: listed.size,
+                        revision,
+                    })?;
+                }
+            }
+            if !page.is_truncated {
+                return Ok(());
+            }
+            let next = page.next_continuation_token;
+            ensure!(
+                next.is_some() && next != token,
+                "the listing of {} does not go on",
+                self.describe()
+            );
+            token = next;
+        }
+    }
+
+    pub(super) fn read(&self, file: &SourceFile, range: Range<u64>) -> Result<Piece> {
+        let path = self.location.path_of(&file.name);
+        let (etag, _) = file.revision.split_once(' ').unwrap_or_default();
+        let bytes =
+            (range != (0..file.length)).then(|| format!("bytes={}-{}", range.start, range.end - 1));
+        let request = self
+            .client
+            .prepare(Method::GET, &path)
+            .headers([("if-match", etag)]);
+        let request = request.headers(bytes.as_deref().map(|bytes| ("range", bytes)));
+        let answer = request
+            .persistent()
+            .send()
+            .map_err(|error| of_object(error, "it"))?;
+        if answer.body.len() as u64 != range.end - range.start {
+            return Err(Kind::Changed.because("it has another length than its listing says"));
+        }
+        if range.start == 0 {
+            self.left_behind.note(&answer.headers);
+        }
+        // Under a key of KMS, and for an object in parts, an ETag is no MD5.
+        let encryption = answer.headers.get("x-amz-server-side-encryption");
+        let md5 = hex::decode(etag.trim_matches('"')).ok();
+        let md5 =
+            md5.filter(|md5| md5.len() == 16 && encryption.is_none_or(|method| method == "AES256"));
+        Ok(Piece {
+            headers: kept_headers(&answer.headers),
+            bytes: answer.body,
+            md5,
+        })
+    }
+
+    fn list(&self, token: Option<&str>) -> Result<Listing> {
+        let query = [
+            ("list-type", "2"),
+            ("encoding-type", "url"),
+            ("prefix", &self.location.prefix),
+        ];
+        let request = self
+            .client
+            .prepare(Method::GET, &self.location.bucket)
+            .query(&query);
+        let request = request.query(token.map(|token| ("continuation-token", token)).as_slice());
+        Ok(quick_xml::de::from_reader(
+            &request.persistent().send()?.body[..],
+        )?)
+    }
+}
+
+/// A refusal that concerns one object, such as that of an object under a client's key (SSE-C), does not end the import.
+fn of_object(error: anyhow::Error, what: &str) -> anyhow::Error {
+    match refusal(&error) {
+        Some(it) if matches!(it.status.as_u16(), 404 | 412 | 416) => {
+            Kind::Changed.because("it has changed since the bucket was listed")
+        }
+        Some(it)
+            if matches!(
+                it.code.as_str(),
+                "ExpiredToken" | "InvalidAccessKeyId" | "RequestTimeTooSkewed"
+            ) =>
+        {
+            error
+        }
+        Some(it) if it.status.is_client_error() => {
+            Kind::Unreadable.because(format!("the source refuses to send {what}: {it}"))
+        }
+        _ => error,
+    }
+}
+
+fn kept_headers(headers: &HeaderMap) -> Vec<(String, String)> {
+    let mut kept = Vec::new();
+    for name in headers.keys() {
+        let is_metadata = name.as_str().starts_with("x-amz-meta-");
+        if !is_metadata && !CONTENT_HEADERS.contains(&name.as_str()) {
+            continue;
+        }
+        let values: Vec<&[u8]> = headers
+            .get_all(name)
+            .iter()
+            .map(|value| value.as_bytes())
+            .collect();
+        // Bytes that are not UTF-8 are Latin-1, as HTTP once had it.
+        let latin = |bytes: Vec<u8>| bytes.into_iter().map(char::from).collect();
+        let value =
+            String::from_utf8(values.join(&b',')).unwrap_or_else(|error| latin(error.into_bytes()));
+        let value = match is_metadata && !value.is_ascii() {
+            true => format!("=?UTF-8?B?{}?=", STANDARD.encode(value)),
+            false => value,
+        };
+        kept.push((name.to_string(), value));
+    }
+    kept
+}

@@ -1,0 +1,113 @@
+//! A folder as a source.
+
+use super::{Piece, SourceFile, SourceOptions};
+use crate::command::dataset::findings::{Findings, Kind};
+use anyhow::{Context, Result, ensure};
+use std::fs::{self, File, Metadata};
+use std::io::{Read, Seek, SeekFrom};
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use walkdir::WalkDir;
+
+pub(in crate::command::dataset) struct Folder {
+    pub(super) path: PathBuf,
+    follows_links: bool,
+    skips_special: bool,
+}
+
+impl Folder {
+    pub(super) fn open(path: &Path, options: &SourceOptions) -> Result<Self> {
+        let whole = fs::canonicalize(path)
+            .with_context(|| format!("opening the folder {}", path.display()))?;
+        ensure!(whole.is_dir(), "{} is no folder", path.display());
+        Ok(Self {
+            path: whole,
+            follows_links: options.follow_links,
+            skips_special: options.skip_special,
+        })
+    }
+
+    pub(super) fn walk(
+        &self,
+        findings: &Findings,
+        each: &mut dyn FnMut(SourceFile) -> Result<()>,
+    ) -> Result<()> {
+        let relative = |path: &Path| path.strip_prefix(&self.path).unwrap_or(path).to_owned();
+        for entry in WalkDir::new(&self.path).follow_links(self.follows_links) {
+            let (path, metadata) =
+                match entry.and_then(|it| Ok((relative(it.path()), it.metadata()?))) {
+                    Ok(found) => found,
+                    Err(error) => {
+                        let path = relative(error.path().unwrap_or(&self.path));
+                        let why = error
+                            .io_error()
+                            .map_or_else(|| error.to_string(), ToString::to_string);
+                        findings.add(Kind::Unreadable, &path.to_string_lossy(), why)?;
+                        continue;
+                    }
+                };
+            let special = |kind| {
+                if self.skips_special {
+                    Kind::Skipped
+                } else {
+                    kind
+                }
+            };
+            let (kind, why) = match path.to_str() {
+                _ if metadata.is_dir() => continue,
+                _ if metadata.is_symlink() => (
+                    special(Kind::Link),
+                    "it is a symbolic link; see --follow-links and --skip-special",
+                ),
+                _ if !metadata.is_file() => (
+                    special(Kind::Special),
+                    "it is a device, a pipe or a socket; see --skip-special",
+                ),
+                None => (Kind::InvalidName, "its name is not UTF-8"),
+                Some(name) => {
+                    each(SourceFile {
+                        name: name.to_owned(),
+                        length: metadata.len(),
+                        revision: revision(&metadata),
+                    })?;
+                    continue;
+                }
+            };
+            findings.add(kind, &path.to_string_lossy(), why)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn read(&self, file: &SourceFile, range: Range<u64>) -> Result<Piece> {
+        let length = range.end - range.start;
+        let mut bytes = Vec::with_capacity(usize::try_from(length)?);
+        let read = File::open(self.path.join(&file.name)).and_then(|mut open| {
+            open.seek(SeekFrom::Start(range.start))?;
+            open.by_ref().take(length).read_to_end(&mut bytes)?;
+            open.metadata()
+        });
+        let after = read.map_err(|error| Kind::Unreadable.because(error))?;
+        if (after.len(), bytes.len() as u64) != (file.length, length)
+            || revision(&after) != file.revision
+        {
+            return Err(Kind::Changed.because("it has changed since the folder was listed"));
+        }
+        Ok(Piece {
+            bytes: bytes.into(),
+            headers: Vec::new(),
+            md5: None,
+        })
+    }
+}
+
+/// A write changes both times, and no program can set the second one back.
+fn revision(file: &Metadata) -> String {
+    format!(
+        "{}.{} {}.{}",
+        file.mtime(),
+        file.mtime_nsec(),
+        file.ctime(),
+        file.ctime_nsec()
+    )
+}

@@ -1,0 +1,245 @@
+//! Where files come from: a folder, or a bucket of any S3 store.
+//!
+//! Neither has snapshots. So a scan notes the *revision* of each file, and reading fails if the file has another one.
+
+mod bucket;
+mod folder;
+mod left_behind;
+
+use super::checksum_list::ListedSum;
+use super::findings::{Findings, Kind};
+use super::matching::fold;
+use super::spool::{Sorted, Spool};
+use anyhow::{Result, ensure};
+use bucket::SourceBucket;
+use bytes::Bytes;
+use folder::Folder;
+use gateway::{BodyDigests, BodyHasher};
+use reqwest::Url;
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use types::attributes::ChecksumAlgorithm;
+
+#[derive(clap::Args)]
+pub(super) struct SourceOptions {
+    /// Read what symbolic links in a folder point to
+    #[arg(long)]
+    follow_links: bool,
+    /// Leave out links, devices, pipes and sockets; they are still named
+    #[arg(long)]
+    skip_special: bool,
+    /// The address of the store that has the source bucket, if it is not this cluster
+    #[arg(long, value_name = "URL", requires = "source_profile")]
+    source_endpoint: Option<Url>,
+    /// The profile in the credentials file that has the key for the source bucket
+    #[arg(long, value_name = "NAME")]
+    source_profile: Option<String>,
+    /// The region of the source bucket
+    #[arg(long, value_name = "NAME", requires = "source_profile")]
+    source_region: Option<String>,
+    /// The certificate of the source's authority, if the system does not trust it
+    #[arg(long, value_name = "FILE", requires = "source_profile")]
+    source_ca: Option<PathBuf>,
+    /// How many files, or batches of small files, to work on at a time
+    #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(super) jobs: u16,
+}
+
+pub(super) enum Source {
+    Folder(Folder),
+    Bucket(Box<SourceBucket>),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct SourceFile {
+    /// Below the folder or the prefix.
+    pub(super) name: String,
+    pub(super) length: u64,
+    /// Changes when the file does.
+    pub(super) revision: String,
+}
+
+/// All files of a source.
+pub(super) struct Scan {
+    pub(super) by_folded_name: Sorted<SourceFile>,
+    pub(super) files: u64,
+    pub(super) bytes: u64,
+    /// Of all names and revisions, in whatever order they were found.
+    pub(super) digest: u128,
+}
+
+/// A range of a file.
+pub(super) struct Piece {
+    pub(super) bytes: Bytes,
+    /// Its content headers and metadata, as a PUT sends them.
+    pub(super) headers: Vec<(String, String)>,
+    /// The MD5 of the whole file, if its store knows that.
+    md5: Option<Vec<u8>>,
+}
+
+/// Reads a file from its first byte to its last, and computes its checksums.
+pub(super) struct FileReader<'a> {
+    source: &'a Source,
+    file: &'a SourceFile,
+    expected: &'a [ListedSum],
+    algorithms: Vec<ChecksumAlgorithm>,
+    /// `None` before the first piece, which says whether the MD5 is needed.
+    hasher: Option<BodyHasher>,
+    md5: Option<Vec<u8>>,
+    position: u64,
+}
+
+impl Source {
+    pub(super) fn open(text: &str, options: &SourceOptions) -> Result<Self> {
+        if text.starts_with("s3://") {
+            ensure!(
+                !options.follow_links && !options.skip_special,
+                "--follow-links and --skip-special are for a folder, and {text} is a bucket"
+            );
+            return Ok(Self::Bucket(Box::new(SourceBucket::open(text, options)?)));
+        }
+        ensure!(
+            options.source_profile.is_none(),
+            "the options --source-* are for a bucket; write it as s3://BUCKET"
+        );
+        Folder::open(Path::new(text), options).map(Self::Folder)
+    }
+
+    pub(super) fn folder(&self) -> Option<&Path> {
+        match self {
+            Self::Folder(folder) => Some(&folder.path),
+            Self::Bucket(_) => None,
+        }
+    }
+
+    pub(super) fn bucket(&self) -> Option<&SourceBucket> {
+        match self {
+            Self::Folder(_) => None,
+            Self::Bucket(bucket) => Some(bucket),
+        }
+    }
+
+    pub(super) fn describe(&self) -> String {
+        match self {
+            Self::Folder(folder) => format!("the folder {}", folder.path.display()),
+            Self::Bucket(bucket) => bucket.describe(),
+        }
+    }
+
+    pub(super) fn scan(&self, findings: &Findings) -> Result<Scan> {
+        let (mut spool, mut files, mut bytes) = (Spool::new()?, 0, 0_u64);
+        let digest = self.walk(findings, &mut |file| {
+            (files, bytes) = (files + 1, bytes.saturating_add(file.length));
+            spool.push(fold(&file.name), &file)
+        })?;
+        Ok(Scan {
+            by_folded_name: spool.finish()?,
+            files,
+            bytes,
+            digest,
+        })
+    }
+
+    /// What [`Scan::digest`] would be now.
+    pub(super) fn digest(&self) -> Result<u128> {
+        self.walk(&Findings::new()?, &mut |_| Ok(()))
+    }
+
+    /// The reader computes `algorithms` and what `expected` needs.
+    pub(super) fn reader<'a>(
+        &'a self,
+        file: &'a SourceFile,
+        expected: &'a [ListedSum],
+        algorithms: &[ChecksumAlgorithm],
+    ) -> FileReader<'a> {
+        let listed = expected
+            .iter()
+            .filter_map(|listed| Some(listed.sum.as_ref()?.0));
+        FileReader {
+            source: self,
+            file,
+            expected,
+            algorithms: listed.chain(algorithms.iter().copied()).collect(),
+            hasher: None,
+            md5: None,
+            position: 0,
+        }
+    }
+
+    fn walk(
+        &self,
+        findings: &Findings,
+        each: &mut dyn FnMut(SourceFile) -> Result<()>,
+    ) -> Result<u128> {
+        let mut digest = 0_u128;
+        let mut each = |file: SourceFile| {
+            let hash =
+                blake3::hash(format!("{} {} {}", file.length, file.revision, file.name).as_bytes());
+            let start = hash.as_bytes().first_chunk().expect("a hash has 32 bytes");
+            digest = digest.wrapping_add(u128::from_le_bytes(*start));
+            each(file)
+        };
+        match self {
+            Self::Folder(folder) => folder.walk(findings, &mut each)?,
+            Self::Bucket(bucket) => bucket.walk(findings, &mut each)?,
+        }
+        Ok(digest)
+    }
+
+    fn read(&self, file: &SourceFile, range: Range<u64>) -> Result<Piece> {
+        match self {
+            Self::Folder(folder) => folder.read(file, range),
+            Self::Bucket(bucket) => bucket.read(file, range),
+        }
+    }
+}
+
+impl FileReader<'_> {
+    /// The next piece of at most `length` bytes. An empty file has one piece.
+    pub(super) fn next(&mut self, length: u64) -> Result<Option<Piece>> {
+        if self.hasher.is_some() && self.position == self.file.length {
+            return Ok(None);
+        }
+        let end = self.position.saturating_add(length).min(self.file.length);
+        let piece = self.source.read(self.file, self.position..end)?;
+        let hasher = self.hasher.get_or_insert_with(|| {
+            self.md5.clone_from(&piece.md5);
+            self.algorithms
+                .extend(piece.md5.as_ref().map(|_| ChecksumAlgorithm::Md5));
+            BodyHasher::new(&self.algorithms).without_md5()
+        });
+        hasher.update(&piece.bytes);
+        self.position = end;
+        Ok(Some(piece))
+    }
+
+    /// The checksums of a file that was read to its end, if they are the expected ones.
+    pub(super) fn finish(self) -> Result<BodyDigests> {
+        assert_eq!(self.position, self.file.length, "all of the file was read");
+        let digests = self.hasher.expect("a piece was read").finish();
+        if self
+            .md5
+            .is_some_and(|md5| md5 != digests.of(ChecksumAlgorithm::Md5).value)
+        {
+            return Err(Kind::Different
+                .because("its bytes do not have the MD5 that is its ETag at the source"));
+        }
+        for listed in self.expected {
+            let Some((algorithm, value)) = &listed.sum else {
+                return Err(Kind::Unproven.because(format!(
+                    "line {} has no checksum of all its bytes",
+                    listed.line
+                )));
+            };
+            let found = &digests.of(*algorithm).value;
+            if found != value {
+                let (found, value, line) = (hex::encode(found), hex::encode(value), listed.line);
+                return Err(Kind::Different.because(format!(
+                    "its checksum is {found}, and line {line} has {value}"
+                )));
+            }
+        }
+        Ok(digests)
+    }
+}

@@ -1,0 +1,69 @@
+//! The tags of objects, at any S3 store.
+
+use crate::command::client::s3_client::S3Client;
+use anyhow::Result;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quick_xml::escape::escape;
+use reqwest::Method;
+use serde::Deserialize;
+
+const TAGGING: [(&str, &str); 1] = [("tagging", "")];
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Tag {
+    key: String,
+    #[serde(default)]
+    value: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Tagging {
+    #[serde(default)]
+    tag_set: TagSet,
+}
+
+#[derive(Default, Deserialize)]
+struct TagSet {
+    #[serde(default, rename = "Tag")]
+    tags: Vec<Tag>,
+}
+
+/// The tags of `BUCKET/KEY`, in order.
+pub(super) fn get(client: &S3Client, path: &str) -> Result<Vec<Tag>> {
+    let answer = client
+        .prepare(Method::GET, path)
+        .query(&TAGGING)
+        .persistent()
+        .send()?;
+    let mut tags = quick_xml::de::from_reader::<_, Tagging>(&answer.body[..])?
+        .tag_set
+        .tags;
+    tags.sort();
+    Ok(tags)
+}
+
+pub(super) fn put(client: &S3Client, path: &str, tags: &[Tag]) -> Result<()> {
+    let element = |tag: &Tag| {
+        format!(
+            "<Tag><Key>{}</Key><Value>{}</Value></Tag>",
+            escape(&tag.key),
+            escape(&tag.value)
+        )
+    };
+    let tags: String = tags.iter().map(element).collect();
+    let body = format!("<Tagging><TagSet>{tags}</TagSet></Tagging>");
+    let request = client.prepare(Method::PUT, path).query(&TAGGING).body(body);
+    request.persistent().send().map(drop)
+}
+
+/// The value of `x-amz-tagging`.
+pub(super) fn header(tags: &[Tag]) -> String {
+    let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
+    let pairs: Vec<String> = tags
+        .iter()
+        .map(|tag| format!("{}={}", encode(&tag.key), encode(&tag.value)))
+        .collect();
+    pairs.join("&")
+}

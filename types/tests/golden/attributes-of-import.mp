@@ -1,0 +1,1 @@
+†¤etag §content‡­cache_controlÀ«dispositionÀ¨encodingÀ¨languageÀªmedia_typeÀ§expiresÀ°website_redirectÀ¤user©checksums¯declared_sha256Ù@0000000000000000000000000000000000000000000000000000000000000000¬source_stamp¥stamp

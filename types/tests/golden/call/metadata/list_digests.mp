@@ -1,0 +1,1 @@
+§request…¦bucket¦prefix¦train/©delimiter¡/¥after§train/a¥limitÍè

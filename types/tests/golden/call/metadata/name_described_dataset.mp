@@ -1,0 +1,2 @@
+ƒ§request„§requestƒ§session¨sequence®answered_below¦bucket¦number¦prefix¯train/âˆž .tar¨identityÄ«descriptionƒ¤card«# Corpus
+Ã¤¦source©an import¦parent‚¤nameªbucket--v2¨identityÙ 1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d
