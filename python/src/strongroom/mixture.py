@@ -31,6 +31,7 @@ from strongroom.source import (
     name_of,
     order_of,
     reads_of,
+    versions_of,
 )
 
 
@@ -90,6 +91,9 @@ class Mixture(Source[Any]):
     def contents(self) -> str:
         words = list(filter(None, map(contents_of, self.sources)))
         return " ".join(_digest([each[at] for each in words]) for at in (0, -1) if words)
+
+    def versions(self) -> dict[str, str]:
+        return {name: it for source in self.sources for name, it in versions_of(source).items()}
 
     def order(self, seed: int | None, epoch: int) -> Order:
         @lru_cache(2 * len(self.sources))

@@ -13,10 +13,14 @@ from __future__ import annotations
 
 import copy
 import os
+import re
 from collections import deque
 from collections.abc import Generator, Hashable, Iterable, Iterator, Sequence
+from http import HTTPStatus
 from itertools import islice
 from typing import Any, Generic, NamedTuple, TypeVar
+
+from botocore.exceptions import ClientError
 
 from strongroom.batch import Item, Missing
 from strongroom.client import Client, missing_error
@@ -47,6 +51,20 @@ class Origin:
         other = copy.copy(self)
         other.into = None
         return other
+
+    def version(self) -> dict[str, str]:
+        """The identity of the bucket by its name, if it is a data set version and says so."""
+        if not re.search(r"--v[1-9]\d*$", self.bucket):
+            return {}
+        try:
+            answer = self.client.call("head_bucket", Bucket=self.bucket)["ResponseMetadata"]
+        except ClientError as error:
+            # A job may be allowed to read objects, and nothing else.
+            if error.response["ResponseMetadata"].get("HTTPStatusCode") == HTTPStatus.FORBIDDEN:
+                return {}
+            raise
+        identity = answer["HTTPHeaders"].get("x-strongroom-dataset-identity")
+        return {self.bucket: identity} if identity else {}
 
     def address(self, key: str) -> str:
         return f"s3://{self.bucket}/{key}"

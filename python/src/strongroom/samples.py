@@ -65,6 +65,9 @@ class Objects(Source[Object]):
     def __len__(self) -> int:
         return len(self.keys if self._index is None else self._index)
 
+    def versions(self) -> dict[str, str]:
+        return self._origin.version()
+
     def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
         origin, index = self._origin, self._index
         if index is None:

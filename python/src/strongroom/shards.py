@@ -63,6 +63,9 @@ class Shards(Source[Sample]):
         self._shards = stored
         self._identity = len(stored), stored.head.fingerprint, stored.head.contents
 
+    def versions(self) -> dict[str, str]:
+        return Origin(self.bucket, self.client).version()
+
     def __len__(self) -> int:
         return self._identity[0]
 

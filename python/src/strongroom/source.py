@@ -55,6 +55,10 @@ class Source(ABC, Generic[S]):
         """
         return ""
 
+    def versions(self) -> dict[str, str]:
+        """The identities of the data set versions that it reads, by their names."""
+        return {}
+
     def read(self, indices: Sequence[int]) -> list[S]:
         """These samples, in this order."""
         samples = []
@@ -96,6 +100,10 @@ def shares_requests(samples: Samples[Any]) -> bool:
 
 def contents_of(samples: Samples[Any]) -> list[str]:
     return samples.contents.split() if isinstance(samples, Source) else []
+
+
+def versions_of(samples: Samples[Any]) -> dict[str, str]:
+    return samples.versions() if isinstance(samples, Source) else {}
 
 
 def _plain_order(length: int, seed: int | None, epoch: int) -> Order:

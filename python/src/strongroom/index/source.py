@@ -18,6 +18,9 @@ class IndexedSource(Source[S]):
     def __len__(self) -> int:
         return len(self._index)
 
+    def versions(self) -> dict[str, str]:
+        return self._index.folder.origin.version()
+
     @property
     def fingerprint(self) -> str:
         return self._index.head.fingerprint

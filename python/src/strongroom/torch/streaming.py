@@ -24,8 +24,9 @@ from strongroom.cursor import Cursor, Loop, Place, check_share
 from strongroom.epoch import Plan
 from strongroom.errors import ChangedDataError
 from strongroom.ranks import RankFinder, Ranks
+from strongroom.saved_identity import describe, has_samples, replaced_version
 from strongroom.share import Share
-from strongroom.source import Samples, contents_of
+from strongroom.source import Samples, versions_of
 from strongroom.torch import with_accelerate, with_lightning
 from strongroom.torch.agreement import Agreement, digest
 from strongroom.torch.callers import call_of, calls_from
@@ -88,6 +89,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self.on_error, self.read_ahead = on_error, read_ahead
         self._has_replicas = group is not None or ranks_per_replica > 1
         self.samples = samples
+        self._versions = versions_of(samples)
         self.transform = transform or as_it_is
         self.restart = restart
         self.uneven = uneven
@@ -169,7 +171,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
             "seed": self.seed,
             "shuffle": self.shuffle,
             "samples": len(self.samples),
-            "fingerprint": "\n".join([self.samples.fingerprint, *contents_of(self.samples)]),
+            "fingerprint": describe(self.samples, self._versions),
         }
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
@@ -178,7 +180,9 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
             raise ValueError(f"this is no state of a StreamingDataset: its keys are {list(state)}")
         if state["version"] != 1:
             raise ValueError("the state was saved by a later release of strongroom")
-        if not self._has_samples_of(state):
+        if replaced := replaced_version(state["fingerprint"], self._versions):
+            raise ChangedDataError(f"the version was removed and named again: {replaced}")
+        if not has_samples(state["fingerprint"], self.samples):
             raise ChangedDataError(
                 f"the data set has changed: the state was saved with {state['samples']} samples, "
                 f"now there are {len(self.samples)}, or others. Names, bytes and ETags of files "
@@ -330,13 +334,6 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
                 "Accelerate has read a batch ahead, which a resumed run would skip: pass a "
                 "strongroom.torch.DataLoader to accelerator.prepare"
             )
-
-    def _has_samples_of(self, state: dict[str, Any]) -> bool:
-        saved, own = state["fingerprint"], self.samples.fingerprint
-        if saved == own:
-            return True
-        fingerprint, *contents = saved.split("\n")
-        return fingerprint == own and not set(contents).isdisjoint(contents_of(self.samples))
 
 
 def _place_in(group: Any) -> tuple[int, int]:
