@@ -22,6 +22,7 @@ mod fuzz;
 mod go;
 mod install;
 mod many;
+mod migration;
 mod monitoring;
 mod npm;
 mod programs;
@@ -148,6 +149,8 @@ enum Command {
     Monitoring,
     /// Keep the root key of a metadata server in Vault, in an HSM and in a KMIP server
     RootKeys,
+    /// Import buckets from a real MinIO, by the commands of the manual
+    Migration,
     /// Build the program with a FIPS module, and store and read objects with it
     Fips,
     /// Install the Python package with PyTorch and other libraries, and test it with them
@@ -223,6 +226,7 @@ fn main() -> ExitCode {
         Command::Console => console::check(),
         Command::Monitoring => monitoring::check(),
         Command::RootKeys => root_keys::test(),
+        Command::Migration => migration::test(),
         Command::Fips => fips::test(),
         Command::Python => python_package::extras(),
         Command::Wheel => python_package::wheel(),

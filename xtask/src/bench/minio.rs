@@ -15,7 +15,7 @@ use std::process::Command;
 
 pub(crate) const NAME: &str = "minio";
 /// The newest one there.
-const PACKAGE: [&str; 1] = ["minio-server=2024.12.18.13.15.44"];
+pub(crate) const PACKAGE: [&str; 1] = ["minio-server=2024.12.18.13.15.44"];
 const KEY: &str = "bench";
 const SECRET: &str = "bench-secret";
 /// The name of a key for SSE-S3, and 32 bytes in Base64.

@@ -41,7 +41,7 @@ mod guarded;
 mod headlines;
 mod links;
 mod lost;
-mod minio;
+pub(crate) mod minio;
 mod objects;
 mod programs;
 mod ratios;

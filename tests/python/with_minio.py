@@ -1,0 +1,132 @@
+"""The page "Migrate from MinIO or S3" against a real MinIO. `cargo xtask migration` runs this."""
+
+import datetime
+import json
+import os
+import pathlib
+import re
+import socket
+import subprocess
+import time
+
+import boto3
+import pytest
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
+from conftest import endpoint, make_client
+from steward import MIB, contents
+
+PAGE = pathlib.Path(__file__).parents[2] / "docs/stewarding/migrate.md"
+KEY, SECRET = "old-store", "old-store-secret"
+OBJECTS = {
+    "train/a b+c%20ä.txt": b"small",
+    "train/empty": b"",
+    "train/folder/": b"",
+    "train/large": bytes(range(256)) * (160 << 10),
+    **{f"train/many/{number}": str(number).encode() for number in range(1100)},
+}
+DESCRIBED = {"ContentType": "text/x-a", "ContentEncoding": "gzip", "CacheControl": "no-cache"}
+TAGS = [{"Key": "class", "Value": "a b"}]
+GRANT = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}
+POLICY = {"Version": "2012-10-17", "Statement": [GRANT | {"Resource": "arn:aws:s3:::corpus/a"}]}
+
+
+@pytest.fixture
+def minio(tmp_path):
+    with (
+        socket.create_server(("127.0.0.1", 0)) as free,
+        socket.create_server(("127.0.0.1", 0)) as other,
+    ):
+        address, console = (f"127.0.0.1:{it.getsockname()[1]}" for it in (free, other))
+    command = [
+        os.environ["MINIO"],
+        "server",
+        "--quiet",
+        "--address",
+        address,
+        "--console-address",
+        console,
+    ]
+    settings = {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_UPDATE": "off"}
+    server = subprocess.Popen(
+        [*command, tmp_path / "minio"], env=settings | {"HOME": str(tmp_path)}
+    )
+    keys = {"aws_access_key_id": KEY, "aws_secret_access_key": SECRET}
+    config = Config(retries={"total_max_attempts": 1})
+    client = boto3.client("s3", endpoint_url=f"http://{address}", config=config, **keys)
+    try:
+        deadline = time.monotonic() + 60
+        while not is_ready(client):
+            assert time.monotonic() < deadline
+            time.sleep(0.2)
+        yield client
+    finally:
+        server.terminate()
+        server.wait()
+
+
+def is_ready(client):
+    try:
+        client.list_buckets()
+    except (BotoCoreError, ClientError):
+        return False
+    return True
+
+
+def fill(minio, folder):
+    minio.create_bucket(Bucket="corpus", ObjectLockEnabledForBucket=True)
+    minio.put_bucket_policy(Bucket="corpus", Policy=json.dumps(POLICY))
+    for key, body in OBJECTS.items():
+        if len(body) < MIB:
+            minio.put_object(Bucket="corpus", Key=key, Body=body)
+    (folder / "large").write_bytes(OBJECTS["train/large"])
+    until = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
+    further = DESCRIBED | {"Metadata": {"from": "minio"}, "Tagging": "class=a%20b"}
+    minio.upload_file(str(folder / "large"), "corpus", "train/large", further)
+    lock = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": until}
+    minio.put_object(Bucket="corpus", Key="train/a b+c%20ä.txt", Body=b"small", **further, **lock)
+
+
+def test_the_page(minio, tmp_path):
+    fill(minio, tmp_path)
+    credentials = tmp_path / "credentials"
+    credentials.write_text(pathlib.Path(os.environ["AWS_SHARED_CREDENTIALS_FILE"]).read_text())
+    (tmp_path / "strongroom").symlink_to(os.environ["STRONGROOM_BIN"])
+    environment = os.environ | {
+        "PATH": f"{tmp_path}:{os.environ['PATH']}",
+        "AWS_ENDPOINT_URL": endpoint("https"),
+        "AWS_SHARED_CREDENTIALS_FILE": str(credentials),
+        "OLD_KEY": KEY,
+        "OLD_SECRET": SECRET,
+    }
+
+    def run(commands):
+        shell = ["bash", "-euc", commands.replace("http://minio:9000", minio.meta.endpoint_url)]
+        done = subprocess.run(shell, cwd=tmp_path, env=environment, capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    profile, copy, switch, prove = re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    run(profile)
+    left = re.findall("left behind: (.*)", run(copy))
+    assert set(left) >= {
+        "retention of objects",
+        "old versions of objects, and the setting for versioning",
+        "the setting for object lock",
+        "the bucket's policy",
+    }
+    minio.put_object(Bucket="corpus", Key="train/later", Body=b"later")
+    minio.delete_object(Bucket="corpus", Key="train/many/7")
+    assert "1 sent (5 B)" in run(switch)
+    assert "is equal to the manifest" in run(prove)
+
+    s3, wanted = make_client("http"), OBJECTS | {"train/later": b"later"}
+    del wanted["train/many/7"]
+    assert contents(s3, "corpus--v1") == wanted
+    for key in ("train/large", "train/a b+c%20ä.txt"):
+        head = s3.head_object(Bucket="corpus--v1", Key=key)
+        assert {name: head[name] for name in DESCRIBED} == DESCRIBED
+        assert head["Metadata"] == {"from": "minio"}
+        assert s3.get_object_tagging(Bucket="corpus--v1", Key=key)["TagSet"] == TAGS
+    start = json.loads((tmp_path / "corpus--v1.jsonl").read_text().splitlines()[0])
+    assert minio.meta.endpoint_url in start["description"]["source"]

@@ -1,0 +1,21 @@
+//! `cargo xtask migration`: runs the commands of docs/stewarding/migrate.md against a real MinIO, from conda-forge.
+
+use crate::bench::minio::PACKAGE;
+use crate::python::{Python, pytest};
+use crate::workspace::Workspace;
+use crate::{build, conda, run};
+use anyhow::Result;
+use strongroom_tests::Cluster;
+
+pub(crate) fn test() -> Result<()> {
+    let workspace = Workspace::read()?;
+    let minio = conda::environment(workspace.target(), "minio", &PACKAGE)?;
+    let python = Python::ready(&workspace)?;
+    build::program()?;
+    let mut cluster = Cluster::start("migration")?;
+    let mut tests = pytest(&python, &cluster, "with_minio.py");
+    tests.env("STRONGROOM_BIN", strongroom_tests::program()?);
+    let (_, outcome) = run::run_counted(tests.env("MINIO", minio.join("bin/minio")));
+    cluster.stop()?;
+    outcome
+}
