@@ -23,6 +23,7 @@
 //! beside.rs     this build beside another one
 //! repair.rs     healing, alone and beside readers
 //! objects.rs    millions of small objects, beside SeaweedFS and MinIO
+//! import.rs     `dataset import` beside s5cmd
 //! training/     what a training job gets
 //! workload.rs   the requests that guide the optimiser of a release
 //! ```
@@ -39,6 +40,7 @@ mod garage;
 mod goals;
 mod guarded;
 mod headlines;
+mod import;
 mod links;
 mod lost;
 pub(crate) mod minio;
@@ -92,6 +94,8 @@ pub(crate) enum Bench {
     },
     /// Store, find and list millions of small objects through S3, beside SeaweedFS and MinIO
     Objects(objects::Options),
+    /// Import small and large files beside s5cmd, and measure the memory for a million names
+    Import(import::Options),
     /// Lose a server of a cluster of processes, and measure healing and the reads beside it
     Repair(repair::Options),
     /// Simulate 1 000 disks around the real metadata service: rebuilds, growth, an idle hour, five years of failures
@@ -141,6 +145,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Hop { options } => example("hop", &options),
         Bench::Metadata { options } => program("metadata", &options),
         Bench::Objects(options) => objects::run(&Workspace::read()?, &options),
+        Bench::Import(options) => import::run(&Workspace::read()?, &options),
         Bench::Repair(options) => repair::run(&options),
         Bench::Fleet { options } => {
             let mut run = command::cargo("run");
