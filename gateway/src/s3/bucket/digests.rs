@@ -3,13 +3,12 @@
 use crate::auth::action::LIST_BUCKET;
 use crate::s3::call::Call;
 use crate::s3::gate::{Access, Listing};
-use crate::s3::protocol::declarations::require_level;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::paging::page_limit;
 use crate::s3::protocol::response::{self, Response};
 use s3s::S3Result;
 use serde_json::{Value, json};
-use types::wire::metadata::{DigestPage, ObjectDigests};
+use types::wire::metadata::ObjectDigests;
 
 pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     let listing = Listing {
@@ -18,7 +17,7 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     };
     let limit = page_limit(listing.max_keys, "max-keys")?.max(1);
     let permit = call.permit(Access::new(LIST_BUCKET, listing)).await?;
-    require_level(permit.has_feature_level(DigestPage::FEATURE_LEVEL).await?)?;
+    permit.require_import_level().await?;
     let page = permit.digests(call.request.text("after")?, limit.unsigned_abs());
     let page = page.await.map_err(ToS3::to_s3)?;
     let last = page.objects.last().filter(|_| page.truncated);

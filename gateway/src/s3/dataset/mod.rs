@@ -23,7 +23,6 @@ use crate::auth::action::{
 };
 use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Listing, Permit, SeenBucket, Whole};
-use crate::s3::protocol::declarations::require_level;
 use crate::s3::protocol::error::{ToS3, invalid_argument};
 use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::request::{Request, bucket_name, object_key};
@@ -55,11 +54,7 @@ pub(crate) async fn name(call: &Call, payload: Payload) -> S3Result<Response> {
         .await?;
     let description = parse_description(&call.document(payload).await?.bytes)?;
     if description.is_some() {
-        require_level(
-            permit
-                .has_feature_level(DatasetDescription::FEATURE_LEVEL)
-                .await?,
-        )?;
+        permit.require_import_level().await?;
     }
     let made = permit
         .name_dataset(number, prefix.as_ref(), description.as_ref())

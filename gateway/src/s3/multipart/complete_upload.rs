@@ -21,7 +21,7 @@ use crate::s3::object::new_object::{CONDITION_HEADERS, permit_condition};
 use crate::s3::protocol::checksum_fields::fill_checksums;
 use crate::s3::protocol::condition::creation_condition;
 use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
-use crate::s3::protocol::declarations::{declared_sha256, require_level};
+use crate::s3::protocol::declarations::declared_sha256;
 use crate::s3::protocol::document::Document;
 use crate::s3::protocol::encryption::insert_headers;
 use crate::s3::protocol::error::{ToS3, invalid_argument};
@@ -36,7 +36,7 @@ use s3s::dto::{
 use s3s::{S3ErrorCode, S3Result};
 use types::Attributes;
 use types::size::ByteCount;
-use types::wire::metadata::{DigestPage, ObjectVersion};
+use types::wire::metadata::ObjectVersion;
 
 /// The name of the event, after `ObjectCreated:`.
 const EVENT: &str = "CompleteMultipartUpload";
@@ -71,7 +71,7 @@ pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response
     let named = parse_parts(&document)?;
     let declared_sha256 = declared_sha256(request)?;
     if declared_sha256.is_some() {
-        require_level(permit.has_feature_level(DigestPage::FEATURE_LEVEL).await?)?;
+        permit.require_import_level().await?;
     }
     let events = call.events(&permit, permit.key()).await?;
     let _turn = take_turn(&call.resources.completions).await?;

@@ -17,7 +17,6 @@ use crate::s3::gate::{Access, Change, Need, Object, Permit, Target};
 use crate::s3::protocol::acl::RequestedAcl;
 use crate::s3::protocol::condition::check_write;
 use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
-use crate::s3::protocol::declarations::require_level;
 use crate::s3::protocol::encryption::{KEY_ID, METHOD, Method, parse_method};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::lock::requested_lock;
@@ -27,7 +26,7 @@ use crate::s3::sharing::{self, ACL_HEADERS};
 use client::GetError;
 use s3s::S3Result;
 use types::Attributes;
-use types::wire::metadata::{DigestPage, LookupRange, WriteCondition};
+use types::wire::metadata::{LookupRange, WriteCondition};
 
 /// The headers of a new object that policies can ask for, beside those of its list.
 const HEADERS: [&str; 5] = [
@@ -119,7 +118,7 @@ impl RequestedObject {
             sharing::of_new_object(&permit, self.acl, &change).await?;
         permit.require_disks(attributes.storage_class).await?;
         if attributes.source_stamp.is_some() {
-            require_level(permit.has_feature_level(DigestPage::FEATURE_LEVEL).await?)?;
+            permit.require_import_level().await?;
         }
         let (method, customer) = self.encryption?;
         let encryption = NewEncryption::of_object(call, &permit, method, customer).await?;

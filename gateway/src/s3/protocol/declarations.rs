@@ -2,7 +2,7 @@
 
 use super::error::invalid_argument;
 use super::request::Request;
-use s3s::{S3Result, s3_error};
+use s3s::S3Result;
 
 /// Of CompleteMultipartUpload: the SHA-256 of the whole object.
 const SHA256: &str = "x-strongroom-sha256";
@@ -30,16 +30,5 @@ pub(crate) fn source_stamp(request: &Request) -> S3Result<Option<String>> {
             format!("The stamp of a source has at most {MAX_STAMP_BYTES} characters."),
         )),
         text => Ok(text.map(str::to_owned)),
-    }
-}
-
-/// Refuses a request of an import while servers may run that would drop what it declares.
-pub(crate) fn require_level(is_reached: bool) -> S3Result<()> {
-    match is_reached {
-        true => Ok(()),
-        false => Err(s3_error!(
-            NotImplemented,
-            "Imports, digests and cards need feature level 8. Ask an operator to finish the upgrade."
-        )),
     }
 }
