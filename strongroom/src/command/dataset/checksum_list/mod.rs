@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use types::attributes::ChecksumAlgorithm::{self, Md5, Sha1, Sha256, Sha512};
 
 /// The algorithms of lists, the preferred one first, with their names and the lengths of their checksums.
@@ -48,6 +49,8 @@ pub(super) struct ChecksumList {
     is_bag: bool,
     /// The name of the list in the source, if it is a part of it.
     own_name: Option<String>,
+    /// What [`Self::describe`] has found. It reads the whole list.
+    description: OnceLock<String>,
 }
 
 impl ChecksumList {
@@ -73,6 +76,7 @@ impl ChecksumList {
             dialect: bag.map_or(Ok(Dialect::Plain), bag_dialect)?,
             is_bag: false,
             own_name: own_name.map(str::to_owned),
+            description: OnceLock::new(),
             files: vec![path],
         }))
     }
@@ -99,6 +103,7 @@ impl ChecksumList {
             dialect: bag_dialect(bag)?,
             is_bag: true,
             own_name: None,
+            description: OnceLock::new(),
         })
     }
 
@@ -134,7 +139,10 @@ impl ChecksumList {
     }
 
     /// Its name and its own SHA-256, for the description of a version.
-    pub(super) fn describe(&self) -> Result<String> {
+    pub(super) fn describe(&self) -> Result<&str> {
+        if let Some(known) = self.description.get() {
+            return Ok(known);
+        }
         let path = &self.files[0];
         let (mut file, mut hasher) = (
             BufReader::new(File::open(path)?),
@@ -146,10 +154,10 @@ impl ChecksumList {
             file.consume(length);
         }
         let sum = hex::encode(&hasher.finish().of(Sha256).value);
-        Ok(format!(
-            "{} (SHA-256 {sum})",
-            path.file_name().unwrap_or_default().display()
-        ))
+        let name = path.file_name().unwrap_or_default().display();
+        Ok(self
+            .description
+            .get_or_init(|| format!("{name} (SHA-256 {sum})")))
     }
 }
 

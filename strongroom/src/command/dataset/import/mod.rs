@@ -364,7 +364,7 @@ fn print_summary(
     }
     match import.list {
         Some(list) if problems == 0 => {
-            text += &format!("\n{} {}", list.scope(), printable(&list.describe()?))
+            text += &format!("\n{} {}", list.scope(), printable(list.describe()?))
         }
         None if import.source.folder().is_some() => {
             text += "\nthere is no list of checksums, so nothing shows that the folder is complete"

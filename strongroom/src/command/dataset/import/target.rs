@@ -97,8 +97,10 @@ impl<'a> Target<'a> {
     }
 
     pub(super) fn create(&self) -> Result<()> {
-        self.location.create(self.client)?;
-        self.exists.store(true, Relaxed);
+        if !self.exists() {
+            self.location.create(self.client)?;
+            self.exists.store(true, Relaxed);
+        }
         Ok(())
     }
 
