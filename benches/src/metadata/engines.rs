@@ -25,7 +25,7 @@ use types::wire::metadata::ListObjects;
 pub(crate) const CHILD: &str = "engines-child";
 const LOOKUPS: u64 = 50_000;
 const PAGES: u64 = 50;
-const ENGINES: [&str; 3] = ["sled", "lsm", "redb"];
+pub(crate) const ENGINES: [&str; 3] = ["sled", "lsm", "redb"];
 
 fn engine(name: &str) -> Result<Box<dyn StartEngine>> {
     match name {
@@ -82,16 +82,17 @@ struct Round {
 }
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let names = (options.names / 10).max(FEW);
+    let share = if options.largest_only { 1 } else { 10 };
+    let names = (options.names / share).max(FEW);
     filled(options, 0)?;
-    let mut rounds = ENGINES.map(|_| Vec::new());
+    let mut rounds: Vec<Vec<Round>> = options.compared.iter().map(|_| Vec::new()).collect();
     for _ in 0..options.rounds.min(3) {
-        for (engine, rounds) in ENGINES.iter().zip(&mut rounds) {
+        for (engine, rounds) in options.compared.iter().zip(&mut rounds) {
             rounds.push(round(options, engine, names)?);
         }
     }
     let mut tell = |what: &str, unit: &str, of: &dyn Fn(&Round) -> f64| {
-        for (engine, rounds) in ENGINES.iter().zip(&rounds) {
+        for (engine, rounds) in options.compared.iter().zip(&rounds) {
             let case = format!("{names} names in {engine}, no log: {what}");
             report.figure(&case, unit, rounds.iter().map(of).collect(), None);
         }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! cargo xtask bench metadata [--engine sled|lsm] [--cache-mib N] [--level N] [--names N] [--rounds N]
-//!                            [--json FILE] [--folder DIR] [--keep] [QUESTION…]
+//!                            [--largest-only] [--compare sled,lsm,redb] [--json FILE] [--folder DIR] [--keep] [QUESTION…]
 //!
 //! world.rs      a single metadata server in a folder
 //! child.rs      child processes, to measure a start or to be killed
@@ -67,6 +67,10 @@ pub(crate) struct Options {
     folder: PathBuf,
     /// Number of names in the largest bucket.
     names: u64,
+    /// `names` skips the smaller buckets, and `engines` takes all names instead of a tenth.
+    largest_only: bool,
+    /// The engines that `engines` compares.
+    compared: Vec<String>,
     rows: RowCacheConfig,
     /// The cluster's feature level.
     level: u32,
@@ -144,6 +148,8 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
     let mut options = Options {
         folder: PathBuf::from("target/bench/metadata"),
         names: 10_000_000,
+        largest_only: false,
+        compared: engines::ENGINES.map(str::to_owned).into(),
         rows: RowCacheConfig {
             engine: RowEngine::default(),
             cache: ByteCount::new(1024 * MIB),
@@ -162,6 +168,8 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
             "--cache-mib" => options.rows.cache = ByteCount::new(value()?.parse::<u64>()? * MIB),
             "--level" => options.level = value()?.parse()?,
             "--names" => options.names = value()?.parse()?,
+            "--largest-only" => options.largest_only = true,
+            "--compare" => options.compared = value()?.split(',').map(str::to_owned).collect(),
             "--rounds" => options.rounds = value()?.parse()?,
             "--json" => options.json = Some(value()?.into()),
             "--keep" => options.keep = true,
@@ -171,7 +179,7 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
             other => {
                 let names: Vec<&str> = QUESTIONS.iter().map(|(name, _)| *name).collect();
                 bail!(
-                    "{other:?} is not known; usage: [--engine sled|lsm] [--cache-mib N] [--level N] [--folder DIR] [--names N] [--rounds N] [--json FILE] [--keep] [{}]",
+                    "{other:?} is not known; usage: [--engine sled|lsm] [--cache-mib N] [--level N] [--folder DIR] [--names N] [--largest-only] [--compare sled,lsm,redb] [--rounds N] [--json FILE] [--keep] [{}]",
                     names.join(" | ")
                 );
             }

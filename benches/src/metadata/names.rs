@@ -30,7 +30,9 @@ const COUNTED: u64 = 2000;
 const LOOKUPS: u64 = 100_000;
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let smaller = SIZES.into_iter().filter(|names| *names < options.names);
+    let smaller = SIZES
+        .into_iter()
+        .filter(|names| *names < options.names && !options.largest_only);
     for names in smaller.chain([options.names]) {
         let folder = filled(options, names)?;
         let mut tell = |what: &str, unit: &str, values: Vec<f64>, wanted: Option<f64>| {
