@@ -62,6 +62,18 @@ impl Credentials {
 }
 
 impl TextSignature {
+    /// Reads a signature as signed texts have it.
+    ///
+    /// # Errors
+    /// When either part is not in hex.
+    pub fn from_hex(certificate: &str, signature: &str) -> Result<Self, SignatureError> {
+        let decode = |text| hex::decode(text).map_err(|_| SignatureError::Mismatch);
+        Ok(Self {
+            certificate: decode(certificate)?.into(),
+            signature: decode(signature)?,
+        })
+    }
+
     /// Verifies that the text was signed at that time, in seconds since 1970, by a holder of a certificate of this
     /// authority. Returns who it was.
     ///

@@ -44,6 +44,8 @@ pub(crate) enum KeyPurpose {
     BoundDataKey,
     /// ETag of a part whose MD5 is not computed.
     PartTag,
+    /// What joins two packs of a transfer.
+    PackLink,
 }
 
 impl KeyPurpose {
@@ -64,6 +66,7 @@ impl KeyPurpose {
             Self::NamedKey => b"strongroom named key v1",
             Self::BoundDataKey => b"strongroom bound data key v1",
             Self::PartTag => b"strongroom part tag v1",
+            Self::PackLink => b"strongroom pack link v1",
         }
     }
 }

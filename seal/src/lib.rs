@@ -14,6 +14,7 @@
 //! storage key ─HKDF─> frame keys               log and snapshot files                    [`frame`]
 //! DEK + other ─HKDF─> bound data key           segments under SSE-C and SSE-KMS          [`binding`]
 //! recovery key ─HPKE─> ring keys               the file `keys` of each backup            [`recovery`]
+//! site key ─HPKE─> transfer key                what travels to another site              [`transfer`]
 //! ```
 //!
 //! - All other sealed data is `nonce (12) ‖ ciphertext ‖ tag (16)` by AES-256-GCM. The provider draws a random nonce for each
@@ -45,6 +46,7 @@ pub mod provider;
 pub mod recovery;
 pub mod row;
 pub mod segment;
+pub mod transfer;
 pub mod wrap;
 
 pub use key::{Kek, RingKey, RootKey, StorageKey};

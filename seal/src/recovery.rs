@@ -13,12 +13,15 @@ use rustls::crypto::aws_lc_rs::hpke::DH_KEM_P384_HKDF_SHA384_AES_256 as HPKE;
 use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey, HpkePublicKey};
 use std::fmt;
 use types::ClusterId;
+use types::secret::OutsideKey;
 use types::wire::recovery::{RecoveryKeyId, RecoveryPublicKey};
 use zeroize::Zeroizing;
 
 /// The number of this suite. It follows those of [`crate::SUITE`] and [`crate::SUITE_ITEM_KEYS`].
 const SUITE: u8 = 3;
 const INFO: &[u8] = b"strongroom recovery v1";
+/// For a site key, which is a key of the same kind.
+const TRANSFER_INFO: &[u8] = b"strongroom transfer v1";
 /// Bytes of an uncompressed point.
 const POINT_BYTES: usize = 97;
 
@@ -95,6 +98,31 @@ impl RecoveryKey {
         cluster: ClusterId,
         sealed: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, RecoveryError> {
+        self.open_as(INFO, cluster, sealed)
+    }
+
+    /// Opens the result of [`seal_transfer_key`].
+    ///
+    /// # Errors
+    /// When it is damaged, from another cluster, or was sealed for another key.
+    pub fn open_transfer_key(
+        &self,
+        from: ClusterId,
+        sealed: &[u8],
+    ) -> Result<OutsideKey, RecoveryError> {
+        let key = self.open_as(TRANSFER_INFO, from, sealed)?;
+        key[..]
+            .try_into()
+            .map(OutsideKey::new)
+            .map_err(|_| RecoveryError::Refused)
+    }
+
+    fn open_as(
+        &self,
+        info: &[u8],
+        cluster: ClusterId,
+        sealed: &[u8],
+    ) -> Result<Zeroizing<Vec<u8>>, RecoveryError> {
         let (suite, rest) = sealed.split_first().ok_or(RecoveryError::Refused)?;
         if *suite != SUITE {
             return Err(RecoveryError::Suite(*suite));
@@ -102,7 +130,7 @@ impl RecoveryKey {
         let parts = rest.split_at_checked(POINT_BYTES);
         let (point, ciphertext) = parts.ok_or(RecoveryError::Refused)?;
         let (point, associated) = (EncapsulatedSecret(point.to_vec()), associated(cluster));
-        let opened = HPKE.open(&point, INFO, &associated, ciphertext, &self.private);
+        let opened = HPKE.open(&point, info, &associated, ciphertext, &self.private);
         opened
             .map(Zeroizing::new)
             .map_err(|_| RecoveryError::Refused)
@@ -124,12 +152,33 @@ pub fn seal_for(
     cluster: ClusterId,
     secret: &[u8],
 ) -> Result<Vec<u8>, RecoveryError> {
+    seal_as(INFO, key, cluster, secret)
+}
+
+/// Seals the key of a transfer for the site key of its receiver.
+///
+/// # Errors
+/// As [`seal_for`].
+pub fn seal_transfer_key(
+    site: &RecoveryPublicKey,
+    from: ClusterId,
+    key: &OutsideKey,
+) -> Result<Vec<u8>, RecoveryError> {
+    seal_as(TRANSFER_INFO, site, from, key.expose())
+}
+
+fn seal_as(
+    info: &[u8],
+    key: &RecoveryPublicKey,
+    cluster: ClusterId,
+    secret: &[u8],
+) -> Result<Vec<u8>, RecoveryError> {
     // The key goes into the derivation as it is written, and its holder would write it uncompressed.
     if key.0.len() != POINT_BYTES || key.0[0] != 4 {
         return Err(RecoveryError::NoKey);
     }
     let key = HpkePublicKey(key.0.clone());
-    let sealed = HPKE.seal(INFO, &associated(cluster), secret, &key);
+    let sealed = HPKE.seal(info, &associated(cluster), secret, &key);
     let (point, ciphertext) = sealed.map_err(|_| RecoveryError::NoKey)?;
     Ok([&[SUITE][..], &point.0, &ciphertext].concat())
 }

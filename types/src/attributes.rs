@@ -3,7 +3,9 @@
 
 use crate::acl::Acl;
 use crate::encryption::ObjectEncryption;
+use crate::id::VersionId;
 use crate::storage_class::StorageClass;
+use crate::wire::metadata::{Erasure, WallTime};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -43,6 +45,23 @@ pub struct Attributes {
     /// Of an imported object: what tells the importer that its source has not changed. Copies have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_stamp: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased: Option<Box<Erasure>>,
+    /// Only on the way to a metadata server, which takes it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<Box<WritePurpose>>,
+}
+
+/// Why a gateway writes an object, if no client has sent it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WritePurpose {
+    /// It arrives in a mirror, and keeps its date.
+    Received { turn: u64, modified: WallTime },
+    /// It takes the place of a version of a shard, without the members in these ranges.
+    Rewrite {
+        replaces: VersionId,
+        ranges: Vec<(u64, u64)>,
+    },
 }
 
 /// The standard content headers.

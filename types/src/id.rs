@@ -235,6 +235,8 @@ random_id! {
     ClusterId;
     /// One version of one object. The id is random, and never used again.
     VersionId;
+    /// A transfer of a data set version to another site. Its media show this, and nothing else about it.
+    TransferId;
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use super::service::service;
 use crate::cluster_settings::{SettingChange, SettingValue, SettingsReport};
 use crate::id::BucketId;
 use crate::label::Label;
+use crate::wire::sites::ExportScope;
 use serde::{Deserialize, Serialize};
 
 /// An action that two operators approve.
@@ -53,6 +54,15 @@ pub enum ApprovalSubject {
     },
     /// Giving a setting of the cluster a weaker value.
     Setting { name: String, value: SettingValue },
+    /// Exchanging data sets with another cluster.
+    Site {
+        name: String,
+        /// Of all that is said about it.
+        #[serde(with = "serde_bytes")]
+        digest: [u8; 32],
+    },
+    /// Letting data leave for a site.
+    Export(ExportScope),
 }
 
 /// How many operators are needed to create an access key with another label than the default one.

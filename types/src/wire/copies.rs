@@ -1,7 +1,7 @@
 //! Copies of what a destruction deletes. They stay readable, so operators are told where they are.
 
 use crate::id::BucketId;
-use crate::name::BucketName;
+use crate::name::{BucketName, ObjectKey};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -31,6 +31,27 @@ pub struct CopyPage {
     pub buckets: Vec<CopyHolder>,
     /// Where to go on. `None`: this was the last part.
     pub next: Option<CopyPosition>,
+    /// For a record: the objects in those buckets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objects: Vec<CopiedObject>,
+}
+
+/// An object with a copy. The record of a copy has only a digest of its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CopiedObject {
+    pub bucket: BucketId,
+    #[serde(with = "serde_bytes")]
+    pub digest: [u8; 32],
+}
+
+/// How far the search for the key of a copy is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeySearch {
+    Found(ObjectKey),
+    /// It goes on after this key.
+    After(ObjectKey),
+    /// Only an unfinished upload has the copy, or nothing any more.
+    Missing,
 }
 
 /// How far a search for copies is. Only metadata servers read it.

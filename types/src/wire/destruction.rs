@@ -12,6 +12,8 @@ use super::usage::WalkProgress;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId};
 use crate::name::{BucketName, ObjectKey};
+use crate::wire::copies::{CopiedObject, KeySearch};
+use crate::wire::sites::OutstandingExports;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -38,11 +40,31 @@ pub enum DestructionTarget {
         name: BucketName,
         key: ObjectKey,
     },
+    /// An object, or a member of a tar, in its bucket and in all data set versions. The versions stay. Needs feature
+    /// level 8.
+    Record {
+        bucket: BucketId,
+        name: BucketName,
+        key: ObjectKey,
+        member: Option<String>,
+    },
     /// A bucket with everything in it, and its data set versions.
     Bucket { id: BucketId, name: BucketName },
 }
 
 impl DestructionTarget {
+    /// The bucket, or the read-only bucket of a data set version.
+    pub fn bucket(&self) -> BucketId {
+        match self {
+            Self::Dataset { id, .. } | Self::Bucket { id, .. } => *id,
+            Self::Object { bucket, .. } | Self::Record { bucket, .. } => *bucket,
+        }
+    }
+
+    pub fn is_record(&self) -> bool {
+        matches!(self, Self::Record { .. })
+    }
+
     /// Whether it is this whole bucket.
     pub fn is_bucket(&self, bucket: BucketId) -> bool {
         matches!(self, Self::Bucket { id, .. } if *id == bucket)
@@ -56,6 +78,14 @@ impl fmt::Display for DestructionTarget {
             Self::Dataset { name, .. } => write!(f, "data set version {name}"),
             Self::Object { name, key, .. } => {
                 write!(f, "object {name}/{}", key.as_str().escape_debug())
+            }
+            Self::Record {
+                name, key, member, ..
+            } => {
+                write!(f, "record {name}/{}", key.as_str().escape_debug())?;
+                member
+                    .iter()
+                    .try_for_each(|member| write!(f, ", member {}", member.escape_debug()))
             }
             Self::Bucket { name, .. } => write!(f, "bucket {name}"),
         }
@@ -228,6 +258,12 @@ pub struct DestructionReceipt {
     /// Which other copies there may be, for people. Earlier builds do not say it, and name no copies.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub unknown_copies: String,
+    /// What had left for other sites: of the buckets that were named, or of all if nothing was.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exports: Vec<OutstandingExports>,
+    /// The sites from which those buckets were received. The media open as long as this cluster has its site key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub received_from: Vec<String>,
     /// When this receipt was signed.
     pub signed: u64,
 }
@@ -252,6 +288,10 @@ service! {
         /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn find_copies(target: DestructionTarget, from: Option<CopyPosition>) -> CopyPage;
+        /// Searches a bucket for the key of a copy, from a position on. Needs feature level 8.
+        #[call(Idempotent, by: Operator, audit: Read, scope: none)]
+        fn name_copy(copy: CopiedObject, like: ObjectKey, from: Option<ObjectKey>) -> KeySearch;
+
         /// All destructions, the oldest first.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
         fn destructions() -> Vec<Destruction>;

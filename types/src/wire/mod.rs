@@ -30,6 +30,7 @@ pub mod shard_http;
 pub mod shard_reads;
 pub mod shard_store;
 pub mod shares;
+pub mod sites;
 pub mod trail;
 pub mod upkeep;
 pub mod upkeep_news;
@@ -47,6 +48,7 @@ pub use recoding::{Recodings, recoding_calls};
 pub use recovery::{Recovery, recovery_calls};
 pub use scrub::ScrubService;
 pub use shard_store::ShardStore;
+pub use sites::{Sites, site_calls};
 pub use trail::{AuditTrails, trail_calls};
 pub use upkeep::{UpkeepService, upkeep_calls};
 pub use usage::{UsageService, usage_calls};
@@ -74,6 +76,7 @@ pub fn all_calls() -> impl Iterator<Item = &'static CallSpec> {
         trail_calls::CALLS,
         event_calls::CALLS,
         recoding_calls::CALLS,
+        site_calls::CALLS,
         enrolment_calls::CALLS,
     ];
     services.into_iter().flatten()

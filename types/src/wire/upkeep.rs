@@ -15,6 +15,7 @@ use crate::placement::{Disk, Epoch, GroupTable, Slot};
 use crate::profile::Profile;
 use crate::shard::ShardKey;
 use crate::size::ByteCount;
+use crate::wire::sites::SitesHealth;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -160,6 +161,8 @@ pub struct ClusterHealth {
     /// Whether the metadata could be restored. `None` from older builds, and from servers that write no backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub sites: SitesHealth,
     /// The profile of new buckets, if the cluster has that setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<crate::Profile>,

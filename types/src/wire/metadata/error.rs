@@ -173,6 +173,12 @@ pub enum MetadataError {
     /// A change of groups or policies was refused.
     #[error(transparent)]
     PolicyRefused(PolicyRefusal),
+    /// A step of a transfer or an erasure was refused, or a write to a mirror. The text says why, and what to do.
+    #[error("{0}")]
+    TransferRefused(String),
+    /// The requested bytes were erased by the destruction with this number.
+    #[error("it was erased by destruction {0}")]
+    Erased(u64),
 }
 
 /// The quota that would be exceeded.

@@ -5,9 +5,11 @@
 //! number, it gets the same answer and changes nothing.
 
 mod bucket;
+mod changes;
 mod dataset;
 mod dataset_description;
 mod digests;
+mod erasure;
 mod error;
 mod fence;
 mod guards;
@@ -18,6 +20,7 @@ mod object;
 mod object_lock;
 mod session;
 mod signed_list;
+mod transfer;
 mod upload;
 mod version;
 
@@ -35,6 +38,7 @@ pub use bucket::{
     Bucket, BucketSetting, CreateBucket, DeleteBucket, MAX_SETTING_BYTES, SetBucketSetting,
     SetBucketTags, StoredSetting,
 };
+pub use changes::{ChangePage, ChangePosition, ChangedObject, ListChanges, ObjectState};
 pub use dataset::{
     Dataset, DatasetObjects, DatasetSource, DatasetStaging, DropDataset, NameDataset, StagingState,
 };
@@ -42,6 +46,7 @@ pub use dataset_description::{
     DatasetDescription, DatasetIdentity, MAX_CARD_BYTES, MAX_SOURCE_BYTES, ParentDataset,
 };
 pub use digests::{DigestPage, ObjectDigests};
+pub use erasure::{ErasedRecord, Erasure, PendingRewrite};
 pub use error::{ExceededQuota, MetadataError};
 pub use fence::BucketFence;
 pub use guards::ObjectGuards;
@@ -58,6 +63,12 @@ pub use object_lock::{
 };
 pub use session::{IssuedBlob, QuotaCheck, Session, WriteLease};
 pub use signed_list::{DigestAuthor, ListEnd, ListLine, ListSignature, ListStart, ListedObject};
+pub use transfer::{
+    AUTOMATIC_VERSIONS, BucketTransfers, Export, ExportRecord, ExportSource, Import,
+    MAX_HEADER_BYTES, MirrorChange, MirrorStage, MirrorStatus, MirrorWork, PackPlace,
+    ReplicationLag, SignedLine, TRANSFER_LEVEL, TransferContents, TransferHeader, TransferReceipt,
+    WantedExport,
+};
 pub use upload::{
     AbortUpload, CommitPart, CompleteUpload, CreateUpload, ListParts, ListUploads, PartPage,
     SelectedPart, Upload, UploadEntry, UploadPage, UploadedPart,
@@ -308,6 +319,58 @@ service! {
         /// The next page of the signed list of a data set version, as [`ListLine`]s. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(dataset))]
         fn signed_list(dataset: BucketId, after: Option<String>) -> String;
+
+        /// What differs between two data set versions. Linearizable. Needs feature level 8, like the next twelve.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
+        fn list_changes(request: ListChanges) -> ChangePage;
+
+        /// Keeps a version that the cluster has named for ten more minutes.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: read(dataset))]
+        fn hold_dataset(dataset: BucketId) -> ();
+
+        /// Enters a transfer in the ledger, or finds the open one for the same. `None`: the site lacks nothing.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
+        fn begin_export(bucket: BucketId, site: String, wanted: WantedExport) -> Option<Export>;
+
+        /// The key of an open transfer, as long as it may leave. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn export_source(bucket: BucketId, number: u64) -> ExportSource;
+
+        /// Verifies a receipt, and ends its transfer.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
+        fn confirm_export(bucket: BucketId, receipt: String) -> ExportRecord;
+
+        /// What a bucket has sent and received. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: read(bucket))]
+        fn bucket_transfers(bucket: BucketId) -> BucketTransfers;
+
+        /// Verifies a header, and begins its transfer or goes on with it. Names the version once all packs are stored.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
+        fn open_import(bucket: BucketId, header: String) -> Import;
+
+        /// What a mirror does now. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn mirror_work(bucket: BucketId) -> Option<MirrorWork>;
+
+        /// Moves a mirror on, if it is still at `from`.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: read(bucket))]
+        fn note_mirror(bucket: BucketId, turn: u64, from: MirrorStage, to: MirrorStage) -> ();
+
+        /// Changes a key of a mirror.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
+        fn change_mirror(bucket: BucketId, key: ObjectKey, turn: u64, change: MirrorChange) -> ();
+
+        /// Begins to make a mirror writable, or ends that once it is settled. Returns whether the bucket is writable.
+        #[call(Idempotent, by: Metadata | Gateway, audit: BucketCommand("makes the mirror writable"), scope: read(bucket))]
+        fn promote_mirror(bucket: BucketId) -> bool;
+
+        /// Names a version of what a bucket has, and makes the bucket a mirror that shows it.
+        #[call(Idempotent, by: Metadata | Gateway, audit: BucketCommand("makes the bucket a mirror"), scope: read(bucket))]
+        fn demote_bucket(bucket: BucketId) -> ();
+
+        /// The next version of a shard that a destruction waits for. `clean` is one that does not have the member.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
+        fn pending_rewrite(bucket: BucketId, key: ObjectKey, clean: Option<VersionId>) -> Option<PendingRewrite>;
 
         /// The next page of the audit's report on a bucket, for its owner.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read,

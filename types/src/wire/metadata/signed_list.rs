@@ -10,6 +10,7 @@
 //! A version never changes. So pages that begin where others end are one list, whoever has signed them and when.
 
 use super::{DatasetDescription, DatasetIdentity, WallTime};
+use crate::wire::metadata::Erasure;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -67,6 +68,9 @@ pub struct ListedObject {
     pub sha256: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256_by: Option<DigestAuthor>,
+    /// Present if it was erased, or members of it. Its ETag and length are those from before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased: Option<Erasure>,
 }
 
 /// Who has computed the SHA-256 of an object.
