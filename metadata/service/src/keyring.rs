@@ -14,6 +14,7 @@ pub(crate) mod named_keys;
 mod rehearsal;
 mod reseal;
 pub mod sealed_values;
+mod site_secrets;
 pub(crate) mod targets;
 mod token_keys;
 mod trail_keys;

@@ -53,6 +53,7 @@ pub mod server_secrets;
 mod shares;
 mod start;
 mod temporary_keys;
+mod transfers;
 mod upkeep;
 mod usage;
 

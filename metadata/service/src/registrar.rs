@@ -100,7 +100,7 @@ pub struct Registrar {
 pub(crate) struct CallingOperator {
     registrar: Arc<Registrar>,
     /// The number in the caller's certificate.
-    number: u64,
+    pub(crate) number: u64,
     role: Role,
 }
 

@@ -36,7 +36,7 @@ impl ConfirmedClock {
 const MAX_SEARCHES: usize = 10_000;
 
 /// A listing of a data set version: its id, the prefix, the delimiter, and where the page begins.
-pub(crate) type Listing = (BucketId, String, Option<String>, Option<String>);
+pub(crate) type Listing = ((BucketId, u64), String, Option<String>, Option<String>);
 
 /// Row keys up to which searches have found no object, because all that is there came later. That never changes.
 #[derive(Debug, Default)]

@@ -18,6 +18,7 @@ mod policies;
 mod recoding;
 mod relabel;
 pub mod request_digest;
+mod transfers;
 mod upload;
 mod version;
 
@@ -42,6 +43,9 @@ pub use namespace::{
 pub use policies::{PolicyCommand, RoleCommand, SealedPolicy};
 pub use recoding::RecodeCommand;
 pub use relabel::RelabelBucket;
+pub use transfers::{
+    IncomingTransfer, NewExport, ReplaceVersion, SealedMirrorChange, TransferCommand,
+};
 pub use upload::{CommitPart, CompleteUpload, CreateUpload};
 pub use version::{DeleteVersion, SetObjectLock};
 
@@ -79,6 +83,8 @@ pub enum Command {
     DeleteTarget(DeleteTarget),
     /// Commands that share an entry. Each is applied and answered as if it had its own. Needs level 8.
     Batch(Vec<BatchedCommand>),
+    /// Sites, transfers and erased records. Needs level 8.
+    Transfer(Box<TransferCommand>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

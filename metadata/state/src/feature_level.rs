@@ -53,6 +53,7 @@
 //!         buckets note whether they have lost anything; if not, a destruction only wraps their key anew
 //!         gateways spread their reads over all metadata servers; some of those may only read
 //!         finished files of audit trails are compressed, and have an index; the rows may have their keys
+//!         changes since a data set version are indexed; there may be sites, transfers and mirrors; records may be erased
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -186,6 +187,8 @@ pub const LONGEST_RUNS: u32 = 8;
 pub const DESCRIPTIONS: u32 = types::wire::metadata::DatasetDescription::FEATURE_LEVEL;
 /// Objects keep what their uploaders declare, and are listed with their digests.
 pub const DIGESTS: u32 = types::wire::metadata::DigestPage::FEATURE_LEVEL;
+/// Changes are indexed; there may be sites, transfers, mirrors and erased records.
+pub const TRANSFERS: u32 = types::wire::metadata::TRANSFER_LEVEL;
 
 /// The level of the cluster half.
 ///

@@ -404,6 +404,74 @@ pub enum Refusal {
     /// A change of groups or policies is not allowed.
     #[error(transparent)]
     Policy(PolicyRefusal),
+    #[error("{0}")]
+    Transfer(TransferRefusal),
+}
+
+/// Why a step of a transfer or an erasure was refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum TransferRefusal {
+    #[error("there is no such site; `strongroom site ls` lists them")]
+    NoSuchSite,
+    #[error(
+        "there are too many sites, this cluster is known under another name, or the name is another cluster's"
+    )]
+    BadSite,
+    #[error(
+        "the site has no pair for the bucket's label; two operators add one with `strongroom site add`"
+    )]
+    LabelNotPaired,
+    #[error(
+        "two operators have to approve this export at the bucket's present label; each runs `strongroom site approve`"
+    )]
+    NotApproved,
+    #[error(
+        "two operators have to approve replication at the bucket's present label; each runs `strongroom site approve --replicate`"
+    )]
+    NotReplicated,
+    #[error(
+        "the bucket is a mirror of another site's bucket, and is read-only until `strongroom dataset promote`"
+    )]
+    IsMirror,
+    #[error("the mirror shows or needs this version")]
+    VersionInUse,
+    #[error(
+        "the bucket has objects or versions of its own; take an empty one, or run `strongroom dataset demote`"
+    )]
+    NotEmpty,
+    #[error("the bucket mirrors another bucket; take an empty one")]
+    OtherSource,
+    #[error(
+        "the bucket's label does not cover the one that the sites have paired with the sender's; use an access key with that label"
+    )]
+    LabelTooLow,
+    #[error("transfer {0} of that bucket has arrived already, and this one is no newer")]
+    Outdated(u64),
+    #[error(
+        "the transfer is a difference from v{0}, which this bucket does not have; import that first"
+    )]
+    BaseMissing(u32),
+    #[error("the bucket has a version v{0} already")]
+    VersionExists(u32),
+    #[error("the mirror has gone on to another step meanwhile; run the command again")]
+    TurnOver,
+    #[error("the mirror is being made writable; finish that with `strongroom dataset promote`")]
+    Promoting,
+    #[error(
+        "the shard has to be written without the member; somebody who may read and write it runs `strongroom dataset redact`"
+    )]
+    AwaitsRewrite,
+    #[error(
+        "no destruction waits for this version of the object, or it has changed meanwhile; run the command again"
+    )]
+    NotDue,
+}
+
+impl From<TransferRefusal> for MetadataError {
+    fn from(refusal: TransferRefusal) -> Self {
+        Self::TransferRefused(refusal.to_string())
+    }
 }
 
 /// Says how an access key is approved.
@@ -450,6 +518,7 @@ impl From<Refusal> for MetadataError {
             Refusal::VersionLocked { .. } => Self::VersionLocked,
             Refusal::QuotaExceeded(exceeded) => Self::QuotaExceeded(exceeded),
             Refusal::Policy(refusal) => Self::PolicyRefused(refusal),
+            Refusal::Transfer(refusal) => refusal.into(),
             refusal @ (Refusal::BadDowntime | Refusal::NoSuchDowntime | Refusal::OwnDowntime) => {
                 Self::TimeUnchanged(refusal.to_string())
             }

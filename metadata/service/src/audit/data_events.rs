@@ -7,19 +7,22 @@ use metadata_state::queries::versions::find_object;
 use metadata_state::tables::DESTRUCTIONS;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use types::id::TransferId;
 use types::wire::approval_calls::set_cluster_setting;
 use types::wire::destruction::DestructionTarget;
 use types::wire::destruction_calls::{cancel_destruction, destroy};
 use types::wire::label_calls::relabel;
-use types::wire::metadata::{CopySource, MetadataError};
+use types::wire::metadata::{CopySource, MetadataError, TransferHeader, WantedExport};
 use types::wire::metadata::{DatasetIdentity, NameDataset};
+use types::wire::metadata_calls::{begin_export, confirm_export, open_import};
 use types::wire::metadata_calls::{
     copy_object, copy_part, drop_dataset, name_dataset, name_described_dataset, raise_label,
 };
 use types::wire::service::AuditRule;
+use types::wire::site_calls::approve_export;
 use types::wire::usage::QuotaHolder;
 use types::wire::usage_calls::{rotate_key, set_quota};
-use types::{BucketId, Label, codec};
+use types::{BucketId, ClusterId, Label, codec};
 
 /// What the arguments of every [`AuditRule::BucketCommand`] have.
 #[derive(Deserialize)]
@@ -62,6 +65,50 @@ impl MetadataServer {
                 vec![whole(
                     dropped.bucket,
                     "removes the data set version".to_owned(),
+                )]
+            }
+            begin_export::PATH => {
+                let begin_export::Arguments {
+                    bucket,
+                    site,
+                    wanted,
+                } = decode(body)?;
+                let site = site.escape_debug().take(64).collect::<String>();
+                vec![whole(
+                    bucket,
+                    match wanted {
+                        WantedExport::Version { number, .. } => {
+                            format!("exports the data set version v{number} to the site {site}")
+                        }
+                        WantedExport::Next { .. } => {
+                            format!("replicates the bucket to the site {site}")
+                        }
+                    },
+                )]
+            }
+            confirm_export::PATH => vec![whole(
+                decode::<OfBucket>(body)?.bucket,
+                "presents the receipt of a transfer".to_owned(),
+            )],
+            open_import::PATH => {
+                let open_import::Arguments { bucket, header } = decode(body)?;
+                let named = TransferHeader::parse(&header).ok();
+                let named = named
+                    .and_then(|it| TransferId::parse(&it.transfer).zip(ClusterId::parse(&it.from)));
+                let text = named.map_or_else(String::new, |(id, from)| {
+                    format!(" {id} from cluster {from}")
+                });
+                vec![whole(bucket, format!("imports the transfer{text}"))]
+            }
+            approve_export::PATH => {
+                let approve_export::Arguments { scope } = decode(body)?;
+                let what = scope.version.map_or_else(
+                    || "replication".to_owned(),
+                    |(_, number)| format!("the export of v{number}"),
+                );
+                vec![whole(
+                    scope.bucket,
+                    format!("approves {what} to the site {}", scope.site.escape_debug()),
                 )]
             }
             destroy::PATH => {
@@ -163,7 +210,10 @@ fn of_targets(targets: Vec<DestructionTarget>, text: &str) -> Vec<CallSubject> {
                 ..whole(id, text.to_owned())
             }
         }
-        DestructionTarget::Object { bucket, name, key } => CallSubject {
+        DestructionTarget::Object { bucket, name, key }
+        | DestructionTarget::Record {
+            bucket, name, key, ..
+        } => CallSubject {
             bucket_name: name.into(),
             object: key.as_str().to_owned(),
             covers_all: false,

@@ -48,7 +48,7 @@ use types::wire::service::CallSpec;
 use types::wire::{
     UpkeepService, account_calls, admin_calls, approval_calls, destruction_calls, downtime_calls,
     enrolment_calls, event_calls, find_call, label_calls, metadata_calls, recoding_calls,
-    recovery_calls, trail_calls, upkeep_calls, usage_calls,
+    recovery_calls, site_calls, trail_calls, upkeep_calls, usage_calls,
 };
 
 /// Longest call. One call completes an upload of ten thousand parts.
@@ -332,6 +332,7 @@ async fn serve(
         trail_calls::PREFIX => trail_calls::answer(&operator, name, body),
         event_calls::PREFIX => event_calls::answer(&operator, name, body),
         recoding_calls::PREFIX => recoding_calls::answer(&operator, name, body),
+        site_calls::PREFIX => site_calls::answer(&operator, name, body),
         admin_calls::PREFIX => {
             if leads && caller.role == Role::Operator {
                 registrar.note_operator(holder).await;

@@ -61,6 +61,10 @@ impl Keyring {
                 key: self.seal_trail_key(node, &self.open_trail_key(node, &key)?),
                 node,
             },
+            SealedAccount::SiteSecret { name, sealed } => SealedAccount::SiteSecret {
+                sealed: self.seal_site_secret(&name, &self.open_site_secret(&name, &sealed)?),
+                name,
+            },
             SealedAccount::Target { at, sealed } => SealedAccount::Target {
                 sealed: self.seal_target(at, &self.open_target(at, &sealed)?),
                 at,

@@ -42,6 +42,7 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
         tokio::join!(
             tick(&server, &beats),
             sweep(&server, rounds()),
+            tend_transfers(&server, rounds()),
             rotate_keys(&server, rounds()),
             look_after_keys(&server, rounds()),
         )
@@ -114,6 +115,16 @@ async fn sweep(server: &MetadataServer, mut rounds: Rounds) {
         rounds.next(&mut ()).await;
         if let Err(error) = server.sweep_round().await {
             tracing::debug!(%error, "sweeping dead data failed, and will be tried again");
+        }
+    }
+}
+
+async fn tend_transfers(server: &MetadataServer, mut rounds: Rounds) {
+    loop {
+        if rounds.next(&mut ()).await
+            && let Err(error) = server.transfers_round().await
+        {
+            tracing::debug!(%error, "removing what transfers have left failed, and will be tried again");
         }
     }
 }

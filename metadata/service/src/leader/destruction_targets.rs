@@ -4,6 +4,7 @@
 //! The objects of a data set version are known only until it is deleted, so its copies are searched before. Those of
 //! other targets are searched afterwards, when nobody can copy them any more.
 
+use crate::keyring::KeyError;
 use crate::keyring::targets::DestroyedTarget;
 use crate::server::MetadataServer;
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, dead_records};
 use metadata_state::queries::deletion_plan;
 use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::TableKey;
 use metadata_state::tables::{DESTRUCTIONS, DestructionRow, SEALED_TARGETS};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -45,7 +47,17 @@ impl MetadataServer {
         while deletes && began.elapsed() < ROUND_BUDGET {
             self.propose(delete.clone()).await?;
             let row = self.read(move |store| DESTRUCTIONS.get(store, &number));
-            deletes = row.await?.is_some_and(|row| row.next_target().is_some());
+            let next = row.await?.and_then(|row| row.next_target().cloned());
+            deletes = next.is_some();
+            if let Some(DestructionTarget::Record {
+                bucket,
+                key,
+                member: None,
+                ..
+            }) = next
+            {
+                self.erase_next_version(bucket, key).await?;
+            }
         }
         if !deletes {
             tracing::warn!(number, "what the operators have named is deleted");
@@ -97,6 +109,29 @@ impl MetadataServer {
             }
         }
         Ok(())
+    }
+
+    /// The targets of a destruction that are in sealed rows.
+    pub(crate) async fn sealed_targets(
+        &self,
+        number: u64,
+    ) -> Result<Vec<DestroyedTarget>, MetadataError> {
+        let read = move |store: &Store| {
+            SEALED_TARGETS
+                .entries(store, &number.bytes())
+                .collect::<Result<Vec<_>, _>>()
+        };
+        let rows = self.read(read).await?;
+        let keys = &self.keys;
+        let opened = rows
+            .iter()
+            .map(|(at, sealed)| keys.open_target(*at, sealed));
+        opened
+            .collect::<Result<_, _>>()
+            .map_err(|error| match error {
+                KeyError::NoRingKey { .. } => MetadataError::Unavailable(error.to_string()),
+                KeyError::Refused => MetadataError::RowDamaged,
+            })
     }
 
     /// Goes on with a search until it is done, or until the deadline.

@@ -12,6 +12,7 @@ use super::write::{algorithms, bounded_attributes, copied};
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::PartFacts;
 use crate::server::{MetadataServer, report_damaged, unexpected_reply};
+use crate::transfers::received;
 use bytes::Bytes;
 use metadata_state::apply::known_reply;
 use metadata_state::command;
@@ -65,7 +66,8 @@ impl MetadataServer {
         self.seal_and_copy(request).await
     }
 
-    async fn seal_and_copy(&self, request: CopyObject) -> Result<WallTime, MetadataError> {
+    async fn seal_and_copy(&self, mut request: CopyObject) -> Result<WallTime, MetadataError> {
+        let purpose = self.take_purpose(&mut request.attributes).await?;
         let source = copied(&request.source);
         let target = WriteTarget {
             request: request.request,
@@ -100,7 +102,10 @@ impl MetadataServer {
         }
         let command = |expected| {
             let copy = copy.clone();
-            NamespaceCommand::CopyObject(command::CopyObject { expected, ..copy })
+            received(
+                purpose.as_deref(),
+                NamespaceCommand::CopyObject(command::CopyObject { expected, ..copy }),
+            )
         };
         let reply = self.propose_if(target, &request.condition, command).await;
         committed(reply?)

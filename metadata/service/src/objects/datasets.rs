@@ -71,11 +71,14 @@ impl MetadataServer {
         request: ListObjects,
     ) -> Result<(BucketId, ObjectPage), MetadataError> {
         let first = move |store: &Store| {
-            if BUCKETS.contains(store, &request.bucket)? {
+            if BUCKETS
+                .get(store, &request.bucket)?
+                .is_some_and(|row| !row.is_mirror)
+            {
                 let page = object_list::list_objects(store, &request)?;
                 return Ok(Ok(FirstPage::OfBucket(request.bucket, page)));
             }
-            let found = datasets::find_dataset(store, request.bucket)?;
+            let found = datasets::find_view(store, request.bucket)?;
             Ok(match found {
                 Some(found) => Ok(FirstPage::OfDataset(request, found.dataset)),
                 None => Err(MetadataError::NoSuchBucket),
@@ -91,14 +94,15 @@ impl MetadataServer {
     }
 
     /// A page ends early after many objects that came later. It goes on here, unless it has entries already.
-    async fn dataset_page(
+    pub(super) async fn dataset_page(
         &self,
         request: ListObjects,
         dataset: DatasetRow,
     ) -> Result<ObjectPage, MetadataError> {
         let began = Instant::now();
         let listing = (
-            request.bucket,
+            // A mirror shows another version later.
+            (request.bucket, dataset.revision),
             request.prefix.clone(),
             request.delimiter.clone(),
             request.after.clone(),

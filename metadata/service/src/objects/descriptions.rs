@@ -8,7 +8,8 @@ use metadata_state::store::Store;
 use metadata_state::tables::{DESCRIPTIONS, DROPPED_DATASETS};
 use types::id::BucketId;
 use types::wire::metadata::{
-    Dataset, DatasetDescription, DatasetIdentity, MetadataError, NameDataset, ParentDataset,
+    AUTOMATIC_VERSIONS, Dataset, DatasetDescription, DatasetIdentity, MetadataError, NameDataset,
+    ParentDataset,
 };
 
 impl MetadataServer {
@@ -24,7 +25,10 @@ impl MetadataServer {
             .map_err(MetadataError::Malformed)?;
         let bucket = name.bucket;
         let earlier = self.datasets(bucket).await?;
-        let parent = earlier.iter().rfind(|it| it.prefix == name.prefix);
+        let is_automatic = |it: &Dataset| it.name.version_number() > Some(AUTOMATIC_VERSIONS);
+        let parent = earlier
+            .iter()
+            .rfind(|it| it.prefix == name.prefix && !is_automatic(it));
         description.parent = parent.map(|parent| ParentDataset {
             name: parent.name.to_string(),
             identity: parent.shown_identity().to_string(),

@@ -76,6 +76,7 @@ pub(super) fn listed(key: &ObjectKey, head: &HeadRow, attributes: Attributes) ->
     ListedObject {
         sha256,
         sha256_by,
+        erased: attributes.erased.map(|erasure| *erasure),
         key: key.as_str().to_owned(),
         bytes: head.length.get(),
         etag: attributes.etag,

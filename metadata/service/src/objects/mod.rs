@@ -1,6 +1,7 @@
 //! The calls of gateways about buckets and objects. Each one seals and proposes, or reads and opens.
 
 mod acl;
+mod changes;
 mod class_changes;
 mod conditional_writes;
 mod copy;
@@ -8,6 +9,7 @@ pub(crate) mod datasets;
 mod descriptions;
 mod digests;
 mod encryption;
+mod erasure;
 mod fence;
 mod guards;
 mod key_destruction;

@@ -89,6 +89,13 @@ impl MetadataServer {
             Some(head) => self.attributes(found.bucket, &request.key, head).await?,
             None => Attributes::default(),
         };
+        if let Some(erasure) = attributes
+            .erased
+            .as_ref()
+            .filter(|it| it.covers(&found.wanted))
+        {
+            return Err(MetadataError::Erased(erasure.destruction));
+        }
         let mut extents = Vec::with_capacity(found.extents.len());
         for extent in &found.extents {
             extents.push(self.open_extent(request, &found, extent).await?);

@@ -6,7 +6,7 @@ use crate::server::{MetadataServer, report_damaged};
 use metadata_state::command;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, NamespaceCommand, SealedTags};
-use metadata_state::queries::datasets::{FoundDataset, find_dataset, find_kept_or_head};
+use metadata_state::queries::datasets::{FoundDataset, find_kept_or_head, find_view};
 use metadata_state::queries::versions::resolve;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
@@ -93,15 +93,24 @@ impl MetadataServer {
         } = self.read_few(find).await??;
         let tags = match sealed {
             None => Tags::default(),
-            Some(sealed) => {
-                let opener = self.opener(bucket, &sealed).await?;
-                opener
-                    .open_tags(&key, head.version, &sealed)
-                    .map_err(|error| report_damaged("an object's tags", bucket, error))?
-            }
+            Some(sealed) => self.open_tags(bucket, &key, head.version, &sealed).await?,
         };
         let version = (versioning != Versioning::Unversioned).then(|| head.name());
         Ok(VersionTags { version, tags })
+    }
+
+    pub(super) async fn open_tags(
+        &self,
+        bucket: BucketId,
+        key: &ObjectKey,
+        version: VersionId,
+        sealed: &[u8],
+    ) -> Result<Tags, MetadataError> {
+        let tags = self
+            .opener(bucket, sealed)
+            .await?
+            .open_tags(key, version, sealed);
+        tags.map_err(|error| report_damaged("an object's tags", bucket, error))
     }
 
     pub(crate) async fn set_bucket_tags(
@@ -201,7 +210,7 @@ fn find_tags_in_dataset(
     store: &Store,
     (bucket, key): &(BucketId, ObjectKey),
 ) -> Result<Result<FoundTags, MetadataError>, StoreError> {
-    let Some(FoundDataset { dataset, source }) = find_dataset(store, *bucket)? else {
+    let Some(FoundDataset { dataset, source }) = find_view(store, *bucket)? else {
         return Ok(Err(MetadataError::NoSuchBucket));
     };
     let Some(shown) = find_kept_or_head(store, &dataset, key)? else {

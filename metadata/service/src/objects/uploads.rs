@@ -11,6 +11,7 @@ use super::write::{
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::{PartFacts, UploadFacts};
 use crate::server::{MetadataServer, unexpected_reply};
+use crate::transfers::received;
 use bytes::Bytes;
 use metadata_state::command;
 use metadata_state::command::NamespaceCommand;
@@ -53,7 +54,8 @@ impl MetadataServer {
         self.seal_and_create(request).await
     }
 
-    async fn seal_and_create(&self, request: CreateUpload) -> Result<WallTime, MetadataError> {
+    async fn seal_and_create(&self, mut request: CreateUpload) -> Result<WallTime, MetadataError> {
+        let purpose = self.take_purpose(&mut request.attributes).await?;
         let row = self.bucket_row(request.bucket).await?;
         let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
         let storage_class = request.attributes.storage_class;
@@ -73,8 +75,11 @@ impl MetadataServer {
             key: request.key,
             storage_class,
         };
-        self.commit_to_upload(NamespaceCommand::CreateUpload(create))
-            .await
+        self.commit_to_upload(received(
+            purpose.as_deref(),
+            NamespaceCommand::CreateUpload(create),
+        ))
+        .await
     }
 
     pub(crate) async fn commit_part(&self, request: CommitPart) -> Result<WallTime, MetadataError> {
@@ -145,7 +150,11 @@ impl MetadataServer {
         self.seal_and_complete(request).await
     }
 
-    async fn seal_and_complete(&self, request: CompleteUpload) -> Result<WallTime, MetadataError> {
+    async fn seal_and_complete(
+        &self,
+        mut request: CompleteUpload,
+    ) -> Result<WallTime, MetadataError> {
+        let purpose = self.take_purpose(&mut request.attributes).await?;
         let row = self.bucket_row(request.bucket).await?;
         let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
         let (key, upload) = (&request.key, request.upload);
@@ -173,10 +182,14 @@ impl MetadataServer {
         };
         let command = |expected| {
             let complete = complete.clone();
-            NamespaceCommand::CompleteUpload(command::CompleteUpload {
+            let complete = command::CompleteUpload {
                 expected,
                 ..complete
-            })
+            };
+            received(
+                purpose.as_deref(),
+                NamespaceCommand::CompleteUpload(complete),
+            )
         };
         match self.propose_if(target, &request.condition, command).await? {
             Reply::Committed { modified } => Ok(modified),

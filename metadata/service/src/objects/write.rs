@@ -3,6 +3,7 @@
 use super::conditional_writes::WriteTarget;
 use super::tags::{self, MAX_TAGS};
 use crate::server::{MetadataServer, lock, unexpected_reply};
+use crate::transfers::received;
 use metadata_raft::time::millis;
 use metadata_state::apply::{MAX_RUNS, known_reply};
 use metadata_state::command::request_digest::RequestDigest;
@@ -19,7 +20,7 @@ use seal::wrap::{self, IssueContext, ReferenceContext};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use types::Label;
-use types::attributes::{Attributes, Checksum, ChecksumAlgorithm};
+use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, WritePurpose};
 use types::block::SEAL_OVERHEAD;
 use types::codec;
 use types::id::{BlobId, BucketId, LeaseId, NodeId, SessionId};
@@ -270,9 +271,31 @@ impl MetadataServer {
         self.seal_and_commit(request).await
     }
 
-    async fn seal_and_commit(&self, request: CommitObject) -> Result<WallTime, MetadataError> {
+    /// Takes out why an object is written. Servers of earlier builds could not read the command for that.
+    pub(super) async fn take_purpose(
+        &self,
+        attributes: &mut Attributes,
+    ) -> Result<Option<Box<WritePurpose>>, MetadataError> {
+        if attributes.purpose.is_some() {
+            self.require_level(feature_level::TRANSFERS).await?;
+        }
+        Ok(attributes.purpose.take())
+    }
+
+    async fn seal_and_commit(&self, mut request: CommitObject) -> Result<WallTime, MetadataError> {
         let condition = request.condition.clone();
+        let purpose = self.take_purpose(&mut request.attributes).await?;
         let commit = self.seal_commit(request).await?;
+        if let Some(WritePurpose::Rewrite { replaces, ranges }) = purpose.as_deref() {
+            let (bucket, key) = (commit.bucket, commit.key.clone());
+            Box::pin(self.replace_version(
+                (bucket, &key),
+                *replaces,
+                Some((commit, ranges.clone())),
+            ))
+            .await?;
+            return Ok(self.log.wall_now());
+        }
         let target = WriteTarget {
             request: commit.request,
             asked: RequestDigest::commit(&commit),
@@ -281,7 +304,10 @@ impl MetadataServer {
         };
         let command = |expected| {
             let commit = commit.clone();
-            NamespaceCommand::Commit(Commit { expected, ..commit })
+            received(
+                purpose.as_deref(),
+                NamespaceCommand::Commit(Commit { expected, ..commit }),
+            )
         };
         match self.propose_if(target, &condition, command).await? {
             Reply::Committed { modified } => Ok(modified),

@@ -11,6 +11,7 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{APPROVALS, TWO_OPERATORS};
 use types::cluster_settings::{SettingChange, SettingsReport};
 use types::wire::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
+use types::wire::destruction::DestructionTarget;
 use types::wire::metadata::MetadataError;
 
 types::approval_calls!(answered by CallingOperator);
@@ -61,6 +62,18 @@ impl CallingOperator {
         if let ApprovalSubject::Setting { .. } = &subject {
             let text = "operators ask for a setting with `strongroom settings set`";
             return Err(MetadataError::Malformed(text.to_owned()));
+        }
+        let is_later = match &subject {
+            ApprovalSubject::Site { .. } | ApprovalSubject::Export(_) => true,
+            ApprovalSubject::Destroy { targets, .. } => {
+                targets.iter().any(DestructionTarget::is_record)
+            }
+            _ => false,
+        };
+        if is_later {
+            return Err(MetadataError::Malformed(
+                "operators ask for this with its own command".to_owned(),
+            ));
         }
         let by = self.number;
         let requested = self.decide(ApprovalCommand::Request { by, subject });

@@ -2,28 +2,30 @@
 
 use super::CallingOperator;
 use super::destruction::metadata_nodes;
-use crate::keyring::KeyError;
 use crate::keyring::targets::DestroyedTarget;
 use crate::leader::reseal_walk::resealing_walks;
 use crate::server::unexpected_reply;
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::DestructionCommand;
+use metadata_state::feature_level;
 use metadata_state::queries::copies::CopySearch;
 use metadata_state::queries::deletion_plan;
+use metadata_state::queries::erasure;
 use metadata_state::queries::ring_seals::{
     is_ready_to_erase, old_accounts, old_bucket_keys, old_named_keys,
 };
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{
-    DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY, SEALED_TARGETS, TableKey,
-};
+use metadata_state::tables::{DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::codec;
-use types::wire::copies::{CopyHolder, CopyPage, CopyPosition, UNKNOWN_COPIES};
+use types::name::ObjectKey;
+use types::wire::copies::{
+    CopiedObject, CopyHolder, CopyPage, CopyPosition, KeySearch, UNKNOWN_COPIES,
+};
 use types::wire::destruction::{
     DeletionPlan, Destruction, DestructionReceipt, DestructionRequest, DestructionStage,
     DestructionTarget, PlanPosition,
@@ -45,6 +47,21 @@ impl CallingOperator {
         let by = self.number;
         // Without its key file a server cannot erase anything.
         self.registrar.require_config()?;
+        for target in &targets {
+            if let DestructionTarget::Record { member, .. } = target {
+                self.server()
+                    .require_level(feature_level::TRANSFERS)
+                    .await?;
+                if member
+                    .as_ref()
+                    .is_some_and(|member| !(1..=1024).contains(&member.len()))
+                {
+                    return Err(MetadataError::Malformed(
+                        "the name of a member has 1 to 1024 bytes".to_owned(),
+                    ));
+                }
+            }
+        }
         let named = targets.clone();
         let check = move |store: &Store| {
             for target in &named {
@@ -125,8 +142,20 @@ impl CallingOperator {
             .await?;
         Ok(CopyPage {
             buckets: search.found(),
+            objects: search.objects.iter().copied().collect(),
             next: (!search.is_done()).then(|| CopyPosition(codec::encode(&search).into())),
         })
+    }
+
+    async fn name_copy(
+        &self,
+        copy: CopiedObject,
+        like: ObjectKey,
+        from: Option<ObjectKey>,
+    ) -> Result<KeySearch, MetadataError> {
+        self.server()
+            .read(move |store| erasure::name_copy(store, copy, &like, from))
+            .await
     }
 
     async fn destructions(&self) -> Result<Vec<Destruction>, MetadataError> {
@@ -145,30 +174,10 @@ impl CallingOperator {
                 (walks.into_iter()).max_by_key(|walk| walk.seconds_left.unwrap_or(u64::MAX));
         }
         for one in all.iter_mut().filter(|one| one.targets.is_empty()) {
-            let sealed = self.sealed_targets(one.number).await?;
+            let sealed = self.server().sealed_targets(one.number).await?;
             one.targets = sealed.into_iter().map(|sealed| sealed.target).collect();
         }
         Ok(all)
-    }
-
-    /// The targets of a destruction that are in sealed rows.
-    async fn sealed_targets(&self, number: u64) -> Result<Vec<DestroyedTarget>, MetadataError> {
-        let read = move |store: &Store| {
-            SEALED_TARGETS
-                .entries(store, &number.bytes())
-                .collect::<Result<Vec<_>, _>>()
-        };
-        let rows = self.server().read(read).await?;
-        let keys = &self.server().keys;
-        let opened = rows
-            .iter()
-            .map(|(at, sealed)| keys.open_target(*at, sealed));
-        opened
-            .collect::<Result<_, _>>()
-            .map_err(|error| match error {
-                KeyError::NoRingKey { .. } => MetadataError::Unavailable(error.to_string()),
-                KeyError::Refused => MetadataError::RowDamaged,
-            })
     }
 
     async fn cancel_destruction(&self, number: u64) -> Result<(), MetadataError> {
@@ -193,7 +202,7 @@ impl CallingOperator {
             let text = "there is a receipt once the destruction is done".to_owned();
             return Err(MetadataError::MembersUnchanged(text));
         };
-        let sealed = self.sealed_targets(number).await?;
+        let sealed = self.server().sealed_targets(number).await?;
         let is_searched = row.targets.is_empty() && !sealed.is_empty();
         let unknown_copies = match is_searched && sealed.iter().all(|one| one.is_complete) {
             true => format!("{UNKNOWN_COPIES}; copies of what users have deleted themselves"),
@@ -206,6 +215,7 @@ impl CallingOperator {
             true => sealed.into_iter().map(|one| one.target).collect(),
             false => row.targets,
         };
+        let (exports, received_from) = self.server().copies_at_sites(&targets).await?;
         let receipt = DestructionReceipt {
             destruction: number,
             reason: row.reason,
@@ -220,6 +230,8 @@ impl CallingOperator {
             old_recovery_keys: row.old_recovery_keys,
             copies,
             unknown_copies,
+            exports,
+            received_from,
             signed: self.server().log.wall_now().0 / 1000,
         };
         let text = receipt.to_text();

@@ -20,6 +20,7 @@ impl MetadataServer {
     pub(crate) async fn health(&self, away: Vec<DiskId>) -> Result<ClusterHealth, MetadataError> {
         let tally = self.tally().await?;
         let recovery = self.recovery().await?;
+        let sites = self.sites_health().await?;
         let is_set = self.settings.cluster().get(Setting::PROFILE).is_some();
         let profile = is_set.then(|| self.settings.profile());
         let class_profiles = self.profiles_with_spinning().await?;
@@ -30,6 +31,7 @@ impl MetadataServer {
             away.extend(disks_of_removed_servers(store)?);
             Ok(ClusterHealth {
                 recovery,
+                sites,
                 profile,
                 class_profiles,
                 ..tally.health(placement, &away)

@@ -875,6 +875,7 @@ fn rows_are_readable_for_ever() {
         born: 9,
         named: 0,
         earlier_labels: Vec::new(),
+        is_mirror: false,
     };
     g.check_row("bucket", &BUCKETS, &bucket_id, &row);
     let reserved = BucketIdRow::Reserved { since_ms: 2001 };

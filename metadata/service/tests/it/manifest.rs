@@ -220,6 +220,7 @@ fn bucket(id: BucketId) -> BucketRow {
         born: 1,
         named: 0,
         earlier_labels: Vec::new(),
+        is_mirror: false,
     }
 }
 

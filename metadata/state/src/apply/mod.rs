@@ -18,9 +18,11 @@ mod level_checks;
 mod namespace;
 mod relabel;
 mod rows_ahead;
+mod transfers;
 
 use crate::command::{BatchedCommand, Command, Proposal};
 use crate::feature_level;
+use crate::reply::TransferRefusal;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
@@ -84,6 +86,7 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
         Command::Relabel(command) => relabel::apply(txn, command),
         Command::DeleteTarget(command) => destruction_targets::apply(txn, *command),
         Command::Batch(commands) => apply_batch(txn, commands),
+        Command::Transfer(command) => transfers::apply(txn, proposal.wall, command),
     };
     into_reply(result)
 }
@@ -105,6 +108,12 @@ enum ApplyError {
 impl From<Refusal> for ApplyError {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
+    }
+}
+
+impl From<TransferRefusal> for ApplyError {
+    fn from(refusal: TransferRefusal) -> Self {
+        Self::Refused(Refusal::Transfer(refusal))
     }
 }
 

@@ -4,18 +4,21 @@
 
 mod attributes;
 pub(crate) mod blobs;
+mod changes;
 pub(crate) mod closings;
 mod copy;
 mod copy_records;
 pub(crate) mod datasets;
 mod deletion_hold;
 mod disk_classes;
+pub(super) mod erasure;
 pub(crate) mod hours;
 mod kept_heads;
 pub(crate) mod key_rotation;
 pub(crate) mod lifecycle;
 pub(crate) mod locking;
-mod losses;
+pub(super) mod losses;
+pub(super) mod mirror_writes;
 mod object_lock;
 mod objects;
 mod past_versions;
@@ -48,15 +51,16 @@ use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BUCKET_IDS, BUCKET_NAMES, BUCKET_TAGS, BUCKETS, BucketIdRow, BucketRow, GROUP_EPOCHS,
-    GroupEpochRow, HEADS, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NamespaceIdKind, OLD_VERSIONS,
-    RESEAL_WALKS, REVISION, TableKey,
+    GroupEpochRow, HEADS, MIRRORS, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NamespaceIdKind,
+    OLD_VERSIONS, RESEAL_WALKS, REVISION, TableKey,
 };
 use types::id::{BucketId, GroupId};
 use types::placement::{Epoch, Slot};
 use types::wire::metadata::{Bucket, BucketLock, Versioning, WallTime};
 
 pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> ApplyResult {
-    let reply = super::into_reply(dispatch(txn, wall, command))?;
+    let allowed = mirror_writes::check_client_write(txn, command);
+    let reply = super::into_reply(allowed.and_then(|()| dispatch(txn, wall, command)))?;
     if matches!(reply, Reply::Refused(_)) {
         losses::note_refusal(txn, command)?;
     }
@@ -231,6 +235,17 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
                 datasets::name_described(txn, wall, described)
             })
         }
+        NamespaceCommand::Received {
+            turn,
+            modified,
+            command,
+        } => mirror_writes::receive(txn, wall, *turn, *modified, command),
+        NamespaceCommand::ChangeMirror {
+            bucket,
+            key,
+            turn,
+            change,
+        } => mirror_writes::change(txn, wall, &(*bucket, key.clone()), *turn, change),
         NamespaceCommand::DropDataset(drop) => {
             let asked = RequestDigest::drop_dataset(drop);
             request_deduplication::apply_once(txn, &drop.request, asked, |txn| {
@@ -325,6 +340,7 @@ fn make_bucket(txn: &mut Txn<'_>, wall: WallTime, make: &MakeBucket) -> ApplyRes
         born: next_revision(txn)?,
         named: 0,
         earlier_labels: Vec::new(),
+        is_mirror: false,
     };
     BUCKET_IDS.delete(txn, &make.bucket);
     BUCKETS.put(txn, &make.bucket, &row);
@@ -354,6 +370,9 @@ fn delete_bucket(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
     closings::note_deletion(txn, &row)?;
     BUCKETS.delete(txn, &id);
     BUCKET_TAGS.delete(txn, &id);
+    if row.is_mirror {
+        MIRRORS.delete(txn, &id);
+    }
     RESEAL_WALKS.delete(txn, &id);
     losses::note_loss(txn, id)?;
     settings::clear(txn, &row.bucket);

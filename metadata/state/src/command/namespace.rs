@@ -1,5 +1,6 @@
 //! Commands of the namespace half: sessions, buckets, objects.
 
+use super::SealedMirrorChange;
 use super::{
     ClassCommand, CommitPart, CompleteUpload, CreateUpload, DeleteVersion, Expire, RecodeCommand,
     SetObjectLock,
@@ -16,7 +17,7 @@ use types::placement::{Epoch, Slot};
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{
     AbortUpload, BucketFence, BucketSetting, CreateBucket, DatasetIdentity, DeleteBucket,
-    DropDataset, NameDataset, SetBucketLock, SetVersioning,
+    DropDataset, NameDataset, SetBucketLock, SetVersioning, WallTime,
 };
 use types::wire::upkeep::{CompletedRepair, RunSlot};
 use types::wire::usage::{QuotaChange, QuotaHolder};
@@ -216,6 +217,20 @@ pub enum NamespaceCommand {
     DropDataset(DropDataset),
     /// Makes a version of a data set with an identity and a description. Needs level 8.
     NameDescribedDataset(NameDescribedDataset),
+    /// Begins an upload in a mirror, or makes an object there, in the mirror's present turn. Needs level 8, as the next
+    /// command.
+    Received {
+        turn: u64,
+        /// The object's date at the sender.
+        modified: WallTime,
+        command: Box<Self>,
+    },
+    ChangeMirror {
+        bucket: BucketId,
+        key: ObjectKey,
+        turn: u64,
+        change: SealedMirrorChange,
+    },
     /// Goes on removing what a removed version of a data set has kept.
     ClearDataset {
         /// The id of its read-only bucket.

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::id::{BucketId, VersionId};
 use types::name::{BucketName, ObjectKey};
-use types::wire::copies::CopyHolder;
+use types::wire::copies::{CopiedObject, CopyHolder};
 use types::wire::destruction::DestructionTarget;
 
 /// Most records or objects that one step reads. No log entry is applied meanwhile.
@@ -38,6 +38,9 @@ pub struct CopySearch {
     followed: BTreeSet<VersionId>,
     #[serde(skip)]
     found: BTreeMap<BucketId, BucketName>,
+    /// Only for a record: the objects in those buckets.
+    #[serde(skip)]
+    pub objects: BTreeSet<CopiedObject>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -55,7 +58,8 @@ impl CopySearch {
         match target {
             DestructionTarget::Dataset { .. } => search.next_object = Some(Bytes::new()),
             DestructionTarget::Bucket { id, .. } => search.push(id.bytes(), 0),
-            DestructionTarget::Object { bucket, key, .. } => {
+            DestructionTarget::Object { bucket, key, .. }
+            | DestructionTarget::Record { bucket, key, .. } => {
                 search.push(HashedObject::new(*bucket, key).bytes(), 0);
             }
         }
@@ -140,11 +144,17 @@ impl CopySearch {
         if row.born <= after || is_inside(target, &row.to) {
             return Ok(());
         }
-        if !self.found.contains_key(&row.to.bucket)
+        if (target.is_record() || !self.found.contains_key(&row.to.bucket))
             && is_alive(rows, copy)?
             && let Some(bucket) = BUCKETS.get(rows, &row.to.bucket)?
         {
             self.found.insert(row.to.bucket, bucket.bucket.name);
+            let HashedObject { bucket, digest } = row.to;
+            self.objects.extend(
+                target
+                    .is_record()
+                    .then_some(CopiedObject { bucket, digest }),
+            );
         }
         if was_copied(rows, &row.to, copy)? && self.followed.insert(copy) {
             self.push((row.to, copy).bytes(), row.born);
@@ -222,7 +232,10 @@ fn is_inside(target: &DestructionTarget, object: &HashedObject) -> bool {
     match target {
         DestructionTarget::Dataset { .. } => false,
         DestructionTarget::Bucket { id, .. } => object.bucket == *id,
-        DestructionTarget::Object { bucket, key, .. } => *object == HashedObject::new(*bucket, key),
+        DestructionTarget::Object { bucket, key, .. }
+        | DestructionTarget::Record { bucket, key, .. } => {
+            *object == HashedObject::new(*bucket, key)
+        }
     }
 }
 

@@ -8,12 +8,12 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     BUCKETS, BucketRow, DATASETS, DatasetRow, Descending, HEADS, HeadRow, KEPT_BY, KEPT_HEADS,
-    KeptHeadRow, NAMED_REVISIONS, TableKey, prefix_end,
+    KeptHeadRow, MIRRORS, NAMED_REVISIONS, TableKey, prefix_end,
 };
 use std::ops::Range;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{Bucket, ListObjects};
+use types::wire::metadata::{Bucket, DatasetObjects, ListObjects};
 
 /// Most rows of a page that do not belong to the version. After them the page ends early.
 const MAX_HIDDEN_ROWS: usize = 20_000;
@@ -37,6 +37,39 @@ pub fn find_dataset(rows: &impl Rows, id: BucketId) -> Result<Option<FoundDatase
     // The bucket may be deleted once all of its versions are removed, and before their rows are.
     let source = BUCKETS.get(rows, &dataset.source)?;
     Ok(source.map(|source| FoundDataset { dataset, source }))
+}
+
+/// As [`find_dataset`]. For a mirror, it is the version that clients read under the mirror's name.
+///
+/// # Errors
+/// When the store is broken.
+pub fn find_view(rows: &impl Rows, id: BucketId) -> Result<Option<FoundDataset>, StoreError> {
+    let Some(source) = BUCKETS.get(rows, &id)? else {
+        return find_dataset(rows, id);
+    };
+    match MIRRORS.get(rows, &id)?.map(|mirror| mirror.shown) {
+        None => Ok(None),
+        Some(Some(shown)) => find_dataset(rows, shown),
+        Some(None) => Ok(Some(FoundDataset {
+            dataset: unnamed(&source, 0, None),
+            source,
+        })),
+    }
+}
+
+/// A bucket as if it were a version. Only two revisions need no kept heads: at 0 it shows nothing, and at `u64::MAX` what
+/// it has now.
+pub fn unnamed(bucket: &BucketRow, revision: u64, prefix: Option<ObjectKey>) -> DatasetRow {
+    DatasetRow {
+        source: bucket.bucket.id,
+        revision,
+        prefix,
+        name: bucket.bucket.name.clone(),
+        created: bucket.bucket.created,
+        size: None,
+        own: DatasetObjects::default(),
+        identity: None,
+    }
 }
 
 /// The bucket whose rows and keys belong to an id: for a data set version, the one that it was made of.
@@ -219,7 +252,7 @@ pub fn list_objects(
 ) -> Result<RowPage<(ObjectKey, HeadRow)>, StoreError> {
     let scope = ListingScope::new(dataset.source, &list.prefix, list.delimiter.as_deref());
     let from = from.or_else(|| scope.start(list.after.as_deref()));
-    let (Some(end), Some(from)) = (scope.end(), from) else {
+    let (Some(end), Some(from), 1..) = (scope.end(), from, dataset.revision) else {
         return Ok(RowPage::empty());
     };
     let seek = |from: Vec<u8>| walk(rows, dataset, &from, &end);

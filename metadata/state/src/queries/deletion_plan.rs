@@ -33,7 +33,10 @@ pub fn count_page(
     }
     let (bucket, first) = match target {
         DestructionTarget::Dataset { id, .. } => return count_own(rows, target, *id, plan).map(Ok),
-        DestructionTarget::Object { bucket, key, .. } => (*bucket, (*bucket, key.clone()).bytes()),
+        DestructionTarget::Object { bucket, key, .. }
+        | DestructionTarget::Record { bucket, key, .. } => {
+            (*bucket, (*bucket, key.clone()).bytes())
+        }
         DestructionTarget::Bucket { id, .. } => (*id, id.bytes()),
     };
     let from = match plan.next.take() {
@@ -122,6 +125,9 @@ pub fn exists(rows: &impl Rows, target: &DestructionTarget) -> Result<bool, Stor
         DestructionTarget::Object {
             bucket: id, name, ..
         }
+        | DestructionTarget::Record {
+            bucket: id, name, ..
+        }
         | DestructionTarget::Bucket { id, name } => {
             (BUCKETS.get(rows, id)?.map(|row| row.bucket.name), name)
         }
@@ -140,7 +146,9 @@ fn add_datasets(
         let row = DATASETS.get(rows, &named?.1.dataset)?;
         let row = row.ok_or(StoreError::Damaged)?;
         let has_it = match target {
-            DestructionTarget::Object { key, .. } => find_shown(rows, &row, key)?.is_some(),
+            DestructionTarget::Object { key, .. } | DestructionTarget::Record { key, .. } => {
+                find_shown(rows, &row, key)?.is_some()
+            }
             _ => true,
         };
         if has_it {

@@ -8,7 +8,7 @@
 //! otherwise                           its newest kept head
 //! ```
 
-use crate::queries::datasets::{find_dataset, find_kept_or_head};
+use crate::queries::datasets::{find_kept_or_head, find_view};
 use crate::queries::versions::{find_named, resolve};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
@@ -65,7 +65,7 @@ fn find_in_dataset(
     rows: &impl Rows,
     (id, key): &(BucketId, ObjectKey),
 ) -> Result<Result<Option<FoundGuards>, MetadataError>, StoreError> {
-    let Some(found) = find_dataset(rows, *id)? else {
+    let Some(found) = find_view(rows, *id)? else {
         return Ok(Err(MetadataError::NoSuchBucket));
     };
     let Some(shown) = find_kept_or_head(rows, &found.dataset, key)? else {

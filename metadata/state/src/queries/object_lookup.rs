@@ -3,7 +3,7 @@
 //! The head lists the extents, or the manifest if the object has several pieces. Nothing here is verified. The wraps
 //! bind what the head says, and the MACs of the manifest rows that were read bind what the manifest says.
 
-use crate::queries::datasets::{self, FoundDataset, find_dataset};
+use crate::queries::datasets::{self, FoundDataset, find_dataset, find_view};
 use crate::queries::manifest::{FoundManifestRow, Manifest, ManifestError};
 use crate::queries::time::cluster_time_ms;
 use crate::queries::versions;
@@ -168,6 +168,16 @@ fn find(rows: &impl Rows, lookup: &Lookup) -> Result<FoundObject, LookupFailure>
         let found = find_dataset(rows, lookup.bucket)?;
         return find_in_dataset(rows, lookup, &found.ok_or(MetadataError::NoSuchBucket)?);
     };
+    if bucket.is_mirror
+        && let Some(view) = find_view(rows, lookup.bucket)?
+    {
+        match find_in_dataset(rows, lookup, &view) {
+            // The mirror may have gone on to another version while somebody reads.
+            Err(LookupFailure::Answer(MetadataError::NoSuchObject)) if lookup.version.is_some() => {
+            }
+            found => return found,
+        }
+    }
     let key = (lookup.bucket, lookup.key.clone());
     let head = HEADS.get(rows, &key)?;
     let mut found = FoundObject::of(&bucket);
@@ -220,7 +230,12 @@ fn find_in_dataset(
     match head.filter(is_wanted) {
         // No lock of the bucket's version is one of the data set's.
         Some(head) => {
-            let lock = LockRow::default();
+            let is_mirror = lookup.bucket == source.bucket.id;
+            let lock = if is_mirror {
+                head.lock
+            } else {
+                LockRow::default()
+            };
             find_in_head(rows, lookup, HeadRow { lock, ..head }, &mut found)?;
         }
         None => {

@@ -6,7 +6,8 @@ use crate::store::txn::Rows;
 use crate::tables::{
     ACCESS_KEYS, AccessKeyRow, BUCKETS, DATASETS, DESTRUCTIONS, DROPPED_DATASETS, DestructionRow,
     FENCED_UPLOADS, INTACT_KEYS, KEKS, KEPT_BY, KekRow, NAMED_KEYS, NamedKeyRow, RECOVERY,
-    RING_KEY, ROLES, RingRow, SealedAccount, TableKey, TokenKeyRow, TrailAnchorRow, USERS,
+    RING_KEY, ROLES, RingRow, SealedAccount, SiteSecret, TableKey, TokenKeyRow, TrailAnchorRow,
+    USERS,
 };
 use seal::{access_key, wrap};
 use types::Label;
@@ -197,6 +198,7 @@ fn with_owner(rows: &impl Rows, row: SealedAccount) -> Result<OldAccount, StoreE
         SealedAccount::Role { name, .. } => ROLES.get(rows, name)?.map(|role| role.id),
         SealedAccount::TokenKey { .. } => Some(TokenKeyRow::OWNER.to_owned()),
         SealedAccount::TrailKey { .. } => Some(TrailAnchorRow::OWNER.to_owned()),
+        SealedAccount::SiteSecret { .. } => Some(SiteSecret::OWNER.to_owned()),
         SealedAccount::Target { .. } => Some(DestructionRow::OWNER.to_owned()),
     };
     let owner = owner.ok_or(StoreError::Damaged)?;

@@ -192,7 +192,11 @@ pub fn resolve(
     key: &(BucketId, ObjectKey),
     version: Option<ObjectVersion>,
 ) -> Result<Result<(BucketRow, HeadRow), MetadataError>, StoreError> {
-    let Some(bucket) = BUCKETS.get(rows, &key.0)? else {
+    // What a mirror shows is in a data set version, and callers look there next.
+    let Some(bucket) = BUCKETS
+        .get(rows, &key.0)?
+        .filter(|row| !row.is_mirror || version.is_some())
+    else {
         return Ok(Err(MetadataError::NoSuchBucket));
     };
     let (found, missing) = match version {

@@ -27,6 +27,7 @@ mod sealed_account;
 mod sealed_row;
 mod share_holder;
 mod token_key;
+mod transfers;
 mod upload;
 mod usage;
 mod version;
@@ -50,6 +51,7 @@ use types::wire::events::LoggedEvent;
 use types::wire::healing::RepairPace;
 use types::wire::policies::PolicyHolder;
 use types::wire::shares::{ShareHolder, ShareRule};
+use types::wire::sites::{ExportApproval, Site};
 use types::wire::trail::TrailHead;
 
 pub use bucket_label::LabelDigests;
@@ -85,6 +87,10 @@ pub use recovery::RecoveryRow;
 pub use sealed_account::SealedAccount;
 pub use sealed_row::SealedRow;
 pub use token_key::TokenKeyRow;
+pub use transfers::{
+    ARRIVAL, AutomaticRow, ChangeRow, DEPARTURE, ExportRow, MirrorRow, MirrorWorkRow, ReceivedRow,
+    SiteSecret,
+};
 pub use upload::{
     FencedUploadsRow, ManifestEntry, ManifestHead, ManifestRow, PartRow, PieceRow, SealedTags,
     SweepRow, UploadRow, decode_upload_key,
@@ -199,6 +205,16 @@ pub const EVENTS: Table<Descending, LoggedEvent> = Table::new(0x3d, "events");
 pub const WATCHED_STATES: Table<String, String> = Table::new(0x3e, "watched states");
 /// What disks have reported to hold.
 pub const DISK_CONTENTS: Table<DiskId, DiskContentRow> = Table::new(0x3f, "disk contents");
+
+/// Other clusters, by name.
+pub const SITES: Table<String, Site> = Table::new(0x23, "sites");
+/// Values that are sealed under the ring key, by the names in [`SiteSecret`].
+pub const SITE_SECRETS: Table<String, Bytes> = Table::new(0x24, "site secrets");
+/// What may leave: by bucket, site, and the number of the version or 0 for all.
+pub const EXPORT_APPROVALS: Table<(BucketId, String, u32), ExportApproval> =
+    Table::new(0x25, "export approvals");
+/// The ledger, by bucket and number.
+pub const EXPORTS: Table<(BucketId, u64), ExportRow> = Table::new(0x26, "exports");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");
@@ -341,6 +357,16 @@ pub const RESEAL_WALKS: Table<BucketId, ResealWalkRow> = Table::new(0x83, "resea
 /// Buckets that have lost nothing since they began to use this version of their key.
 pub const INTACT_KEYS: Table<BucketId, u32> = Table::new(0x84, "intact keys");
 
+/// By bucket, [`ARRIVAL`] or [`DEPARTURE`], and revision. Only buckets that have had data set versions have rows.
+pub const CHANGES: Table<(BucketId, u32, u64), ChangeRow> = Table::new(0x86, "changes");
+pub const MIRRORS: Table<BucketId, MirrorRow> = Table::new(0x87, "mirrors");
+/// By the other cluster's id in hex, and its bucket.
+pub const RECEIVED: Table<(String, BucketId), ReceivedRow> = Table::new(0x88, "received");
+/// By bucket and version.
+pub const AUTOMATIC: Table<(BucketId, BucketId), AutomaticRow> =
+    Table::new(0x89, "automatic versions");
+/// Object versions that do not have the record which a destruction is erasing: its number, and the record's place there.
+pub const CLEAN_VERSIONS: Table<VersionId, (u64, u32)> = Table::new(0x8a, "clean versions");
 /// What a restore has to know about a bucket's past.
 pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");
 /// The last changes of versions' locks, by number, the newest first.

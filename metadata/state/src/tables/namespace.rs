@@ -121,6 +121,9 @@ pub struct BucketRow {
     /// The labels that it had before, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_labels: Vec<EarlierLabel>,
+    /// Whether it has a row in table `mirrors`. Lookups would otherwise read that table each time.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub is_mirror: bool,
 }
 
 /// The state of a bucket's id while no bucket has it.

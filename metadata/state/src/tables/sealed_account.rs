@@ -6,6 +6,7 @@ use super::{
 };
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
+use crate::tables::SITE_SECRETS;
 use bytes::Bytes;
 use seal::access_key;
 use serde::{Deserialize, Serialize};
@@ -50,6 +51,8 @@ pub enum SealedAccount {
     },
     /// The key of the files that a server has moved out of its audit trail.
     TrailKey { node: NodeId, key: Bytes },
+    /// A row of table `site secrets`.
+    SiteSecret { name: String, sealed: Bytes },
 }
 
 impl SealedAccount {
@@ -75,7 +78,10 @@ impl SealedAccount {
             trail_keys.filter(|row| !matches!(row, Ok((_, row)) if row.key.is_empty()));
         let trail_keys =
             trail_keys.map(|row| row.map(|(node, row)| Self::TrailKey { node, key: row.key }));
-        let others = token_keys.chain(targets).chain(trail_keys);
+        let secrets = SITE_SECRETS.entries(rows, &[]);
+        let secrets =
+            secrets.map(|row| row.map(|(name, sealed)| Self::SiteSecret { name, sealed }));
+        let others = token_keys.chain(targets).chain(trail_keys).chain(secrets);
         keys.chain(policies).chain(roles).chain(others)
     }
 
@@ -104,7 +110,9 @@ impl SealedAccount {
         };
         match self {
             Self::AccessKey { secret, .. } | Self::TokenKey { secret, .. } => is_under(secret),
-            Self::Target { sealed, .. } | Self::TrailKey { key: sealed, .. } => is_under(sealed),
+            Self::Target { sealed, .. }
+            | Self::SiteSecret { sealed, .. }
+            | Self::TrailKey { key: sealed, .. } => is_under(sealed),
             Self::Policy {
                 document,
                 description,
@@ -169,6 +177,13 @@ impl SealedAccount {
                 let stored = SEALED_TARGETS.get(txn, at)?;
                 if stored.is_some_and(|sealed| *was == Self::Target { at: *at, sealed }) {
                     SEALED_TARGETS.put(txn, at, sealed);
+                }
+            }
+            Self::SiteSecret { name, sealed } => {
+                let stored = SITE_SECRETS.get(txn, name)?;
+                if matches!(was, Self::SiteSecret { sealed: old, .. } if stored.as_ref() == Some(old))
+                {
+                    SITE_SECRETS.put(txn, name, sealed);
                 }
             }
             Self::TrailKey { node, key } => {

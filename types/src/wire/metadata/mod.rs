@@ -341,7 +341,7 @@ service! {
         fn confirm_export(bucket: BucketId, receipt: String) -> ExportRecord;
 
         /// What a bucket has sent and received. Linearizable.
-        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: read(bucket))]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: read(bucket))]
         fn bucket_transfers(bucket: BucketId) -> BucketTransfers;
 
         /// Verifies a header, and begins its transfer or goes on with it. Names the version once all packs are stored.

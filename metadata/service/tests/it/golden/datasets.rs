@@ -209,6 +209,7 @@ pub(super) fn rows(golden: &mut Samples) {
         born: 9,
         named: 72,
         earlier_labels: Vec::new(),
+        is_mirror: false,
     };
     golden.check_row("bucket with datasets", &BUCKETS, &BUCKET, &row);
     let version = VersionRow {

@@ -79,6 +79,7 @@ pub(super) fn rows(golden: &mut Samples) {
         born: 9,
         named: 0,
         earlier_labels: Vec::new(),
+        is_mirror: false,
     };
     golden.check_row("bucket of two keys", &BUCKETS, &BUCKET, &row);
 }

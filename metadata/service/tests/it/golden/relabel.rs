@@ -34,6 +34,7 @@ pub(super) fn refusals() -> Vec<(&'static str, Refusal)> {
 pub(super) fn rows(g: &mut Samples) {
     let label = super::label();
     let row = BucketRow {
+        is_mirror: false,
         bucket: super::bucket(),
         kek_version: 2,
         live_keks: vec![2],

@@ -183,6 +183,7 @@ pub(super) fn rows(golden: &mut Samples) {
         born: 9,
         named: 0,
         earlier_labels: Vec::new(),
+        is_mirror: false,
     };
     golden.check_row("bucket with versions", &BUCKETS, &BUCKET, &row);
     let kind = BucketSetting::Policy;

@@ -142,6 +142,17 @@ pub(in crate::apply) fn decide(
     Ok(Some(approved).filter(|reply| *reply != Reply::Done))
 }
 
+/// The two operators of what [`decide`] has just let `by` do.
+pub(in crate::apply) fn both(
+    rows: &impl Rows,
+    by: u64,
+    subject: &ApprovalSubject,
+) -> Result<[u64; 2], StoreError> {
+    let mut requests = all(rows)?.into_iter();
+    let last = requests.rfind(|(_, row)| row.subject == *subject && row.approved_by == Some(by));
+    Ok([last.map_or(by, |(_, row)| row.requested_by), by])
+}
+
 /// Uses up the approval of a key that is about to be created, if the key needs one.
 pub(in crate::apply) fn use_for_key(
     txn: &mut Txn<'_>,

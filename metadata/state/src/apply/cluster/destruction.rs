@@ -105,6 +105,9 @@ fn ask(
     if !approvals::is_reason(reason, MAX_REASON) || after_ms > MAX_WAIT_MS || !is_list {
         return Err(Refusal::BadDestruction.into());
     }
+    if targets.iter().any(DestructionTarget::is_record) {
+        require_cluster_level(txn, feature_level::TRANSFERS)?;
+    }
     if open_destruction(txn)?.is_some() {
         return Err(Refusal::DestructionRuns.into());
     }
@@ -115,16 +118,9 @@ fn ask(
     if let Some(waits) = approvals::decide(txn, by, &subject, reason)? {
         return Ok(waits);
     }
-    let mut first = by;
-    for row in APPROVALS.scan(txn, &[]) {
-        let (_, row) = row?;
-        if row.subject == subject && row.approved_by == Some(by) {
-            first = row.requested_by;
-        }
-    }
     let row = DestructionRow {
         reason: reason.to_owned(),
-        operators: [first, by],
+        operators: approvals::both(txn, by, &subject)?,
         approved: wall,
         begins_ms: cluster_time_ms(txn)?.saturating_add(after_ms),
         begun: None,

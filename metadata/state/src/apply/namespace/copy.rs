@@ -83,7 +83,7 @@ pub(in crate::apply) fn copy_object(
     };
     let to = (copy.bucket, &copy.key, copy.version);
     copy_records::record(txn, Some(&copy.source), to, born)?;
-    versions::set_head(txn, &key, Some(&head));
+    versions::show(txn, rules.named, &key, &head)?;
     Ok(Reply::Committed { modified: wall })
 }
 

@@ -25,9 +25,9 @@ use crate::reply::{MAX_DATASETS, Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    BUCKET_NAMES, BUCKETS, DATASETS, DESCRIPTIONS, DROPPED_DATASETS, DatasetRow, Descending,
-    DescriptionRow, KEPT_BY, KEPT_HEADS, LAST_GUARDS, NAMED_REVISIONS, NamedRevisionRow,
-    NamespaceIdKind, TableKey, VERSION_IDS, VersionRow,
+    AUTOMATIC, BUCKET_NAMES, BUCKETS, DATASETS, DESCRIPTIONS, DROPPED_DATASETS, DatasetRow,
+    Descending, DescriptionRow, KEPT_BY, KEPT_HEADS, LAST_GUARDS, NAMED_REVISIONS,
+    NamedRevisionRow, NamespaceIdKind, TableKey, VERSION_IDS, VersionRow,
 };
 use types::id::BucketId;
 use types::name::{BucketName, ObjectKey};
@@ -36,7 +36,7 @@ use types::wire::metadata::{DatasetIdentity, DatasetObjects, NameDataset, WallTi
 /// Most kept heads that one command clears.
 const CLEARED_PER_COMMAND: usize = 80;
 
-pub(super) fn name_described(
+pub(in crate::apply) fn name_described(
     txn: &mut Txn<'_>,
     wall: WallTime,
     described: &NameDescribedDataset,
@@ -52,7 +52,7 @@ pub(super) fn name_described(
     Ok(reply)
 }
 
-pub(super) fn name(
+pub(in crate::apply) fn name(
     txn: &mut Txn<'_>,
     wall: WallTime,
     name: &NameDataset,
@@ -104,7 +104,7 @@ pub(super) fn name(
     Ok(Reply::Dataset(dataset.shown(id)))
 }
 
-pub(super) fn drop(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
+pub(in crate::apply) fn drop(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
     level_checks::require_namespace_level(txn, feature_level::DATASETS)?;
     let Some(dataset) = DATASETS.get(txn, &id)? else {
         return Err(Refusal::NoSuchBucket.into());
@@ -120,13 +120,17 @@ pub(super) fn drop(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
         DESCRIPTIONS.delete(txn, &(dataset.source, id));
         super::losses::note_loss(txn, dataset.source)?;
     }
+    if feature_level::of_namespace(txn)? >= feature_level::TRANSFERS {
+        AUTOMATIC.delete(txn, &(dataset.source, id));
+        super::mirror_writes::forget_version(txn, dataset.source, id)?;
+    }
     DROPPED_DATASETS.put(txn, &id, &cluster_time_ms(txn)?);
     next_revision(txn)?;
     Ok(Reply::Done)
 }
 
 /// Whether a bucket has versions of data sets.
-pub(super) fn has_any(rows: &impl Rows, bucket: BucketId) -> Result<bool, StoreError> {
+pub(in crate::apply) fn has_any(rows: &impl Rows, bucket: BucketId) -> Result<bool, StoreError> {
     let named = NAMED_REVISIONS.scan(rows, &bucket.bytes()).next();
     Ok(named.transpose()?.is_some())
 }
@@ -170,6 +174,8 @@ fn pass_on(
         return add_to(txn, next, &key.1, until, &kept.head);
     }
     KEPT_HEADS.delete(txn, &row_key);
+    // The bucket may be gone, but it had a version.
+    super::changes::forget(txn, until, key.0, kept.since, Some(until))?;
     super::losses::note_loss(txn, key.0)?;
     let version = VERSION_IDS.get(txn, &kept.head.version)?;
     let version = version.ok_or(StoreError::Damaged)?;

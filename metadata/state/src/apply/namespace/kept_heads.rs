@@ -38,6 +38,7 @@ pub(super) fn keep(
     };
     KEPT_HEADS.put(txn, &(key.0, key.1.clone(), revision), &kept);
     add_to(txn, newest, &key.1, revision, head)?;
+    super::changes::note_departure(txn, named, key, revision)?;
     let version = VERSION_IDS.get(txn, &head.version)?.unwrap_or_default();
     let count = version.kept.checked_add(1).ok_or(StoreError::Damaged)?;
     let version = VersionRow {

@@ -14,7 +14,7 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    BUCKETS, KeptVersion, LIFECYCLES, LifecyclePosition, SealedRow, TAGS, UPLOAD_BYTES,
+    BUCKETS, KeptVersion, LIFECYCLES, LifecyclePosition, MIRRORS, SealedRow, TAGS, UPLOAD_BYTES,
 };
 use types::id::{BucketId, RequestId, SessionId};
 use types::wire::metadata::{AbortUpload, Bucket, BucketSetting, ObjectVersion, WallTime};
@@ -22,7 +22,7 @@ use types::wire::recoding::RecodeGoal;
 use types::{Profile, StorageClass};
 
 /// No gateway asked for it, and nobody asks for the answer again.
-const NO_REQUEST: RequestId = RequestId {
+pub(in crate::apply) const NO_REQUEST: RequestId = RequestId {
     session: SessionId::new(0),
     sequence: 0,
     answered_below: 0,
@@ -83,6 +83,10 @@ fn remove(
         return Ok(None);
     };
     if !is_as_found(txn, expired, &found)? {
+        return Ok(None);
+    }
+    // What a mirror shows is the sender's to decide.
+    if matches!(expired.kind, ExpiredKind::Current { .. }) && MIRRORS.contains(txn, &bucket.id)? {
         return Ok(None);
     }
     if let ExpiredKind::Transition { to, profile, .. } = expired.kind {

@@ -11,7 +11,7 @@ use crate::store::txn::Txn;
 use crate::tables::{BUCKETS, KeptVersion, LockRow, RetentionRow};
 use types::wire::metadata::{LockChange, RetentionMode, SetBucketLock, Versioning};
 
-/// Gives a version the lock that it got after the backup.
+/// Gives a version a lock without any check. A restore does that with the locks from after the backup.
 pub(crate) fn restore_lock(txn: &mut Txn<'_>, mut found: FoundVersion, lock: LockRow) {
     if let KeptVersion::Object(head) = &mut found.version {
         head.lock = lock;
@@ -46,9 +46,10 @@ pub(super) fn set(txn: &mut Txn<'_>, set: &SetObjectLock) -> ApplyResult {
     }
     let key = (set.bucket, set.key.clone());
     let mut found = tags::find_with_id(txn, &key, set.version)?;
-    let KeptVersion::Object(head) = &mut found.version else {
+    let KeptVersion::Object(head) = &found.version else {
         return Err(Refusal::HeadMoved.into());
     };
+    let mut lock = head.lock;
     match set.change {
         LockChange::Retention(new) => {
             let new = new.map(|new| RetentionRow {
@@ -56,15 +57,19 @@ pub(super) fn set(txn: &mut Txn<'_>, set: &SetObjectLock) -> ApplyResult {
                 until: new.until,
                 until_ms: set.until_ms,
             });
-            let active = active_retention(txn, &head.lock)?;
-            head.lock.retention = changed_retention(active, new, set.bypass)?;
+            let active = active_retention(txn, &lock)?;
+            lock.retention = changed_retention(active, new, set.bypass)?;
         }
-        LockChange::LegalHold(hold) => head.lock.legal_hold = Some(hold),
+        LockChange::LegalHold(hold) => lock.legal_hold = Some(hold),
         // Later builds may know other changes. Their feature level keeps them out of this log.
         _ => return Err(Refusal::LevelTooLow.into()),
     }
-    next_revision(txn)?;
-    versions::update(txn, found);
+    let revision = next_revision(txn)?;
+    // The next transfer has to carry the lock.
+    if feature_level::of_namespace(txn)? >= feature_level::TRANSFERS {
+        versions::keep_unchanged(txn, bucket.named, &mut found, revision)?;
+    }
+    restore_lock(txn, found, lock);
     super::closings::note_lock(txn, set)?;
     Ok(Reply::Done)
 }

@@ -26,7 +26,7 @@ pub(super) fn note_new_key(
 }
 
 /// Changes at most one row.
-pub(super) fn note_loss(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
+pub(in crate::apply) fn note_loss(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
     if INTACT_KEYS.contains(txn, &bucket)? {
         INTACT_KEYS.delete(txn, &bucket);
     }
@@ -50,6 +50,8 @@ pub(super) fn note_refusal(
         NamespaceCommand::SetBucketTags(it) => it.bucket,
         NamespaceCommand::SetBucketSetting(it) => it.bucket,
         NamespaceCommand::NameDescribedDataset(it) if it.sealed.is_some() => it.name.bucket,
+        NamespaceCommand::Received { command, .. } => return note_refusal(txn, command),
+        NamespaceCommand::ChangeMirror { bucket, .. } => *bucket,
         _ => return Ok(()),
     };
     note_loss(txn, bucket)

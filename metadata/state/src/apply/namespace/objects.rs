@@ -64,7 +64,7 @@ pub(in crate::apply) fn commit(txn: &mut Txn<'_>, wall: WallTime, commit: &Commi
     };
     let to = (commit.bucket, &commit.key, commit.version);
     copy_records::record(txn, commit.copied_from.as_ref(), to, born)?;
-    versions::set_head(txn, &key, Some(&head));
+    versions::show(txn, rules.named, &key, &head)?;
     Ok(Reply::Committed { modified: wall })
 }
 
@@ -121,7 +121,7 @@ fn check_commit(
     Ok((bucket, place))
 }
 
-fn new_blob(commit: &Commit) -> NewBlob<'_> {
+pub(super) fn new_blob(commit: &Commit) -> NewBlob<'_> {
     NewBlob {
         id: commit.blob,
         length: commit.length,

@@ -11,8 +11,10 @@ use super::{datasets, delete_bucket, uploads, versioning};
 use crate::apply::ApplyError;
 use crate::feature_level;
 use crate::queries::datasets::is_in_datasets;
+use crate::queries::erasure::unclean_version;
 use crate::queries::expiry::{MAX_ROWS, rows_of_removal};
 use crate::queries::versions::{self, VersionCursor};
+use crate::reply::TransferRefusal;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -41,6 +43,12 @@ pub(in crate::apply) fn delete(
         DestructionTarget::Object { bucket, key, .. } => {
             let object = (*bucket, key.clone());
             Ok(remove_next(txn, *bucket, target)? && uploads::abort_next(txn, &object.bytes())?)
+        }
+        DestructionTarget::Record { bucket, key, .. } => {
+            let object = (*bucket, key.clone());
+            let is_deleted =
+                remove_next(txn, *bucket, target)? && uploads::abort_next(txn, &object.bytes())?;
+            Ok(is_deleted && super::erasure::finish(txn, &object)?)
         }
         DestructionTarget::Bucket { id, .. } => {
             if !BUCKETS.contains(txn, id)? {
@@ -109,6 +117,18 @@ fn next_versions(rows: &impl Rows, target: &DestructionTarget) -> Result<NextVer
                 return Err(Refusal::BucketHasDatasets.into());
             }
             key.bytes()
+        }
+        DestructionTarget::Record {
+            bucket,
+            key,
+            member: None,
+            ..
+        } => (*bucket, key.clone()).bytes(),
+        DestructionTarget::Record { bucket, key, .. } => {
+            return match unclean_version(rows, &(*bucket, key.clone()))? {
+                Some(_) => Err(TransferRefusal::AwaitsRewrite.into()),
+                None => Ok(next),
+            };
         }
         DestructionTarget::Dataset { .. } => return Ok(next),
     };

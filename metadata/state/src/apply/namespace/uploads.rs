@@ -209,7 +209,7 @@ pub(in crate::apply) fn complete(
         since: None,
         storage_class: upload.storage_class,
     };
-    versions::set_head(txn, &key, Some(&head));
+    versions::show(txn, rules.named, &key, &head)?;
     Ok(Reply::Committed { modified: wall })
 }
 

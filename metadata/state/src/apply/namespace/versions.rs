@@ -17,6 +17,7 @@
 //! Invariants: what a key shows is newer than everything else of the key. If it shows nothing but has versions, the
 //! newest one is a delete marker, and only that one was never superseded. A key has at most one null version.
 
+use super::changes;
 use super::object_lock::RemovableVersion;
 use super::{blobs, kept_heads, past_versions, tags};
 use crate::queries::time::cluster_time_ms;
@@ -62,6 +63,31 @@ pub(in crate::apply) fn set_head(
     }
 }
 
+/// As [`set_head`], for an object that the key has not shown until now.
+pub(in crate::apply) fn show(
+    txn: &mut Txn<'_>,
+    named: u64,
+    key: &(BucketId, ObjectKey),
+    head: &HeadRow,
+) -> Result<(), StoreError> {
+    set_head(txn, key, Some(head));
+    changes::note_arrival(txn, named, key, head)
+}
+
+/// The key stops showing its head. Data set versions may keep that.
+fn stop_showing(
+    txn: &mut Txn<'_>,
+    named: u64,
+    key: &(BucketId, ObjectKey),
+    head: &HeadRow,
+    revision: u64,
+) -> Result<(), StoreError> {
+    match kept_heads::keep(txn, named, key, head, revision)? {
+        true => Ok(()),
+        false => changes::forget(txn, named, key.0, head.shown_since(), None),
+    }
+}
+
 /// Ends the current version of a key, because a new version or a delete marker takes its place, or because the object
 /// is deleted in a bucket that keeps no versions.
 pub(in crate::apply) fn end_current(
@@ -86,7 +112,7 @@ pub(in crate::apply) fn end_current(
             _ => supersede_marker(txn, key, revision),
         };
     };
-    kept_heads::keep(txn, rules.named, key, &head, revision)?;
+    stop_showing(txn, rules.named, key, &head, revision)?;
     super::closings::note_removal(txn, key.0, revision)?;
     set_head(txn, key, None);
     if is_kept(versioning, &head) {
@@ -163,7 +189,7 @@ pub(in crate::apply) fn remove(
     if found.is_current()
         && let KeptVersion::Object(head) = &found.version
     {
-        kept_heads::keep(txn, named, &found.key, head, revision)?;
+        stop_showing(txn, named, &found.key, head, revision)?;
     }
     take_out(txn, &found);
     if found.is_current()
@@ -178,7 +204,7 @@ pub(in crate::apply) fn remove(
             KeptVersion::Object(head) => {
                 // Data set versions from before it became current again do not show it.
                 let since = (named > 0).then_some(revision);
-                set_head(txn, &next.key, Some(&HeadRow { since, ..head }));
+                show(txn, named, &next.key, &HeadRow { since, ..head })?;
             }
             marker => put_old(txn, &next.key, next.born, None, marker),
         }
@@ -198,6 +224,7 @@ pub(in crate::apply) fn keep_unchanged(
         && kept_heads::keep(txn, named, &found.key, head, revision)?
     {
         head.since = Some(revision);
+        changes::note_arrival(txn, named, &found.key, head)?;
     }
     Ok(())
 }

@@ -1,0 +1,220 @@
+//! What differs between two data set versions, with attributes, tags and locks opened.
+
+use crate::server::MetadataServer;
+use bytes::Bytes;
+use metadata_state::feature_level;
+use metadata_state::queries::changes::{self, FoundChange};
+use metadata_state::queries::datasets::{find_kept_or_head, storing_bucket, unnamed};
+use metadata_state::queries::listing::RowEntry;
+use metadata_state::queries::object_list::MAX_ENTRIES;
+use metadata_state::queries::transfers::live_dataset;
+use metadata_state::queries::versions::find_named;
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{
+    BUCKETS, DatasetRow, KeptHeadRow, KeptVersion, LockRow, MIRRORS, TAGS,
+};
+use types::id::BucketId;
+use types::name::ObjectKey;
+use types::wire::metadata::{
+    ChangePage, ChangePosition, ChangedObject, ListChanges, ListObjects, MetadataError,
+    ObjectState, ObjectVersion, Tags,
+};
+
+/// A page ends early behind this many bytes of attributes and tags.
+const FULL_BYTES: usize = 1 << 20;
+
+type FoundPage = (Vec<FoundChange>, Option<ChangePosition>);
+
+impl MetadataServer {
+    pub(crate) async fn list_changes(
+        &self,
+        request: ListChanges,
+    ) -> Result<ChangePage, MetadataError> {
+        self.require_level(feature_level::TRANSFERS).await?;
+        if !(1..=MAX_ENTRIES).contains(&request.limit) {
+            return Err(MetadataError::Malformed(format!(
+                "a page has 1 to {MAX_ENTRIES} changes"
+            )));
+        }
+        let _under_way = self.load.begin(1);
+        let (bucket, (found, mut next)) = match request.since {
+            Some(since) => {
+                self.read(move |store| find_changes(store, &request, since))
+                    .await??
+            }
+            None => self.find_all(request).await?,
+        };
+        let (mut changes, mut bytes): (Vec<ChangedObject>, _) = (Vec::new(), 0);
+        for FoundChange {
+            key,
+            position,
+            before,
+            now,
+        } in found
+        {
+            if bytes > FULL_BYTES {
+                next = changes.last().map(|last| last.position.clone());
+                break;
+            }
+            let sealed = before.iter().chain(&now);
+            bytes += sealed
+                .map(|row| row.head.attributes.len() + row.tags.as_ref().map_or(0, Bytes::len))
+                .sum::<usize>();
+            let (before, now) = (
+                self.open_state(bucket, &key, before).await?,
+                self.open_state(bucket, &key, now).await?,
+            );
+            changes.push(ChangedObject {
+                key,
+                position,
+                before,
+                now,
+            });
+        }
+        Ok(ChangePage { changes, next })
+    }
+
+    /// Without an earlier version, the changes are a listing.
+    async fn find_all(&self, request: ListChanges) -> Result<(BucketId, FoundPage), MetadataError> {
+        let id = request.bucket;
+        let (dataset, _) = self.read_few(move |store| side(store, id)).await??;
+        let after = match request.after {
+            Some(ChangePosition::Key(key)) => Some(key.into()),
+            _ => None,
+        };
+        let prefix = dataset.prefix.clone().map(String::from).unwrap_or_default();
+        let list = ListObjects {
+            bucket: id,
+            prefix,
+            delimiter: None,
+            after,
+            limit: request.limit,
+        };
+        let page = self.dataset_page(list, dataset.clone()).await?;
+        let bucket = dataset.source;
+        let complete = move |store: &Store| {
+            let mut found = Vec::new();
+            for entry in page.entries {
+                let RowEntry::Row(row) = entry else { continue };
+                let (key, head) = *row;
+                // A kept head has the tags of its time.
+                let shown = match head.tag_count {
+                    0 => Some(KeptHeadRow {
+                        since: head.shown_since(),
+                        head,
+                        tags: None,
+                    }),
+                    _ => find_kept_or_head(store, &dataset, &key)?,
+                };
+                let now = completed(store, bucket, &key, shown)?;
+                found.push(FoundChange {
+                    position: ChangePosition::Key(key.clone()),
+                    key,
+                    before: None,
+                    now,
+                });
+            }
+            let next = found
+                .last()
+                .filter(|_| page.truncated)
+                .map(|last| last.position.clone());
+            // A version that is being cleared would seem to lack objects.
+            Ok(side(store, id)?.map(|_| (bucket, (found, next))))
+        };
+        self.read(complete).await?
+    }
+
+    async fn open_state(
+        &self,
+        bucket: BucketId,
+        key: &ObjectKey,
+        shown: Option<KeptHeadRow>,
+    ) -> Result<Option<ObjectState>, MetadataError> {
+        let Some(KeptHeadRow { head, tags, .. }) = shown else {
+            return Ok(None);
+        };
+        let mut tags = match tags {
+            Some(sealed) => self.open_tags(bucket, key, head.version, &sealed).await?,
+            None => Tags::default(),
+        };
+        tags.0.sort();
+        Ok(Some(ObjectState {
+            version: head.version,
+            length: head.length,
+            modified: head.modified,
+            attributes: self.attributes(bucket, key, &head).await?,
+            tags,
+            lock: head.lock.shown(),
+            parts: head.manifest.map_or(0, |manifest| manifest.parts),
+        }))
+    }
+}
+
+/// A version, or all that a mirror has; and the last revision whose changes count.
+fn side(
+    store: &Store,
+    id: BucketId,
+) -> Result<Result<(DatasetRow, u64), MetadataError>, StoreError> {
+    let found = match BUCKETS.get(store, &id)? {
+        Some(bucket) => {
+            let work = MIRRORS.get(store, &id)?.and_then(|mirror| mirror.work);
+            work.map(|work| (unnamed(&bucket, u64::MAX, work.prefix), work.turn))
+        }
+        None => live_dataset(store, storing_bucket(store, id)?, id)?.map(|row| (row, u64::MAX)),
+    };
+    Ok(found.ok_or(MetadataError::NoSuchBucket))
+}
+
+fn find_changes(
+    store: &Store,
+    request: &ListChanges,
+    since: BucketId,
+) -> Result<Result<(BucketId, FoundPage), MetadataError>, StoreError> {
+    let (to, until) = match side(store, request.bucket)? {
+        Ok(found) => found,
+        Err(error) => return Ok(Err(error)),
+    };
+    let Some(from) = live_dataset(store, to.source, since)? else {
+        return Ok(Err(MetadataError::NoSuchBucket));
+    };
+    if !is_indexed(&from, &to) {
+        return Ok(Err(MetadataError::Malformed(
+            "the changes between these versions are not indexed".to_owned(),
+        )));
+    }
+    let (mut found, next) = changes::between(store, (&from, &to), until, request)?;
+    for change in &mut found {
+        change.before = completed(store, to.source, &change.key, change.before.take())?;
+        change.now = completed(store, to.source, &change.key, change.now.take())?;
+    }
+    Ok(Ok((to.source, (found, next))))
+}
+
+/// The index has all changes after a version from feature level 8 on, and only those versions have a stored identity.
+fn is_indexed(one: &DatasetRow, other: &DatasetRow) -> bool {
+    std::cmp::min_by_key(one, other, |row| row.revision)
+        .identity
+        .is_some()
+}
+
+/// Adds the tags of a head that is not kept, and the lock that the object has in its bucket now.
+fn completed(
+    store: &Store,
+    bucket: BucketId,
+    key: &ObjectKey,
+    shown: Option<KeptHeadRow>,
+) -> Result<Option<KeptHeadRow>, StoreError> {
+    let Some(mut shown) = shown else {
+        return Ok(None);
+    };
+    let version = shown.head.version;
+    if shown.tags.is_none() && shown.head.tag_count > 0 {
+        shown.tags = Some(TAGS.get(store, &version)?.ok_or(StoreError::Damaged)?);
+    }
+    let stored = find_named(store, &(bucket, key.clone()), ObjectVersion::Id(version))?;
+    shown.head.lock = match stored.map(|found| found.version) {
+        Some(KeptVersion::Object(head)) => head.lock,
+        _ => LockRow::default(),
+    };
+    Ok(Some(shown))
+}

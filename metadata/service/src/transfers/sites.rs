@@ -1,0 +1,191 @@
+//! What operators ask about sites, and what receipts of destructions cite.
+
+use super::refused;
+use crate::registrar::CallingOperator;
+use crate::server::MetadataServer;
+use metadata_state::command::TransferCommand;
+use metadata_state::queries::transfers::lags;
+use metadata_state::reply::Reply;
+use metadata_state::store::StoreError;
+use metadata_state::tables::{
+    EXPORT_APPROVALS, EXPORTS, ExportRow, RECEIVED, ReceivedRow, SITES, SiteSecret,
+};
+use seal::recovery::{RecoveryKey, seal_transfer_key};
+use std::collections::{BTreeMap, BTreeSet};
+use types::id::BucketId;
+use types::secret::OutsideKey;
+use types::wire::destruction::DestructionTarget;
+use types::wire::metadata::MetadataError;
+use types::wire::recovery::RecoveryPublicKey;
+use types::wire::sites::{
+    ExportScope, OutstandingExports, Site, SiteIdentity, SitesHealth, SitesReport,
+};
+
+types::site_calls!(answered by CallingOperator);
+
+impl CallingOperator {
+    async fn site_identity(&self) -> Result<SiteIdentity, MetadataError> {
+        self.server().site_identity(None).await
+    }
+
+    async fn replace_site_key(
+        &self,
+        old: RecoveryPublicKey,
+    ) -> Result<SiteIdentity, MetadataError> {
+        self.server().site_identity(Some(old)).await
+    }
+
+    async fn add_site(&self, site: Site) -> Result<bool, MetadataError> {
+        site.check().map_err(refused)?;
+        let own = self.server().cluster_id()?;
+        if site.identity.cluster == own {
+            return Err(refused(
+                "that introduction is this cluster's own; take the other site's",
+            ));
+        }
+        seal_transfer_key(&site.identity.key, own, &OutsideKey::new([0; 32]))
+            .map_err(|_| refused("the site key in the introduction is damaged"))?;
+        Ok(self
+            .server()
+            .propose_transfer(TransferCommand::AddSite {
+                by: self.number,
+                site,
+            })
+            .await?
+            == Reply::Done)
+    }
+
+    async fn remove_site(&self, name: String) -> Result<(), MetadataError> {
+        self.server()
+            .propose_transfer(TransferCommand::RemoveSite { name })
+            .await
+            .map(drop)
+    }
+
+    async fn approve_export(&self, scope: ExportScope) -> Result<bool, MetadataError> {
+        match self
+            .server()
+            .propose_transfer(TransferCommand::Approve {
+                by: self.number,
+                scope,
+            })
+            .await
+        {
+            Err(MetadataError::NameReserved) => Err(refused(
+                "the name of a replicated bucket has at most 50 characters, since its versions have long numbers",
+            )),
+            reply => Ok(reply? == Reply::Done),
+        }
+    }
+
+    async fn withdraw_exports(&self, bucket: BucketId, site: String) -> Result<(), MetadataError> {
+        self.server()
+            .propose_transfer(TransferCommand::Withdraw { bucket, site })
+            .await
+            .map(drop)
+    }
+
+    async fn decline_erasures(&self, bucket: BucketId) -> Result<(), MetadataError> {
+        let (was, _) = self.server().erasures_asked_in(bucket).await?;
+        self.server()
+            .set_site_secret(&SiteSecret::erasures(bucket), was, None)
+            .await
+    }
+
+    async fn sites(&self) -> Result<SitesReport, MetadataError> {
+        let erasures = self.server().requested_erasures().await?;
+        self.server()
+            .read(move |store| {
+                Ok(SitesReport {
+                    sites: SITES
+                        .scan(store, &[])
+                        .map(|row| Ok(row?.1))
+                        .collect::<Result<_, StoreError>>()?,
+                    approvals: EXPORT_APPROVALS
+                        .scan(store, &[])
+                        .map(|row| Ok(row?.1))
+                        .collect::<Result<_, StoreError>>()?,
+                    lags: lags(store, &[])?,
+                    erasures,
+                })
+            })
+            .await
+    }
+}
+
+impl MetadataServer {
+    /// Makes a site key if there is none, or if it is `replaced`.
+    async fn site_identity(
+        &self,
+        replaced: Option<RecoveryPublicKey>,
+    ) -> Result<SiteIdentity, MetadataError> {
+        let was = self
+            .site_secret(SiteSecret::KEY)
+            .await?
+            .map(|(sealed, _)| sealed);
+        let key = match self
+            .site_key()
+            .await?
+            .filter(|key| Some(key.public()) != replaced.as_ref())
+        {
+            Some(key) => key,
+            None => {
+                let key = RecoveryKey::random();
+                self.set_site_secret(SiteSecret::KEY, was, Some(key.expose()))
+                    .await?;
+                key
+            }
+        };
+        Ok(SiteIdentity {
+            cluster: self.cluster_id()?,
+            key: key.public().clone(),
+        })
+    }
+
+    pub(crate) async fn sites_health(&self) -> Result<SitesHealth, MetadataError> {
+        // A ring key that is missing for a moment must not hide the health of the disks.
+        let requested_erasures = self.requested_erasures().await.map_or(0, |all| all.len());
+        Ok(SitesHealth {
+            lags: self.read(|store| lags(store, &[])).await?,
+            requested_erasures,
+        })
+    }
+
+    /// Where the targets of a destruction were sent, and the sites that they came from. Without targets: all data.
+    pub(crate) async fn copies_at_sites(
+        &self,
+        targets: &[DestructionTarget],
+    ) -> Result<(Vec<OutstandingExports>, Vec<String>), MetadataError> {
+        let ids: Vec<BucketId> = targets.iter().map(DestructionTarget::bucket).collect();
+        self.read(move |store| {
+            let is_named = |id| ids.is_empty() || ids.contains(&id);
+            let mut exports: BTreeMap<_, Vec<u64>> = BTreeMap::new();
+            for row in EXPORTS.scan(store, &[]) {
+                let ExportRow {
+                    record, dataset, ..
+                } = row?.1;
+                if is_named(record.bucket) || is_named(dataset) {
+                    exports
+                        .entry((record.site, record.bucket))
+                        .or_default()
+                        .push(record.number);
+                }
+            }
+            let mut senders = BTreeSet::new();
+            for row in RECEIVED.scan(store, &[]) {
+                let ReceivedRow { site, mirror, .. } = row?.1;
+                senders.extend(is_named(mirror).then_some(site));
+            }
+            let exports =
+                exports
+                    .into_iter()
+                    .map(|((site, bucket), transfers)| OutstandingExports {
+                        site,
+                        bucket,
+                        transfers,
+                    });
+            Ok((exports.collect(), senders.into_iter().collect()))
+        })
+        .await
+    }
+}

@@ -1,0 +1,160 @@
+//! Sites, and the transfers to and from them (`docs/design/transfers.md`).
+
+mod exports;
+mod mirrors;
+
+use super::cluster::approvals;
+use super::namespace::lifecycle::NO_REQUEST;
+use super::namespace::{datasets, erasure};
+use super::{ApplyError, ApplyResult, level_checks};
+use crate::command::TransferCommand;
+use crate::feature_level;
+use crate::queries::datasets::storing_bucket;
+use crate::queries::time::cluster_time_ms;
+use crate::queries::transfers::{next_automatic_number, unneeded_versions};
+use crate::reply::{Refusal, Reply, TransferRefusal};
+use crate::store::StoreError;
+use crate::store::txn::Txn;
+use crate::tables::TableKey;
+use crate::tables::{AUTOMATIC, AutomaticRow, SITE_SECRETS, SITES};
+use bytes::Bytes;
+use sha2::{Digest, Sha256};
+use types::codec;
+use types::id::BucketId;
+use types::wire::approvals::ApprovalSubject;
+use types::wire::metadata::{DatasetIdentity, NameDataset, WallTime};
+use types::wire::sites::{MAX_SITES, Site};
+
+/// How long a version stays after somebody has said that they read it.
+const HOLD_MS: u64 = 600_000;
+
+pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &TransferCommand) -> ApplyResult {
+    level_checks::require_cluster_level(txn, feature_level::TRANSFERS)?;
+    level_checks::require_namespace_level(txn, feature_level::TRANSFERS)?;
+    match command {
+        TransferCommand::SetSecret { name, was, now } => {
+            set_secret(txn, name, was.as_ref(), now.as_ref())
+        }
+        TransferCommand::AddSite { by, site } => add_site(txn, *by, site),
+        TransferCommand::RemoveSite { name } => {
+            SITES.get(txn, name)?.ok_or(TransferRefusal::NoSuchSite)?;
+            SITES.delete(txn, name);
+            exports::withdraw(txn, &[], name)
+        }
+        TransferCommand::Approve { by, scope } => exports::approve(txn, *by, scope),
+        TransferCommand::Withdraw { bucket, site } => exports::withdraw(txn, &bucket.bytes(), site),
+        TransferCommand::Export(new) => exports::begin(txn, wall, new),
+        TransferCommand::Confirm { bucket, number } => {
+            exports::confirm(txn, wall, *bucket, *number)
+        }
+        TransferCommand::Open(transfer) => mirrors::open(txn, transfer),
+        TransferCommand::Publish {
+            transfer,
+            created,
+            kek_version,
+            description,
+        } => mirrors::publish(txn, *created, transfer, *kek_version, description.clone()),
+        TransferCommand::Note {
+            bucket,
+            turn,
+            from,
+            to,
+        } => mirrors::note(txn, *bucket, *turn, from, to),
+        TransferCommand::Promote { bucket } => mirrors::promote(txn, *bucket),
+        TransferCommand::Demote { bucket, identity } => {
+            mirrors::demote(txn, wall, *bucket, *identity)
+        }
+        TransferCommand::Hold { dataset } => hold(txn, *dataset),
+        TransferCommand::Prune { bucket } => {
+            for dataset in unneeded_versions(txn, *bucket)? {
+                datasets::drop(txn, dataset)?;
+            }
+            Ok(Reply::Done)
+        }
+        TransferCommand::Replace(replace) => erasure::replace(txn, replace),
+        TransferCommand::NoteClean {
+            bucket,
+            key,
+            version,
+        } => erasure::note_clean(txn, &(*bucket, key.clone()), *version),
+    }
+}
+
+fn set_secret(
+    txn: &mut Txn<'_>,
+    name: &String,
+    was: Option<&Bytes>,
+    now: Option<&Bytes>,
+) -> ApplyResult {
+    if SITE_SECRETS.get(txn, name)?.as_ref() != was {
+        return Err(Refusal::HeadMoved.into());
+    }
+    match now {
+        Some(sealed) => SITE_SECRETS.put(txn, name, sealed),
+        None => SITE_SECRETS.delete(txn, name),
+    }
+    Ok(Reply::Done)
+}
+
+/// A name stays with its cluster, so approvals never pass to another one.
+fn add_site(txn: &mut Txn<'_>, by: u64, site: &Site) -> ApplyResult {
+    let known: Vec<(String, Site)> = SITES.entries(txn, &[]).collect::<Result<_, _>>()?;
+    if known.iter().any(|(_, known)| known == site) {
+        return Ok(Reply::Done);
+    }
+    let clashes = |(name, known): &(String, Site)| {
+        (*name == site.name) != (known.identity.cluster == site.identity.cluster)
+    };
+    let others = known.iter().filter(|(name, _)| *name != site.name).count();
+    if site.check().is_err() || others >= MAX_SITES || known.iter().any(clashes) {
+        return Err(TransferRefusal::BadSite.into());
+    }
+    let subject = ApprovalSubject::Site {
+        name: site.name.clone(),
+        digest: Sha256::digest(codec::encode(site)).into(),
+    };
+    if let Some(waits) = approvals::decide(txn, by, &subject, "")? {
+        return Ok(waits);
+    }
+    SITES.put(txn, &site.name, site);
+    Ok(Reply::Done)
+}
+
+fn hold(txn: &mut Txn<'_>, dataset: BucketId) -> ApplyResult {
+    let key = (storing_bucket(txn, dataset)?, dataset);
+    if let Some(row) = AUTOMATIC.get(txn, &key)? {
+        let held_until_ms = cluster_time_ms(txn)?.saturating_add(HOLD_MS);
+        AUTOMATIC.put(
+            txn,
+            &key,
+            &AutomaticRow {
+                held_until_ms,
+                ..row
+            },
+        );
+    }
+    Ok(Reply::Done)
+}
+
+/// Names what a bucket has now, with the next of the cluster's own numbers.
+fn name_state(
+    txn: &mut Txn<'_>,
+    wall: WallTime,
+    bucket: BucketId,
+    identity: DatasetIdentity,
+) -> Result<BucketId, ApplyError> {
+    let name = NameDataset {
+        request: NO_REQUEST,
+        bucket,
+        number: next_automatic_number(txn, bucket)?,
+        prefix: None,
+    };
+    named_id(datasets::name(txn, wall, &name, Some(identity))?)
+}
+
+fn named_id(reply: Reply) -> Result<BucketId, ApplyError> {
+    match reply {
+        Reply::Dataset(dataset) => Ok(dataset.id),
+        _ => Err(StoreError::Damaged.into()),
+    }
+}
