@@ -53,6 +53,7 @@ mod retry;
 mod session;
 mod storage_class;
 mod task;
+mod transfer;
 mod version;
 mod write;
 

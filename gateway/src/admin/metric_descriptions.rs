@@ -306,6 +306,14 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "1 while the key files that operators keep open no new backup",
     ),
     (
+        "strongroom_metadata_replication_lag_seconds",
+        "Age of the oldest change that another site lacks of a replicated bucket",
+    ),
+    (
+        "strongroom_metadata_replication_lag_bytes",
+        "Bytes that other sites lack of replicated buckets",
+    ),
+    (
         "strongroom_audit_export_failing",
         "1 while audit records cannot be sent to the syslog server, the archive or audit_s3",
     ),

@@ -56,9 +56,12 @@ impl Meter {
         job: &str,
     ) -> Arc<Self> {
         let transfer = match operation {
-            "GetObject" | "BatchGetObjects" => Some(Transfer::Download),
-            "PutObject" | "PostObject" | "UploadPart" | "BatchPutObjects" => Some(Transfer::Upload),
-            "CopyObject" | "UploadPartCopy" | "CopyDatasetVersion" => Some(Transfer::Copy),
+            "GetObject" | "BatchGetObjects" | "GetTransferPack" => Some(Transfer::Download),
+            "PutObject" | "PostObject" | "UploadPart" | "BatchPutObjects" | "PutTransferPack" => {
+                Some(Transfer::Upload)
+            }
+            "CopyObject" | "UploadPartCopy" | "CopyDatasetVersion" | "GetDatasetProof"
+            | "RedactObject" => Some(Transfer::Copy),
             _ => None,
         };
         let meter = Self {

@@ -26,3 +26,4 @@ mod object;
 pub(crate) mod operations;
 pub(crate) mod protocol;
 mod sharing;
+pub(crate) mod transfer;

@@ -38,6 +38,8 @@ const MAX_DOCUMENT_BYTES: usize = 2 << 20;
 const MAX_COMPLETIONS: usize = 16;
 /// Copies at once whose bytes pass through this gateway. Each holds what it has read while it waits for memory to write it.
 const MAX_COPIES: usize = 16;
+/// Packs that are made or stored at once. Each holds up to 16 MiB of small objects.
+const MAX_PACKS: usize = 8;
 /// Groups of entries that all batches read at a time.
 const MAX_BATCH_READS: usize = 8;
 /// Bytes of the lines of batches that are being answered.
@@ -59,6 +61,7 @@ pub(crate) struct Resources {
     documents: DocumentReader,
     pub(crate) completions: FairTurns,
     pub(crate) copies: FairTurns,
+    pub(crate) transfers: FairTurns,
     pub(crate) batch_reads: FairTurns,
     pub(crate) batch_memory: Arc<Semaphore>,
     pub(crate) notifications: Arc<Notifications>,
@@ -75,6 +78,7 @@ impl Resources {
             documents: DocumentReader::new(document_memory),
             completions: FairTurns::new(MAX_COMPLETIONS),
             copies: FairTurns::new(MAX_COPIES),
+            transfers: FairTurns::new(MAX_PACKS),
             batch_reads: FairTurns::new(MAX_BATCH_READS),
             batch_memory: Arc::new(Semaphore::new(BATCH_MEMORY)),
             notifications: Arc::new(notifications),

@@ -264,6 +264,7 @@ impl CopyTarget {
             checksums: head.attributes.checksums.clone(),
             declared_sha256: head.attributes.declared_sha256.clone(),
             source_stamp: None,
+            erased: head.attributes.erased.clone(),
             // Encryption, storage class, owner and list are never those of the source.
             ..self.object.attributes.clone()
         }

@@ -1,11 +1,15 @@
-//! Compares two versions of a data set, key by key.
+//! Compares two versions of a data set: key by key, or in any order at the cost of what has changed.
 
-use crate::s3::gate::{Listing, Permit};
+use crate::auth::action::LIST_BUCKET_VERSIONS;
+use crate::s3::call::Call;
+use crate::s3::gate::{Access, Listing, Permit, Whole};
 use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::request::object_key;
 use s3s::S3Result;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
-use types::wire::metadata::{DigestPage, ListEntry, ObjectDigests};
+use types::wire::metadata::ObjectState;
+use types::wire::metadata::{ChangePosition, ChangedObject, DigestPage, ListEntry, ObjectDigests};
 
 /// Objects of each version that are looked at for one answer, at most.
 const MAX_PAGES: usize = 20;
@@ -165,4 +169,79 @@ pub(super) async fn compare(
         }
         last = Some(object.key);
     }
+}
+
+/// Whether the index of changes has all that differs. Versions of other prefixes also differ in what has not changed.
+pub(super) async fn is_indexed(
+    call: &Call,
+    from: &Permit<Listing>,
+    to: &Permit<Listing>,
+) -> S3Result<bool> {
+    let access = Access::new(LIST_BUCKET_VERSIONS, Whole);
+    if !to.may(LIST_BUCKET_VERSIONS).await? {
+        return Ok(false);
+    }
+    let versions = call
+        .permit(access)
+        .await?
+        .datasets()
+        .await
+        .map_err(ToS3::to_s3)?;
+    let prefix = |of: &Permit<Listing>| {
+        let found = versions
+            .iter()
+            .find(|it| it.id == of.bucket().id && it.identity.is_some());
+        found.map(|it| &it.prefix)
+    };
+    Ok(prefix(from).is_some() && prefix(from) == prefix(to))
+}
+
+/// As [`compare`], in the order of the index.
+pub(super) async fn by_index(
+    from: &Permit<Listing>,
+    to: &Permit<Listing>,
+    after: Option<String>,
+) -> S3Result<Value> {
+    let mut after = after.map(object_key).transpose()?.map(ChangePosition::Key);
+    loop {
+        let page = to.changes(Some(from.bucket().id), after, PAGE).await?;
+        let last = page.changes.last().map(|last| last.key.as_str().to_owned());
+        if last.is_some() || page.next.is_none() {
+            let changes: Vec<Value> = page.changes.into_iter().filter_map(change_json).collect();
+            return Ok(json!({ "changes": changes, "next": page.next.and(last) }));
+        }
+        after = page.next;
+    }
+}
+
+fn change_json(
+    ChangedObject {
+        key, before, now, ..
+    }: ChangedObject,
+) -> Option<Value> {
+    let of = |change, state: &ObjectState| json!({ "change": change, "key": key.as_str(), "bytes": state.length.get() });
+    let (old, new) = match (before, now) {
+        (Some(old), Some(new)) => (old, new),
+        (None, new) => return Some(of("added", &new?)),
+        (Some(old), None) => return Some(of("removed", &old)),
+    };
+    let (one, other) = (&old.attributes, &new.attributes);
+    let parts = [
+        (
+            "bytes",
+            (old.length, &one.etag) != (new.length, &other.etag),
+        ),
+        (
+            "metadata",
+            (&one.content, &one.user) != (&other.content, &other.user),
+        ),
+        ("tags", old.tags != new.tags),
+    ];
+    let what: Vec<_> = parts
+        .into_iter()
+        .filter_map(|(part, differs)| differs.then_some(part))
+        .collect();
+    let mut change = of("changed", &new);
+    change["what"] = Some(what).filter(|what| !what.is_empty())?.into();
+    Some(change)
 }

@@ -7,6 +7,7 @@ use crate::s3::call::Call;
 use crate::s3::copy::copy_object::copy_to_bucket;
 use crate::s3::copy::copy_source::CopySourceObject;
 use crate::s3::gate::{Access, Listing, Object, Permit, SeenBucket};
+use crate::s3::protocol::error::ERASED;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{self, Response};
 use futures::{StreamExt, stream};
@@ -36,22 +37,23 @@ pub(super) async fn copy_page(
         .map_err(ToS3::to_s3)?;
     let keys: Vec<ObjectKey> = page.entries.into_iter().filter_map(key).collect();
     call.gate.meter().count_items(keys.len());
-    let next = keys.last().filter(|_| page.truncated);
-    let answer = response::json(&json!({
-        "copied": keys.len(),
-        "next": next.map(|key| key.as_str()),
-    }));
+    let next = keys.last().filter(|_| page.truncated).cloned();
     let copies = stream::iter(keys).map(|key| async {
         let source = call
             .gate
             .permit_item(version, Access::new(GET_OBJECT, Object::current(key)))
             .await?;
-        copy_to_bucket(call, &CopySourceObject::plain(source), &target).await
+        match copy_to_bucket(call, &CopySourceObject::plain(source), &target).await {
+            Err(error) if error.code().as_str() == ERASED => Ok(0),
+            copied => copied.map(|()| 1),
+        }
     });
     // Every copy ends, also if another one fails, so that the audit has the outcome of each.
-    let copies: Vec<S3Result<()>> = copies.buffer_unordered(CONCURRENT_COPIES).collect().await;
-    copies.into_iter().collect::<S3Result<()>>()?;
-    Ok(answer)
+    let copies: Vec<S3Result<usize>> = copies.buffer_unordered(CONCURRENT_COPIES).collect().await;
+    let copied: usize = copies.into_iter().sum::<S3Result<_>>()?;
+    Ok(response::json(
+        &json!({ "copied": copied, "next": next.as_ref().map(ObjectKey::as_str) }),
+    ))
 }
 
 fn key(entry: ListEntry) -> Option<ObjectKey> {

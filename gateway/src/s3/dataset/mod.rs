@@ -75,6 +75,13 @@ pub(crate) async fn compare(call: &Call) -> S3Result<Response> {
         parse_number(&call.request, PARAMETER)?,
     );
     let ((from, _), (to, _)) = (all_names(call, from).await?, all_names(call, to).await?);
+    if call.request.parameter("order")? == Some("any")
+        && comparison::is_indexed(call, &from, &to).await?
+    {
+        return Ok(response::json(
+            &comparison::by_index(&from, &to, call.request.text("after")?).await?,
+        ));
+    }
     Ok(response::json(
         &comparison::compare(&from, &to, call.request.text("after")?).await?,
     ))
@@ -118,7 +125,10 @@ pub(crate) async fn remove(call: &Call) -> S3Result<Response> {
 }
 
 /// Decides that the caller may list a whole version.
-async fn all_names(call: &Call, number: u32) -> S3Result<(Permit<Listing>, Arc<SeenBucket>)> {
+pub(super) async fn all_names(
+    call: &Call,
+    number: u32,
+) -> S3Result<(Permit<Listing>, Arc<SeenBucket>)> {
     let version = version(call, number, LIST_BUCKET).await?;
     let access = Access::new(LIST_BUCKET, Listing::default());
     Ok((call.gate.permit(&version, access).await?, version))
@@ -141,7 +151,7 @@ fn no_such_version(number: u32) -> S3Error {
 }
 
 /// The number of a version: `v3` or `3`.
-fn parse_number(request: &Request, name: &'static str) -> S3Result<u32> {
+pub(super) fn parse_number(request: &Request, name: &'static str) -> S3Result<u32> {
     let text = request.parameter(name)?.unwrap_or_default();
     let digits = text.strip_prefix(['v', 'V']).unwrap_or(text);
     let is_plain = !digits.starts_with('0') && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -179,7 +189,7 @@ fn parse_description(body: &[u8]) -> S3Result<Option<DatasetDescription>> {
     Ok(Some(description))
 }
 
-fn to_json(dataset: &Dataset) -> Value {
+pub(super) fn to_json(dataset: &Dataset) -> Value {
     let shared = dataset.size.and_then(|size| size.minus(dataset.own));
     json!({
         "name": dataset.name.as_str(),

@@ -23,6 +23,7 @@ mod range_reader;
 mod recall;
 pub(crate) mod setting_cache;
 mod settings;
+mod transfer_permit;
 mod upload_permit;
 
 pub(crate) use access::{Access, Change, Listing, Need, Object, OpenUpload, Target, Whole};

@@ -67,6 +67,11 @@ pub(super) async fn open(
         Err(GetError::RangeNotSatisfiable { .. }) => return Err(IndexError::Stale),
         found => found?,
     };
+    // The table is bound to the first bytes of the shard.
+    let mut erased = head.attributes.erased.iter().flat_map(|it| &it.ranges);
+    if erased.any(|(first, _)| *first < SECRET_FROM) {
+        return Ok(None);
+    }
     let table = Table::open(&start(&table_head, &header), &start(&head, &first));
     Ok(Some(ShardIndex {
         version: head.version,

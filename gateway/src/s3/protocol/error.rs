@@ -20,6 +20,8 @@
 //!                                        BucketAlreadyExists         409
 //! NotEmpty                               BucketNotEmpty              409
 //! VersionLocked                          AccessDenied                403
+//! TransferRefused                        TransferRefused             409
+//! Erased                                 ObjectErased                410
 //! BucketNotLockable                      InvalidRequest              400
 //! LockNeedsVersions                      InvalidBucketState          409
 //! RangeNotSatisfiable                    InvalidRange                416
@@ -54,6 +56,8 @@ use types::wire::usage::ExceededQuota;
 pub(crate) const LOCKED: &str = "Access Denied because object protected by object lock.";
 
 const BUCKET_CHANGED: &str = "BucketChanged";
+/// The code for bytes that two operators have erased.
+pub(crate) const ERASED: &str = "ObjectErased";
 
 /// Converts an error into one of S3.
 pub(crate) trait ToS3: Sized {
@@ -117,6 +121,11 @@ impl ToS3 for GetError {
             Self::RangeNotSatisfiable { length } => range_not_satisfiable(length),
             Self::SlowDown(_) => log_and_hide(S3ErrorCode::SlowDown, &self),
             Self::Refused(MetadataError::BucketChanged) => bucket_changed(),
+            Self::Refused(MetadataError::Erased(number)) => custom_error(
+                StatusCode::GONE,
+                ERASED,
+                format!("These bytes were erased for good, by destruction {number}."),
+            ),
             Self::Unavailable { .. } => log_and_hide(S3ErrorCode::ServiceUnavailable, &self),
             _ => log_and_hide(S3ErrorCode::InternalError, &self),
         }
@@ -203,6 +212,7 @@ fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
         MetadataError::VersionLocked => s3_error!(AccessDenied, "{LOCKED}"),
         MetadataError::BucketChanged => bucket_changed(),
         MetadataError::BucketNotLockable => not_lockable(),
+        MetadataError::TransferRefused(why) => transfer_refused(why.clone()),
         MetadataError::NoSuchNamedKey => refused_read(KeyRefusal::NoNamedKey),
         MetadataError::LockNeedsVersions => s3_error!(
             InvalidBucketState,
@@ -236,6 +246,11 @@ pub(crate) fn custom_error(
     let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message);
     error.set_status_code(status);
     error
+}
+
+/// A step of a transfer or an erasure is refused, or a write to a mirror.
+pub(crate) fn transfer_refused(why: String) -> S3Error {
+    custom_error(StatusCode::CONFLICT, "TransferRefused", why)
 }
 
 /// The answer if a bucket without object lock is asked for a lock.

@@ -156,6 +156,10 @@ pub(crate) fn response_headers(
     let binary = || Some("binary/octet-stream".to_owned());
     // With room for what the operation and the frontend add.
     let mut headers = HeaderMap::with_capacity(16);
+    // Its ETag is that of other bytes.
+    if let Some(erasure) = &attributes.erased {
+        headers.insert("x-strongroom-erased", erasure.destruction.into());
+    }
     for (name, value) in [
         (
             header::CACHE_CONTROL,

@@ -1,0 +1,42 @@
+//! Transfers between sites, and erasures: the calls of the metadata service. The gateway moves the bytes.
+
+use crate::Client;
+use crate::error::BucketError;
+use types::id::BucketId;
+use types::wire::metadata::{
+    BucketTransfers, ChangePage, Export, ExportRecord, ExportSource, Import, ListChanges,
+    MirrorChange, MirrorStage, MirrorWork, PendingRewrite, WantedExport,
+};
+use types::{ObjectKey, VersionId};
+
+/// Each is the [call](types::wire::MetadataService) with its name, and has its errors.
+macro_rules! calls {
+    ($(fn $name:ident($($argument:ident: $type:ty),*) -> $answer:ty;)*) => {
+        impl Client {$(
+            #[doc = concat!("Calls [`", stringify!($name), "`](types::wire::MetadataService::", stringify!($name), ").")]
+            ///
+            /// # Errors
+            /// When the call is refused, or the metadata service does not answer.
+            pub async fn $name(&self, $($argument: $type),*) -> Result<$answer, BucketError> {
+                let metadata = &self.context.metadata;
+                Ok(metadata.call(|| metadata.$name($(Clone::clone(&$argument)),*)).await?)
+            }
+        )*}
+    };
+}
+
+calls! {
+    fn list_changes(request: ListChanges) -> ChangePage;
+    fn hold_dataset(dataset: BucketId) -> ();
+    fn begin_export(bucket: BucketId, site: String, wanted: WantedExport) -> Option<Export>;
+    fn export_source(bucket: BucketId, number: u64) -> ExportSource;
+    fn confirm_export(bucket: BucketId, receipt: String) -> ExportRecord;
+    fn bucket_transfers(bucket: BucketId) -> BucketTransfers;
+    fn open_import(bucket: BucketId, header: String) -> Import;
+    fn mirror_work(bucket: BucketId) -> Option<MirrorWork>;
+    fn note_mirror(bucket: BucketId, turn: u64, from: MirrorStage, to: MirrorStage) -> ();
+    fn change_mirror(bucket: BucketId, key: ObjectKey, turn: u64, change: MirrorChange) -> ();
+    fn promote_mirror(bucket: BucketId) -> bool;
+    fn demote_bucket(bucket: BucketId) -> ();
+    fn pending_rewrite(bucket: BucketId, key: ObjectKey, clean: Option<VersionId>) -> Option<PendingRewrite>;
+}

@@ -1,0 +1,154 @@
+//! Transfers between sites: requests of our own, signed like any of S3's (`docs/design/transfers.md`).
+//!
+//! ```text
+//! sender      plan.rs      changes --> the entries of a pack
+//!             send.rs      entries and their bytes --> a sealed pack, or a digest
+//! format      pack.rs
+//! receiver    receive.rs   a sealed pack --> entries
+//!             store.rs     an entry --> the mirror
+//!             settle.rs    sets a mirror back to a version
+//! ```
+//!
+//! The caller is only a carrier, and sees no plaintext. Yet each object passes the gate in the caller's name, as a GET
+//! or a PUT would.
+
+pub(crate) mod pack;
+mod plan;
+mod receive;
+mod send;
+mod settle;
+mod store;
+
+pub(crate) use receive::put_pack;
+pub(crate) use send::{get_pack, plan_pack, proof};
+
+use crate::auth::action::{LIST_BUCKET_VERSIONS, PUT_BUCKET_VERSIONING};
+use crate::checksum::DeclaredChecksum;
+use crate::s3::call::{Call, Payload};
+use crate::s3::dataset::{parse_number, to_json};
+use crate::s3::gate::{Access, Permit, Whole};
+use crate::s3::protocol::error::{invalid_argument, transfer_refused};
+use crate::s3::protocol::headers::{document_date, timestamp};
+use crate::s3::protocol::response::{self, Response};
+use s3s::{S3Error, S3Result, s3_error};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use types::wire::metadata::{
+    BucketTransfers, ExportRecord, MAX_HEADER_BYTES, ReplicationLag, WantedExport,
+};
+
+/// Transfers name versions, so they take the permission for that.
+async fn permit_transfer(call: &Call) -> S3Result<Permit<Whole>> {
+    call.permit(Access::new(PUT_BUCKET_VERSIONING, Whole)).await
+}
+
+fn refused(why: impl Into<String>) -> S3Error {
+    transfer_refused(why.into())
+}
+
+pub(crate) async fn list(call: &Call) -> S3Result<Response> {
+    let permit = call
+        .permit(Access::new(LIST_BUCKET_VERSIONS, Whole))
+        .await?;
+    let BucketTransfers {
+        exports,
+        replications,
+        mirror,
+    } = permit.transfers().await?;
+    let lag = |lag: &ReplicationLag| json!({ "site": lag.site, "lag_seconds": lag.seconds, "lag_bytes": lag.bytes });
+    Ok(response::json(&json!({
+        "exports": exports.iter().map(record_json).collect::<Vec<_>>(),
+        "replications": replications.iter().map(lag).collect::<Vec<_>>(),
+        "mirror": mirror.map(|it| json!({ "site": it.site, "shows": it.shown.as_ref().map(to_json), "receiving": it.is_receiving })),
+    })))
+}
+
+pub(crate) async fn export(call: &Call, payload: Payload) -> S3Result<Response> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Mirror {
+        known: Vec<String>,
+        shown: Option<String>,
+    }
+    let (permit, request) = (permit_transfer(call).await?, &call.request);
+    let site = request
+        .text("site")?
+        .ok_or_else(|| invalid_argument("site", "Name the site that receives it."))?;
+    let wanted = match request.text("version")? {
+        Some(_) => WantedExport::Version {
+            number: parse_number(request, "version")?,
+            since: request
+                .text("since")?
+                .map(|_| parse_number(request, "since"))
+                .transpose()?,
+        },
+        None => {
+            let Mirror { known, shown } = serde_json::from_str(&read_text(call, payload).await?)
+                .map_err(|_| {
+                    s3_error!(
+                        InvalidRequest,
+                        "Name a version, or send the identities that the mirror has."
+                    )
+                })?;
+            WantedExport::Next { known, shown }
+        }
+    };
+    let export = permit.begin_export(site, wanted).await?;
+    Ok(response::json(
+        &json!({ "transfer": export.as_ref().map(|it| record_json(&it.record)), "header": export.map(|it| it.header) }),
+    ))
+}
+
+pub(crate) async fn confirm(call: &Call, payload: Payload) -> S3Result<Response> {
+    let permit = permit_transfer(call).await?;
+    let record = permit
+        .confirm_export(read_text(call, payload).await?)
+        .await?;
+    Ok(response::json(&record_json(&record)))
+}
+
+/// Takes one step. The answer has a receipt, or the number of the pack to send, or neither: then the caller asks again.
+pub(crate) async fn import(call: &Call, payload: Payload) -> S3Result<Response> {
+    let permit = permit_transfer(call).await?;
+    let import = permit.open_import(read_text(call, payload).await?).await?;
+    let pack = match import.receipt {
+        Some(_) => None,
+        None => settle::step(call, &permit).await?,
+    };
+    Ok(response::json(&json!({
+        "site": import.site, "number": import.number, "version": import.version, "erasures": import.erasures,
+        "pack": pack, "receipt": import.receipt, "repeated": import.is_repeated,
+    })))
+}
+
+/// Takes one step. The caller asks again until the bucket is writable.
+pub(crate) async fn promote(call: &Call) -> S3Result<Response> {
+    let permit = permit_transfer(call).await?;
+    let is_writable = permit.promote().await?;
+    if !is_writable {
+        settle::step(call, &permit).await?;
+    }
+    Ok(response::json(&json!({ "writable": is_writable })))
+}
+
+pub(crate) async fn demote(call: &Call) -> S3Result<Response> {
+    permit_transfer(call).await?.demote().await?;
+    Ok(response::no_content())
+}
+
+async fn read_text(call: &Call, payload: Payload) -> S3Result<String> {
+    let declared = DeclaredChecksum::from_headers(call.request.headers())?;
+    let document = call
+        .long_document(payload, declared, MAX_HEADER_BYTES)
+        .await?;
+    Ok(String::from_utf8_lossy(&document.bytes).into_owned())
+}
+
+fn record_json(record: &ExportRecord) -> Value {
+    let date = |at| document_date(&timestamp(at));
+    json!({
+        "number": record.number, "id": record.id.to_string(), "site": record.site, "version": record.version,
+        "identity": record.identity.to_string(), "since": record.since, "operators": record.operators,
+        "exported": date(record.exported), "confirmed": record.confirmed.map(date), "replication": record.is_continuous,
+    })
+}
