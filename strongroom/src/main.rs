@@ -151,6 +151,8 @@ enum Command {
     Support(command::support::Options),
     /// Name, list, compare and remove versions of data sets; with an access key, as S3 clients have it
     Dataset(command::dataset::Options),
+    /// Introduce other sites, and approve what leaves for them
+    Site(command::site::Options),
     /// Show the usage of tenants, and set quotas
     Tenant(command::tenant::Options),
     /// Add, list and remove users
@@ -253,6 +255,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Unseal(options) => command::root_key::unseal(&options),
         Command::Support(options) => command::support::run(options),
         Command::Dataset(options) => command::dataset::run(options),
+        Command::Site(options) => command::site::run(options),
         Command::Tenant(options) => command::tenant::run(options),
         Command::User(options) => command::user::run(options),
         Command::Policy(options) => return command::policy::run(options),

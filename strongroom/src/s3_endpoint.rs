@@ -11,7 +11,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
-use reqwest::{Certificate, Client, Method, NoProxy, Proxy, StatusCode, Url};
+use reqwest::{Body, Certificate, Client, Method, NoProxy, Proxy, Response, StatusCode, Url};
 use s3s_sigv4::{AmzDate, Payload};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ use zeroize::Zeroizing;
 /// Longest wait for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for an answer. Copies of large objects can take minutes.
-const TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(600);
 /// For a request without a signed body.
 const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 /// Names the proxy for copies of backups.
@@ -177,8 +177,7 @@ impl S3Endpoint {
         let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
         let mut http = gateway::direct_client()
             .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(TIMEOUT);
+            .connect_timeout(CONNECT_TIMEOUT);
         if let Some(proxy) = proxy {
             http = http.proxy(proxy);
         }
@@ -218,6 +217,29 @@ impl S3Endpoint {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<S3Answer> {
+        let response = self
+            .open(method, path, query, headers, (body.into(), TIMEOUT))
+            .await?;
+        let headers = response.headers().clone();
+        Ok(S3Answer {
+            headers,
+            body: response.bytes().await.with_context(|| self.silence())?,
+        })
+    }
+
+    fn silence(&self) -> String {
+        format!("asking {}; is a gateway there?", self.endpoint)
+    }
+
+    /// Returns a successful response before its body is read. Request and response may take `time` together.
+    pub(crate) async fn open(
+        &self,
+        method: &Method,
+        path: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+        (body, time): (Body, Duration),
+    ) -> Result<Response> {
         let mut url = self.endpoint.clone();
         ensure!(is_addressable(path), "a URL cannot name {path:?}");
         let path = format!("/{path}");
@@ -229,17 +251,17 @@ impl S3Endpoint {
         let headers =
             self.signed_headers(method, &path, query, headers, OffsetDateTime::now_utc())?;
         let request = self.http.request(method.clone(), url).headers(headers);
-        let answer = async {
-            let response = request.body(body).send().await?;
-            let (status, headers) = (response.status(), response.headers().clone());
-            Ok::<_, reqwest::Error>((status, headers, response.bytes().await?))
-        };
-        let answer = answer.await;
-        let (status, headers, body) =
-            answer.with_context(|| format!("asking {}; is a gateway there?", self.endpoint))?;
+        let response = request
+            .body(body)
+            .timeout(time)
+            .send()
+            .await
+            .with_context(|| self.silence())?;
+        let (status, headers) = (response.status(), response.headers().clone());
         if status.is_success() {
-            return Ok(S3Answer { headers, body });
+            return Ok(response);
         }
+        let body = response.bytes().await.with_context(|| self.silence())?;
         ensure!(
             !status.is_redirection(),
             "{} answered {status}, and redirects are not followed; name the endpoint that has the bucket",

@@ -227,6 +227,11 @@ impl ClusterStatus {
         value["verdict"] = json!(Verdict::of(self));
         let mut warnings = self.recovery().map(recovery::warnings).unwrap_or_default();
         warnings.extend(self.row_cache_warnings());
+        warnings.extend(
+            self.health
+                .iter()
+                .flat_map(|health| super::sites::warnings(&health.sites)),
+        );
         value["warnings"] = json!(warnings);
         value
     }

@@ -139,6 +139,13 @@ impl fmt::Display for ClusterStatus {
         for line in self.recovery().map(recovery::lines).unwrap_or_default() {
             writeln!(f, "{}", names.in_text(&line))?;
         }
+        for line in self
+            .health
+            .iter()
+            .flat_map(|health| super::sites::lines(&health.sites))
+        {
+            writeln!(f, "{line}")?;
+        }
         for warning in self.row_cache_warnings() {
             writeln!(f, "rows     {warning}")?;
         }

@@ -117,6 +117,20 @@ fn command_for(subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
         ApprovalSubject::Setting { name, value } => {
             format!("strongroom settings set {name} {value}")
         }
+        ApprovalSubject::Site { name, .. } => {
+            format!("strongroom site add {name} FILE --label HERE=THERE")
+        }
+        ApprovalSubject::Export(scope) => {
+            let version = scope.version.map_or_else(
+                || "--replicate".to_owned(),
+                |(_, number)| format!("v{number}"),
+            );
+            format!(
+                "strongroom site approve {} BUCKET {version} --id {}",
+                scope.site,
+                scope.bucket.get()
+            )
+        }
         ApprovalSubject::RecoveryKey { key } => {
             format!(
                 "strongroom recovery confirm --recovery-key FILE  # key {}",

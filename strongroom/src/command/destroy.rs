@@ -1,6 +1,7 @@
 //! `strongroom destroy`: destroys what was deleted, for good. Two operators run the same command.
 
 mod copies;
+pub(super) mod records;
 mod targets;
 
 use super::downtime::{exact_duration, parse_duration, readable_duration};
@@ -22,6 +23,7 @@ use types::wire::destruction::{
     Destruction, DestructionReceipt, DestructionRequest, DestructionStage, DestructionTarget,
 };
 use types::wire::metadata::WallTime;
+use types::wire::sites::OutstandingExports;
 
 pub(super) use targets::begin_command;
 
@@ -209,7 +211,14 @@ fn stage_text(one: &Destruction) -> String {
             let deleted = format!("{gone} of {} deleted", one.targets.len());
             match obstacle.is_empty() {
                 true => deleted,
-                false => format!("{deleted}; the next cannot be: {obstacle}"),
+                false => match one
+                    .targets
+                    .get(usize::try_from(*gone).unwrap_or(usize::MAX))
+                    .filter(|next| next.is_record())
+                {
+                    Some(next) => format!("{deleted}; {next}: {obstacle}"),
+                    None => format!("{deleted}; the next cannot be: {obstacle}"),
+                },
             }
         }
         DestructionStage::Replacing { buckets, rows } => {
@@ -279,6 +288,24 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
     survives += "; names in audit records";
     if !receipt.copies.is_empty() {
         survives += &format!("; copies in {}", copies::buckets_text(&receipt.copies));
+    }
+    for OutstandingExports {
+        site,
+        bucket,
+        transfers,
+    } in &receipt.exports
+    {
+        let transfers: Vec<String> = transfers.iter().map(u64::to_string).collect();
+        survives += &format!(
+            "; OUTSTANDING at the site {site} and on its media: transfers {} of {bucket}",
+            transfers.join(", ")
+        );
+    }
+    if !receipt.received_from.is_empty() {
+        survives += &format!(
+            "; the data at {}, and its media until `strongroom site new-key`",
+            receipt.received_from.join(", ")
+        );
     }
     let unknown = match &*receipt.unknown_copies {
         "" => "any: copies of the data in other objects were not searched",
@@ -350,6 +377,8 @@ mod tests {
                 id: BucketId::new(17),
             }],
             unknown_copies: String::new(),
+            exports: Vec::new(),
+            received_from: Vec::new(),
             signed: now.as_secs(),
         };
         let signed = |by: &Authority, role| {

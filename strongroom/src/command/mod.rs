@@ -46,6 +46,7 @@ pub(crate) mod server;
 pub(crate) mod settings;
 pub(crate) mod share;
 mod signed_text;
+pub(crate) mod site;
 pub(crate) mod status;
 pub(crate) mod support;
 pub(crate) mod tenant;

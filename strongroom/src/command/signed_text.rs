@@ -1,10 +1,10 @@
 //! Texts that a metadata server has signed: manifests of data sets, receipts, and checkpoints of audit trails.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, ensure};
 use ca::{Identity, Role, TextSignature};
 use rustls::pki_types::CertificateDer;
 use serde::de::DeserializeOwned;
-use types::wire::metadata::{ListLine, ListSignature};
+use types::wire::metadata::{ListSignature, SignedLine};
 
 /// Reads a line of JSON and the line with its signature, and returns its signer. `what` names it in errors, and `signed`
 /// finds the time in it.
@@ -14,19 +14,12 @@ pub(super) fn read_signed_line<T: DeserializeOwned>(
     signed: fn(&T) -> u64,
     ca: &CertificateDer<'_>,
 ) -> Result<(T, Identity)> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
-    let [line, signature] = lines[..] else {
-        bail!("a {what} has two lines");
-    };
-    let found: T = serde_json::from_str(line)
-        .with_context(|| format!("its first line is not from a {what}"))?;
-    let ListLine::Signature(signature) =
-        ListLine::parse(signature).context("its second line is no signature")?
-    else {
-        bail!("its second line is no signature");
-    };
-    let signer = signer(&format!("{line}\n"), &signature, signed(&found), ca)?;
+    let SignedLine {
+        value: found,
+        text,
+        signature,
+    } = SignedLine::<T>::parse(what, text).map_err(anyhow::Error::msg)?;
+    let signer = signer(&text, &signature, signed(&found), ca)?;
     Ok((found, signer))
 }
 
@@ -37,10 +30,7 @@ pub(super) fn signer(
     signed: u64,
     ca: &CertificateDer<'_>,
 ) -> Result<Identity> {
-    let signature = TextSignature {
-        certificate: hex::decode(&signature.certificate)?.into(),
-        signature: hex::decode(&signature.signature)?,
-    };
+    let signature = TextSignature::from_hex(&signature.certificate, &signature.signature)?;
     let signer = signature.verify(ca, text.as_bytes(), signed)?;
     ensure!(
         signer.role == Role::Metadata,

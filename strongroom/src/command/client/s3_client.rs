@@ -1,10 +1,15 @@
 //! An S3 endpoint for commands of users who are no operators.
 
+use crate::s3_endpoint::TIMEOUT;
 use crate::s3_endpoint::{S3Answer, S3Endpoint, S3Refusal};
 use anyhow::Result;
 use bytes::Bytes;
+use http_body::Frame;
+use http_body_util::StreamBody;
 use reqwest::{Method, StatusCode};
+use std::convert::Infallible;
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// How long a request is sent again that a gateway tells to wait, as it does at a ceiling.
 const MAX_WAIT: Duration = Duration::from_secs(900);
@@ -12,6 +17,10 @@ const MAX_WAIT: Duration = Duration::from_secs(900);
 const MAX_OUTAGE: Duration = Duration::from_secs(120);
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// Bytes a second. A slower upload is given up.
+pub(crate) const SLOWEST_STREAM: u64 = 16 << 10;
+/// Longer than any download that gets on.
+const MAX_STREAM: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// A client of one endpoint, which waits for each answer. Several threads may use it at once.
 pub(crate) struct S3Client {
@@ -28,6 +37,12 @@ pub(crate) struct S3Request<'a> {
     headers: Vec<(&'a str, &'a str)>,
     body: Bytes,
     outage: Duration,
+}
+
+/// An answer whose body is read piece by piece.
+pub(crate) struct S3Download<'a> {
+    runtime: &'a tokio::runtime::Runtime,
+    response: reqwest::Response,
 }
 
 impl S3Client {
@@ -56,6 +71,21 @@ impl S3Client {
     ) -> Result<Vec<u8>> {
         let answer = self.prepare(method.clone(), bucket).query(query).send()?;
         Ok(answer.body.into())
+    }
+
+    /// Sends a request once, and returns before the body of the answer is read.
+    pub(crate) fn download(&self, request: S3Request<'_>) -> Result<S3Download<'_>> {
+        let Self { endpoint, runtime } = self;
+        // Each piece has a limit of its own.
+        let open = endpoint.open(
+            &request.method,
+            request.path,
+            &request.query,
+            &request.headers,
+            (request.body.into(), MAX_STREAM),
+        );
+        let response = runtime.block_on(async { timeout(TIMEOUT, open).await })??;
+        Ok(S3Download { runtime, response })
     }
 
     pub(crate) fn prepare<'a>(&'a self, method: Method, path: &'a str) -> S3Request<'a> {
@@ -96,29 +126,97 @@ impl<'a> S3Request<'a> {
 
     pub(crate) fn send(self) -> Result<S3Answer> {
         let S3Client { endpoint, runtime } = self.client;
-        let (mut waited, mut pause) = (Duration::ZERO, FIRST_PAUSE);
-        loop {
-            let body = self.body.clone();
-            let answer =
-                endpoint.send_with(&self.method, self.path, &self.query, &self.headers, body);
-            let error = match runtime.block_on(answer) {
-                Ok(answer) => return Ok(answer),
-                Err(error) => error,
-            };
-            let (wait, limit) = match requested_wait(&error) {
-                Some(wait) => (wait, MAX_WAIT),
-                None if is_transient(&error) => (pause, self.outage),
-                None => return Err(error),
-            };
-            if waited.saturating_add(wait) > limit {
-                return Err(error);
-            }
-            if limit == MAX_WAIT || wait == MAX_PAUSE {
-                eprintln!("strongroom: waiting for {} s: {error}", wait.as_secs());
-            }
-            std::thread::sleep(wait);
-            (waited, pause) = (waited + wait, (2 * pause).min(MAX_PAUSE));
+        with_retries(self.outage, || {
+            runtime.block_on(endpoint.send_with(
+                &self.method,
+                self.path,
+                &self.query,
+                &self.headers,
+                self.body.clone(),
+            ))
+        })
+    }
+
+    /// Sends it once, with a body of `length` bytes that `next` yields.
+    pub(crate) fn upload(
+        self,
+        length: u64,
+        mut next: impl FnMut() -> Result<Option<Bytes>> + Send,
+    ) -> Result<Bytes> {
+        let S3Client { endpoint, runtime } = self.client;
+        let (pieces, mut received) = tokio::sync::mpsc::channel(4);
+        let frames = futures::stream::poll_fn(move |context| received.poll_recv(context));
+        let (announced, time) = (
+            length.to_string(),
+            TIMEOUT + Duration::from_secs(length / SLOWEST_STREAM),
+        );
+        let headers = [&self.headers[..], &[("content-length", announced.as_str())]].concat();
+        std::thread::scope(|scope| {
+            let feeder = scope.spawn(move || {
+                while let Some(piece) = next()? {
+                    if pieces
+                        .blocking_send(Ok::<_, Infallible>(Frame::data(piece)))
+                        .is_err()
+                    {
+                        break;
+                    }
+                }
+                anyhow::Ok(())
+            });
+            let answer = runtime.block_on(async {
+                let body = reqwest::Body::wrap(StreamBody::new(frames));
+                Ok(endpoint
+                    .open(&self.method, self.path, &self.query, &headers, (body, time))
+                    .await?
+                    .bytes()
+                    .await?)
+            });
+            feeder
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                .and(answer)
+        })
+    }
+}
+
+impl S3Download<'_> {
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.response.headers().get(name)?.to_str().ok()
+    }
+
+    /// An error also if the body ends before its length.
+    pub(crate) fn next(&mut self) -> Result<Option<Bytes>> {
+        Ok(self
+            .runtime
+            .block_on(async { timeout(TIMEOUT, self.response.chunk()).await })??)
+    }
+}
+
+/// Repeats work of several requests as a [persistent](S3Request::persistent) request is repeated.
+pub(crate) fn persist<T>(work: impl FnMut() -> Result<T>) -> Result<T> {
+    with_retries(MAX_OUTAGE, work)
+}
+
+fn with_retries<T>(outage: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    let (mut waited, mut pause) = (Duration::ZERO, FIRST_PAUSE);
+    loop {
+        let error = match attempt() {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
+        };
+        let (wait, limit) = match requested_wait(&error) {
+            Some(wait) => (wait, MAX_WAIT),
+            None if is_transient(&error) => (pause, outage),
+            None => return Err(error),
+        };
+        if waited.saturating_add(wait) > limit {
+            return Err(error);
         }
+        if limit == MAX_WAIT || wait == MAX_PAUSE {
+            eprintln!("strongroom: waiting for {} s: {error}", wait.as_secs());
+        }
+        std::thread::sleep(wait);
+        (waited, pause) = (waited + wait, (2 * pause).min(MAX_PAUSE));
     }
 }
 

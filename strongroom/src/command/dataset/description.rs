@@ -128,7 +128,7 @@ pub(super) fn name(
     )?)
 }
 
-pub(super) fn parse_number(version: &str) -> Result<u32> {
+pub(in crate::command) fn parse_number(version: &str) -> Result<u32> {
     let digits = version.strip_prefix(['v', 'V']).unwrap_or(version);
     let number = digits
         .parse::<u32>()

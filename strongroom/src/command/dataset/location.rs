@@ -7,7 +7,7 @@ use std::fmt;
 use std::str::FromStr;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Location {
+pub(crate) struct Location {
     pub(super) bucket: String,
     pub(super) prefix: String,
 }

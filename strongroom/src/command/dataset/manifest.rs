@@ -65,7 +65,12 @@ pub(super) fn verify(
 ) -> Result<()> {
     let ca = CertificateDer::from_pem_file(ca)
         .with_context(|| format!("reading the certificate {}", ca.display()))?;
-    let mut read = || -> Result<_> { read(BufReader::new(File::open(manifest)?), &ca, each) };
+    let mut erased = 0_u64;
+    let mut count = |object: ListedObject, line| {
+        erased += u64::from(object.erased.is_some());
+        each(object, line)
+    };
+    let mut read = || -> Result<_> { read(BufReader::new(File::open(manifest)?), &ca, &mut count) };
     let found = read().with_context(|| format!("verifying {}", manifest.display()))?;
     let (name, cluster) = (&found.list.list, &found.signer.cluster);
     let (identity, label) = (found.list.shown_identity(), &found.list.label);
@@ -74,6 +79,7 @@ pub(super) fn verify(
         return write_json(&json!({
             "name": name,
             "objects": found.objects,
+            "erased": erased,
             "bytes": found.bytes,
             "made": found.list.made,
             "signed": found.signed,
@@ -85,8 +91,14 @@ pub(super) fn verify(
             "card": described.card,
         }));
     }
+    let erasures = match erased {
+        0 => String::new(),
+        _ => {
+            format!("\nerased    objects, or members of them: {erased}; their lines have the notes")
+        }
+    };
     write_line(&format!(
-        "{name}, made {}: {} objects, {}\nsigned {} by cluster {cluster}\nidentity  {identity}{}{}",
+        "{name}, made {}: {} objects, {}\nsigned {} by cluster {cluster}\nidentity  {identity}{erasures}{}{}",
         date(WallTime(found.list.made * 1000)),
         found.objects,
         size(found.bytes),

@@ -14,16 +14,20 @@
 mod checksum_list;
 mod comparison;
 mod description;
+mod diff;
 mod findings;
 mod fork;
 mod import;
 mod location;
 mod manifest;
 mod matching;
+mod pace;
+mod redact;
 mod source;
 mod spool;
 mod staging;
 mod tags;
+mod transfer;
 mod workers;
 
 use super::{write_done, write_json, write_line};
@@ -36,10 +40,14 @@ use description::{CardOption, Description};
 use location::Location;
 use reqwest::Method;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use source::{Source, SourceOptions};
 use staging::Staging;
 use std::path::PathBuf;
+use transfer::{from_media, mirror, replication, to_media};
+
+pub(super) use description::parse_number;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -63,6 +71,54 @@ enum Action {
     },
     /// Copy a folder, or a bucket of any S3 store, into a bucket; prove that it is complete, and name a version
     Import(import::Options),
+    /// Write a version, or its difference from an earlier one, to media that only one other site can read
+    Export(to_media::Options),
+    /// Check that media have all of a transfer; this needs no key and no connection
+    Check {
+        /// The media
+        #[arg(required = true, value_name = "MEDIUM")]
+        media: Vec<PathBuf>,
+    },
+    /// Enter the receipt that another site has signed for a transfer
+    Confirm {
+        /// The bucket, such as s3://corpus
+        source: Location,
+        /// The receipt
+        receipt: PathBuf,
+    },
+    /// Show where versions were sent, how far replication lags, and what a mirror shows
+    Transfers {
+        /// The bucket, such as s3://corpus
+        source: Location,
+    },
+    /// Keep a mirror at another site up to date, until this command is stopped
+    Replicate(replication::Options),
+    /// Prove that a version is equal at two sites; each reads every byte of its own
+    Compare {
+        /// The bucket, such as s3://corpus
+        source: Location,
+        /// The version, such as v3; otherwise the newest that both have
+        version: Option<String>,
+        #[command(flatten)]
+        far: replication::FarSide,
+    },
+    /// Make a mirror writable, with the last version that has arrived whole
+    Promote {
+        /// The mirror, such as s3://corpus
+        source: Location,
+    },
+    /// Keep what a bucket has as a version, and make it a read-only mirror that takes another site's transfers
+    Demote {
+        /// The bucket, such as s3://corpus
+        source: Location,
+    },
+    /// List the versions, copies and exports that have an object; this takes an operator's certificate
+    Where(super::destroy::records::WhereOptions),
+    /// Write a shard again without the member that two operators have named for a destruction
+    Redact {
+        /// The shard, such as s3://corpus/train/1.tar
+        shard: Location,
+    },
     /// Show the identity, parent, source and card of a version
     Show {
         /// The bucket, such as s3://corpus
@@ -157,7 +213,7 @@ enum Action {
 }
 
 /// A version, as the gateway describes it.
-#[derive(Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Version {
     name: String,
     /// Earlier builds have none.
@@ -167,22 +223,6 @@ struct Version {
     own_objects: u64,
     own_bytes: u64,
     shared_bytes: Option<u64>,
-}
-
-/// What differs between two versions.
-#[derive(Deserialize)]
-struct Changes {
-    changes: Vec<Change>,
-    next: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Change {
-    change: String,
-    key: String,
-    /// Of a changed object: its bytes, metadata or tags.
-    #[serde(default)]
-    what: Vec<String>,
 }
 
 /// Runs the command.
@@ -200,9 +240,32 @@ pub(crate) fn run(options: Options) -> Result<()> {
         let source = Source::open(against, reading)?;
         return comparison::compare(manifest, ca, &source, reading.jobs.into(), options.json);
     }
+    match &options.action {
+        Action::Check { media } => return from_media::check(media, options.json),
+        Action::Where(object) => return super::destroy::records::locate(object),
+        _ => {}
+    }
     let client = S3Client::from_environment()?;
     match options.action {
-        Action::Verify { .. } => unreachable!("it needs no client"),
+        Action::Verify { .. } | Action::Check { .. } | Action::Where(_) => {
+            unreachable!("it needs no client")
+        }
+        Action::Export(export) => to_media::export(&client, &export, options.json),
+        Action::Confirm { source, receipt } => {
+            to_media::confirm(&client, source.whole_bucket()?, &receipt, options.json)
+        }
+        Action::Transfers { source } => mirror::list(&client, source.whole_bucket()?, options.json),
+        Action::Replicate(replicate) => replication::replicate(&client, &replicate, options.json),
+        Action::Compare {
+            source,
+            version,
+            far,
+        } => replication::compare(&client, &source, version.as_deref(), &far, options.json),
+        Action::Promote { source } => {
+            mirror::promote(&client, source.whole_bucket()?, options.json)
+        }
+        Action::Demote { source } => mirror::demote(&client, source.whole_bucket()?, options.json),
+        Action::Redact { shard } => redact::run(&client, &shard, options.json),
         Action::Manifest { source, version } => {
             manifest::print(&client, source.whole_bucket()?, &version)
         }
@@ -251,7 +314,9 @@ pub(crate) fn run(options: Options) -> Result<()> {
             write_done(options.json, "label", &label, &text)
         }
         Action::Ls { source } => list(&client, &source, options.json),
-        Action::Diff { source, from, to } => diff(&client, &source, (&from, &to), options.json),
+        Action::Diff { source, from, to } => {
+            diff::print(&client, &source.bucket, (&from, &to), options.json)
+        }
         Action::Rm { source, version } => {
             let bucket = source.whole_bucket()?;
             client
@@ -263,11 +328,23 @@ pub(crate) fn run(options: Options) -> Result<()> {
     }
 }
 
+#[derive(Deserialize)]
+struct Versions {
+    versions: Vec<Version>,
+}
+
+/// The oldest first.
+fn versions(client: &S3Client, bucket: &str) -> Result<Vec<Version>> {
+    let answer = client
+        .prepare(Method::GET, bucket)
+        .query(&[("dataset", "")])
+        .persistent()
+        .send();
+    let answer = answer.with_context(|| format!("listing the versions of {bucket}"))?;
+    Ok(serde_json::from_slice::<Versions>(&answer.body)?.versions)
+}
+
 fn list(client: &S3Client, source: &Location, as_json: bool) -> Result<()> {
-    #[derive(Deserialize)]
-    struct Versions {
-        versions: Vec<Version>,
-    }
     let answer = client
         .request(&Method::GET, &source.bucket, &[("dataset", "")])
         .with_context(|| format!("listing the versions of {}", source.bucket))?;
@@ -301,35 +378,4 @@ fn list(client: &S3Client, source: &Location, as_json: bool) -> Result<()> {
         ]);
     }
     write_line(&table(&rows))
-}
-
-fn diff(client: &S3Client, source: &Location, versions: (&str, &str), as_json: bool) -> Result<()> {
-    let (from, to) = versions;
-    let mut after = String::new();
-    let mut all: Vec<Value> = Vec::new();
-    loop {
-        let query = [("dataset", to), ("since", from), ("after", after.as_str())];
-        let answer = client
-            .request(&Method::GET, &source.bucket, &query)
-            .with_context(|| format!("comparing {from} and {to} of {}", source.bucket))?;
-        let page: Changes = serde_json::from_slice(&answer)?;
-        for Change { change, key, what } in page.changes {
-            let shown = key.escape_debug();
-            if as_json {
-                all.push(json!({ "change": change, "key": key, "what": what }));
-            } else if what.is_empty() || what.iter().any(|part| part == "bytes") {
-                write_line(&format!("{change:7}  {shown}"))?;
-            } else {
-                write_line(&format!(
-                    "{change:7}  {shown}  (only {})",
-                    what.join(" and ")
-                ))?;
-            }
-        }
-        match page.next {
-            Some(next) => after = next,
-            None if as_json => return write_json(&all),
-            None => return Ok(()),
-        }
-    }
 }

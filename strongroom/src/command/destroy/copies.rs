@@ -34,6 +34,13 @@ pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<F
                 holders => holders.with_context(|| format!("searching for copies of {target}"))?,
             };
             holders.retain(|holder| !targets.iter().any(|other| other.is_bucket(holder.id)));
+            // Copies of a record are targets themselves.
+            holders.retain(|holder| {
+                !target.is_record()
+                    || !targets
+                        .iter()
+                        .any(|other| other.is_record() && other.bucket() == holder.id)
+            });
             found.holders.push((target.clone(), holders));
         }
         Ok(found)

@@ -31,6 +31,12 @@ pub(super) struct Selection {
     /// Delete all buckets with exactly this label first
     #[arg(long, value_name = "LABEL")]
     label: Option<LabelArg>,
+    /// Erase this object from its bucket, from all data set versions, which stay, and from all copies. May be repeated
+    #[arg(long, value_name = "BUCKET/KEY")]
+    erase: Vec<ObjectArg>,
+    /// The same for one member of a tar. May be repeated
+    #[arg(long, num_args = 2, value_names = ["BUCKET/KEY", "MEMBER"])]
+    erase_member: Vec<String>,
 }
 
 /// `corpus`, or `corpus#17` if several buckets are called that.
@@ -42,7 +48,7 @@ struct BucketArg {
 
 /// `corpus/train/1.tar`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct ObjectArg {
+pub(super) struct ObjectArg {
     bucket: BucketArg,
     key: ObjectKey,
 }
@@ -64,12 +70,33 @@ impl FromStr for ObjectArg {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self> {
+        let text = text.strip_prefix("s3://").unwrap_or(text);
         let (bucket, key) = text
             .split_once('/')
             .context("an object is written BUCKET/KEY")?;
         Ok(Self {
             bucket: bucket.parse()?,
             key: ObjectKey::try_from(key.to_owned())?,
+        })
+    }
+}
+
+impl ObjectArg {
+    pub(super) fn record(
+        &self,
+        buckets: &[Bucket],
+        member: Option<String>,
+    ) -> Result<DestructionTarget> {
+        let (bucket, name) = self.bucket.find(
+            buckets
+                .iter()
+                .map(|bucket| (bucket.id, bucket.name.clone())),
+        )?;
+        Ok(DestructionTarget::Record {
+            bucket,
+            name,
+            key: self.key.clone(),
+            member,
         })
     }
 }
@@ -102,8 +129,13 @@ impl BucketArg {
 
 impl Selection {
     fn is_empty(&self) -> bool {
-        let lists = [self.dataset.is_empty(), self.bucket.is_empty()];
-        self.object.is_empty() && self.label.is_none() && lists == [true; 2]
+        let lists = [
+            self.dataset.is_empty(),
+            self.bucket.is_empty(),
+            self.erase.is_empty(),
+            self.erase_member.is_empty(),
+        ];
+        self.object.is_empty() && self.label.is_none() && lists == [true; 4]
     }
 
     /// Finds everything that is named, in the order in which it is deleted.
@@ -151,6 +183,26 @@ impl Selection {
                 found.push(DestructionTarget::Object { bucket, name, key });
             }
         }
+        let members = self.erase_member.chunks(2).map(|pair| {
+            pair[0]
+                .parse::<ObjectArg>()?
+                .record(&buckets, pair.get(1).cloned())
+        });
+        for record in self
+            .erase
+            .iter()
+            .map(|object| object.record(&buckets, None))
+            .chain(members)
+        {
+            let record = record?;
+            let all = cluster.ask(async |servers: &RemoteMetadata| {
+                super::records::with_copies(servers, &buckets, record).await
+            })?;
+            found.extend(
+                all.into_iter()
+                    .filter(|record| whole.iter().all(|(id, _)| *id != record.bucket())),
+            );
+        }
         let whole = whole.into_iter();
         found.extend(whole.map(|(id, name)| DestructionTarget::Bucket { id, name }));
         found.sort();
@@ -174,7 +226,7 @@ fn is_of(version: &BucketName, bucket: &Bucket) -> bool {
 }
 
 /// What would be deleted first.
-pub(super) struct DeletionPlans(Vec<(DestructionTarget, DeletionPlan)>);
+pub(super) struct DeletionPlans(pub(super) Vec<(DestructionTarget, DeletionPlan)>);
 
 /// Counts what would be deleted after the waiting time.
 pub(super) fn count(
@@ -263,12 +315,14 @@ impl DeletionPlans {
                 let (locked, key) = (locked_text(plan), key.as_str().escape_debug());
                 bail!("{target} has locked versions: {locked}. The first is {key}");
             }
-            if let DestructionTarget::Object { .. } = target {
-                if let Some(name) = plan.datasets.iter().find(|name| !is_named(name)) {
-                    bail!(
-                        "{target} would stay readable in the data set version {name}: name that, too, with --dataset"
-                    );
-                }
+            if let DestructionTarget::Object { .. } = target
+                && let Some(name) = plan.datasets.iter().find(|name| !is_named(name))
+            {
+                bail!(
+                    "{target} would stay readable in the data set version {name}: name that, too, with --dataset, or keep it with --erase"
+                );
+            }
+            if let DestructionTarget::Object { .. } | DestructionTarget::Record { .. } = target {
                 let is_somewhere = plan.versions > 0 || !plan.datasets.is_empty();
                 ensure!(is_somewhere, "there is no {target}");
             }
@@ -298,9 +352,29 @@ pub(in crate::command) fn begin_command(after_ms: u64, targets: &[DestructionTar
                 "object",
                 format!("{}/{}", exact(name, bucket), key.as_str()),
             ),
+            DestructionTarget::Record {
+                bucket,
+                name,
+                key,
+                member,
+            } => (
+                if member.is_some() {
+                    "erase-member"
+                } else {
+                    "erase"
+                },
+                format!("{}/{}", exact(name, bucket), key.as_str()),
+            ),
             DestructionTarget::Bucket { id, name } => ("bucket", exact(name, id)),
         };
         command += &format!(" --{flag} {}", shell_word(&value));
+        if let DestructionTarget::Record {
+            member: Some(member),
+            ..
+        } = target
+        {
+            command += &format!(" {}", shell_word(member));
+        }
     }
     command
 }

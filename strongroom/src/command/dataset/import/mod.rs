@@ -23,7 +23,9 @@ use super::checksum_list::ChecksumList;
 use super::description::{self, CardOption};
 use super::findings::{Findings, Kind, printable};
 use super::location::Location;
+use super::pace;
 use super::source::{Source, SourceOptions};
+use super::transfer::from_media::{self, MediaOptions};
 use super::workers::run_all;
 use crate::command::client::s3_client::{S3Client, refusal};
 use crate::command::output::display::size;
@@ -42,7 +44,7 @@ const MAX_ROUNDS: u32 = 3;
 #[derive(clap::Args)]
 #[group(id = "import")]
 pub(super) struct Options {
-    /// A folder, or a bucket such as s3://delivery/2026/
+    /// A folder, a bucket such as s3://delivery/2026/, or a medium from `dataset export`
     source: String,
     /// The bucket or prefix, such as s3://corpus or s3://corpus/train/; a missing bucket is made
     target: Location,
@@ -65,6 +67,8 @@ pub(super) struct Options {
     bandwidth: Option<LimitChange>,
     #[command(flatten)]
     reading: SourceOptions,
+    #[command(flatten)]
+    media: MediaOptions,
 }
 
 /// The version to name.
@@ -77,6 +81,27 @@ struct Tag {
 }
 
 pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result<()> {
+    if let Some(media) = options.media.open(&options.source)? {
+        let has_others = options.checksums.is_some()
+            || options.tag.is_some()
+            || options.card.card.is_some()
+            || options.delete;
+        ensure!(
+            !has_others,
+            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums and --delete"
+        );
+        ensure!(
+            !options.dry_run,
+            "`strongroom dataset check` reads media without importing them"
+        );
+        return from_media::import(
+            client,
+            (media, &options.media),
+            &options.target,
+            pace::rate(options.bandwidth)?,
+            as_json,
+        );
+    }
     let location = options.target.clone().into_folder();
     let source = Source::open(&options.source, &options.reading)?;
     ensure!(
@@ -94,7 +119,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
     let import = Import {
         source: &source,
         list: list.as_ref(),
-        target: Target::open(client, compared, options.rate()?)?,
+        target: Target::open(client, compared, pace::rate(options.bandwidth)?)?,
         is_dry: options.dry_run || named_before.is_some(),
         jobs: options.reading.jobs.into(),
     };
@@ -144,16 +169,6 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
             "the import is not complete; problems: {problems}. Resolve them, and run it again"
         ),
         _ => Ok(()),
-    }
-}
-
-impl Options {
-    fn rate(&self) -> Result<Option<u64>> {
-        match self.bandwidth {
-            Some(LimitChange::AtMost(0)) => bail!("--bandwidth 0 would send nothing"),
-            Some(LimitChange::AtMost(rate)) => Ok(Some(rate)),
-            _ => Ok(None),
-        }
     }
 }
 

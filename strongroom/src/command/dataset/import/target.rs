@@ -4,7 +4,7 @@ use crate::command::client::s3_client::{S3Client, refusal};
 use crate::command::dataset::description::EARLIER_BUILD;
 use crate::command::dataset::findings::{Findings, Kind};
 use crate::command::dataset::location::Location;
-use crate::command::dataset::workers::lock;
+use crate::command::dataset::pace::Pace;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,9 +13,7 @@ use gateway::BodyHasher;
 use reqwest::Method;
 use serde::Deserialize;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, Instant};
 use types::attributes::ChecksumAlgorithm::Crc64Nvme;
 
 pub(super) const SOURCE_STAMP: &str = "x-strongroom-source-stamp";
@@ -70,23 +68,13 @@ pub(super) struct NewObject {
     pub(super) replaces: bool,
 }
 
-/// Keeps all threads together at a number of bytes a second.
-pub(super) struct Pace {
-    rate: Option<u64>,
-    /// When the bytes that were counted so far are paid for.
-    free_at: Mutex<Instant>,
-}
-
 impl<'a> Target<'a> {
     pub(super) fn open(
         client: &'a S3Client,
         location: Location,
         rate: Option<u64>,
     ) -> Result<Self> {
-        let pace = || Pace {
-            rate,
-            free_at: Mutex::new(Instant::now()),
-        };
+        let pace = || Pace::new(rate);
         Ok(Self {
             client,
             exists: location.exists(client)?.into(),
@@ -250,17 +238,6 @@ impl StoredObjects<'_> {
             }
             self.page.objects.pop_front();
         }
-    }
-}
-
-impl Pace {
-    pub(super) fn wait_for(&self, bytes: usize) {
-        let Some(rate) = self.rate else { return };
-        let (now, mut free_at) = (Instant::now(), lock(&self.free_at));
-        *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 / rate as f64);
-        let wait = *free_at - now;
-        drop(free_at);
-        std::thread::sleep(wait);
     }
 }
 

@@ -1,0 +1,59 @@
+//! `strongroom dataset redact`: has a gateway write a shard again, without the members that a destruction erases.
+
+use super::location::Location;
+use crate::command::client::s3_client::S3Client;
+use crate::command::{write_json, write_line};
+use anyhow::Context;
+use anyhow::{Result, ensure};
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::json;
+use std::time::Duration;
+
+/// The leader goes on to the next member of the same shard within this time.
+const NEXT_TARGET: Duration = Duration::from_secs(3);
+
+#[derive(Deserialize)]
+struct Step {
+    done: bool,
+    #[serde(default)]
+    rewritten: bool,
+}
+
+pub(super) fn run(client: &S3Client, shard: &Location, as_json: bool) -> Result<()> {
+    ensure!(
+        !shard.prefix.is_empty(),
+        "name the shard, such as s3://{}/train/1.tar",
+        shard.bucket
+    );
+    let (path, mut read, mut rewritten, mut has_waited) = (shard.path_of(""), 0, 0, true);
+    loop {
+        let answer = client
+            .prepare(Method::POST, &path)
+            .query(&[("redact", "")])
+            .persistent()
+            .send();
+        let step: Step =
+            serde_json::from_slice(&answer.with_context(|| format!("rewriting {shard}"))?.body)?;
+        match (step.done, std::mem::replace(&mut has_waited, step.done)) {
+            (true, true) => break,
+            (true, false) => std::thread::sleep(NEXT_TARGET),
+            (false, _) => (read, rewritten) = (read + 1, rewritten + u32::from(step.rewritten)),
+        }
+    }
+    ensure!(
+        read > 0,
+        "no destruction waits for {shard} now; an operator's `strongroom destroy status` says when one does"
+    );
+    match as_json {
+        true => write_json(&json!({ "read": read, "rewritten": rewritten }))?,
+        false => write_line(&format!(
+            "versions of {shard} that were read: {read}; written again without the member: {rewritten}"
+        ))?,
+    }
+    ensure!(
+        rewritten > 0,
+        "NO version of the shard has a member with that name, so nothing of it is erased; tell the operators"
+    );
+    Ok(())
+}
