@@ -1,6 +1,8 @@
 //! The arguments of every call to the metadata service, against golden files.
 
-use super::{datasets, key, name, object_lock, profile, shares, stored, types, versions};
+use super::{
+    datasets, key, name, object_lock, profile, shares, stored, transfers, types, versions,
+};
 use ::golden::check;
 use futures::FutureExt;
 use futures::executor::block_on;
@@ -14,11 +16,12 @@ use types::wire::admin::ServerRole;
 use types::wire::approvals::ApprovalSubject;
 use types::wire::calls::*;
 use types::wire::certificates::CertificateRole;
+use types::wire::copies::CopiedObject;
 use types::wire::destruction::{DestructionTarget, PlanPosition};
 use types::wire::labels::Relabel;
 use types::wire::metadata::{
-    BucketSetting, LegalHold, LockChange, Lookup, MetadataError, MetadataFuture, ObjectVersion,
-    SetBucketTags,
+    BucketSetting, LegalHold, LockChange, Lookup, MetadataError, MetadataFuture, MirrorStage,
+    ObjectVersion, SetBucketTags,
 };
 use types::wire::named_keys::NamedKeyChange;
 use types::wire::origin::RequestOrigin;
@@ -32,6 +35,10 @@ use types::wire::*;
 use types::*;
 
 const BUCKET: BucketId = BucketId::new(1);
+const COPY: CopiedObject = CopiedObject {
+    bucket: BUCKET,
+    digest: [6; 32],
+};
 const DISK: DiskId = DiskId::new(4);
 const NODE: NodeId = NodeId::new(2);
 const SESSION: SessionId = SessionId::new(5);
@@ -152,6 +159,36 @@ fn lock_calls(line: &Line) {
     send(line.set_bucket_lock(object_lock::set_bucket_lock()));
     send(line.set_object_lock(hold, Some(version)));
     send(line.delete_governed_version(stored("delete-object-if"), version));
+}
+
+fn transfer_calls(line: &Line) {
+    let clean = VersionId::new([9; 16]);
+    let (from, to) = (transfers::storing(), MirrorStage::Complete);
+    send(line.list_changes(transfers::list_changes()));
+    send(line.hold_dataset(BUCKET));
+    send(line.begin_export(BUCKET, "north".into(), transfers::wanted()));
+    send(line.export_source(BUCKET, 7));
+    send(line.confirm_export(BUCKET, "signed lines".into()));
+    send(line.bucket_transfers(BUCKET));
+    send(line.open_import(BUCKET, "signed lines".into()));
+    send(line.mirror_work(BUCKET));
+    send(line.note_mirror(BUCKET, 9, from, to));
+    send(line.change_mirror(BUCKET, key(), 9, transfers::amendment()));
+    send(line.promote_mirror(BUCKET));
+    send(line.demote_bucket(BUCKET));
+    send(line.pending_rewrite(BUCKET, key(), Some(clean)));
+    send(line.name_copy(COPY, key(), Some(key())));
+}
+
+fn site_calls(line: &Line) {
+    send(line.site_identity());
+    send(line.replace_site_key(super::recovery::key()));
+    send(line.add_site(transfers::site()));
+    send(line.remove_site("north".into()));
+    send(line.approve_export(transfers::scope()));
+    send(line.withdraw_exports(BUCKET, "north".into()));
+    send(line.decline_erasures(BUCKET));
+    send(line.sites());
 }
 
 fn account_calls(line: &Line) {
@@ -378,6 +415,8 @@ fn calls_without(line: &Line) {
     send(line.set_rack(NODE, None));
     send(line.trail(None));
     send(line.stop_recoding(None));
+    send(line.pending_rewrite(BUCKET, key(), None));
+    send(line.name_copy(COPY, key(), None));
 }
 
 /// Decodes a call as a server does, and makes the same call to a recording service.
@@ -397,6 +436,7 @@ fn read(line: &Line, path: &str, body: &[u8]) {
         trail_calls::PREFIX => trail_calls::answer(line, call, body),
         event_calls::PREFIX => event_calls::answer(line, call, body),
         recoding_calls::PREFIX => recoding_calls::answer(line, call, body),
+        site_calls::PREFIX => site_calls::answer(line, call, body),
         enrolment_calls::PREFIX => enrolment_calls::answer(line, call, body),
         _ => None,
     };
@@ -409,6 +449,8 @@ fn made() -> Vec<(&'static str, Vec<u8>)> {
         metadata_calls(line);
         version_calls(line);
         lock_calls(line);
+        transfer_calls(line);
+        site_calls(line);
         account_calls(line);
         named_key_calls(line);
         usage_calls(line);

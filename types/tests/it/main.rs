@@ -14,6 +14,7 @@ mod recovery;
 mod scrub;
 mod shares;
 mod trail;
+mod transfers;
 mod upkeep;
 mod uploads;
 mod usage;

@@ -90,6 +90,12 @@ fn every_variant_has_a_golden_file() {
         "bucket-changed",
     ];
     errors.extend(alone.map(stored::<MetadataError>));
+    let of_transfers = [
+        MetadataError::TransferRefused("why".into()),
+        MetadataError::Erased(7),
+    ];
+    golden("metadata-errors-of-transfers", &of_transfers);
+    errors.extend(of_transfers);
     assert_every_variant(&errors);
 
     let reports = ["disk-reports", "disk-reports-unwell"].map(stored::<Vec<DiskReport>>);

@@ -1,5 +1,7 @@
 //! Versions of data sets, compared with copies of everything that their bucket showed.
 
+mod changes;
+
 use crate::fixture::{World, bucket_name, key};
 use crate::service::Gateway;
 use crate::uploads::trial;
@@ -16,7 +18,8 @@ use strongroom_metadata::command::{
 use strongroom_metadata::datasets::{find_dataset, find_kept_or_head, list_objects};
 use strongroom_metadata::listing::RowEntry;
 use strongroom_metadata::tables::{
-    DATASETS, DROPPED_DATASETS, KEPT_BY, KEPT_HEADS, NAMED_REVISIONS, TAGS, VERSION_IDS,
+    DATASETS, DROPPED_DATASETS, KEPT_BY, KEPT_HEADS, KeptHeadRow, NAMED_REVISIONS, TAGS,
+    VERSION_IDS,
 };
 use strongroom_metadata::{Refusal, Reply, Store};
 use types::id::{BucketId, VersionId};
@@ -236,16 +239,7 @@ impl DatasetTrial {
             for name in NAMES {
                 let kept = find_kept_or_head(store, &found.dataset, &key(name)).unwrap();
                 if let Some(kept) = kept {
-                    let tags = match kept.head.tag_count {
-                        0 => 0,
-                        _ => {
-                            let sealed = kept
-                                .tags
-                                .or_else(|| TAGS.get(store, &kept.head.version).unwrap());
-                            sealed.unwrap()[0]
-                        }
-                    };
-                    shown.insert(name, (kept.head.version, tags));
+                    shown.insert(name, version_and_tags(store, kept));
                 }
             }
             assert_eq!(shown, *expected, "{id}");
@@ -258,6 +252,16 @@ impl DatasetTrial {
         }
         check_kept(store);
     }
+}
+
+/// What a key shows, as in [`Shown`].
+fn version_and_tags(store: &Store, kept: KeptHeadRow) -> (VersionId, u8) {
+    let version = kept.head.version;
+    if kept.head.tag_count == 0 {
+        return (version, 0);
+    }
+    let sealed = kept.tags.or_else(|| TAGS.get(store, &version).unwrap());
+    (version, sealed.unwrap()[0])
 }
 
 /// The keys of a version, read in pages.

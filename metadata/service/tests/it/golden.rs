@@ -25,6 +25,7 @@ mod recovery;
 mod rekey;
 mod relabel;
 mod shares;
+mod transfers;
 mod upkeep;
 mod uploads;
 mod usage;
@@ -562,6 +563,7 @@ fn commands_are_readable_for_ever() {
         .chain(relabel::commands())
         .chain([destruction::deletion(), closings::release()])
         .chain(destruction::copies())
+        .chain(transfers::commands())
         .chain([("commit fenced", fenced_commit())])
     {
         check(name, command);
@@ -683,6 +685,7 @@ fn replies_are_readable_for_ever() {
     let later = later.chain(lifecycle::refusals());
     let later = later.chain(object_lock::refusals());
     let later = later.chain(datasets::refusals());
+    let later = later.chain(transfers::refusals());
     for (name, refusal) in refusals().into_iter().chain(later) {
         let name = format!("refused {name}");
         golden.check(&name, &Reply::Refused(refusal));
@@ -878,6 +881,11 @@ fn rows_are_readable_for_ever() {
         is_mirror: false,
     };
     g.check_row("bucket", &BUCKETS, &bucket_id, &row);
+    let row = BucketRow {
+        is_mirror: true,
+        ..row
+    };
+    g.check_row("bucket that is a mirror", &BUCKETS, &bucket_id, &row);
     let reserved = BucketIdRow::Reserved { since_ms: 2001 };
     g.check_row("bucket id reserved", &BUCKET_IDS, &bucket_id, &reserved);
     let retired = BucketIdRow::Retired;
@@ -1016,6 +1024,7 @@ fn rows_are_readable_for_ever() {
     object_lock::rows(&mut golden);
     datasets::rows(&mut golden);
     closings::rows(&mut golden);
+    transfers::rows(&mut golden);
     golden.finish();
 }
 

@@ -17,8 +17,9 @@ use types::wire::calls::RemoteServices;
 use types::wire::labels::{Relabel, Relabelled};
 use types::wire::metadata::{
     AbortUpload, Bucket, BucketSetting, CopyObject, CopySource, DeleteBucket, DeleteObject,
-    ListObjects, ListParts, ListUploads, ListVersions, Lookup, LookupRange, MetadataError, Session,
-    SetBucketSetting, SetBucketTags, SetTags, SetVersioning, Tags, Versioning, WriteCondition,
+    ListChanges, ListObjects, ListParts, ListUploads, ListVersions, Lookup, LookupRange,
+    MetadataError, MirrorChange, MirrorStage, Session, SetBucketSetting, SetBucketTags, SetTags,
+    SetVersioning, Tags, Versioning, WantedExport, WriteCondition,
 };
 use types::wire::usage::{QuotaChange, QuotaCheck, QuotaHolder};
 use types::wire::{AccountService, AdminService, LabelNames, MetadataService, UsageService};
@@ -205,6 +206,18 @@ async fn all_about(
         request: request(8),
         ..delete_object.clone()
     };
+    let changes = ListChanges {
+        bucket,
+        since: None,
+        after: None,
+        limit: 10,
+    };
+    let wanted = WantedExport::Version {
+        number: 1,
+        since: None,
+    };
+    let (settling, complete) = (MirrorStage::Settling { after: None }, MirrorStage::Complete);
+    let removal = remote.change_mirror(bucket, key.clone(), 1, MirrorChange::Remove);
     let quota = remote.set_quota(QuotaHolder::Bucket(bucket), QuotaChange::default());
     vec![
         told(remote.lookup_version(lookup.clone(), None).await),
@@ -216,6 +229,19 @@ async fn all_about(
         told(remote.stage_dataset(bucket).await),
         told(remote.unstage_dataset(bucket).await),
         told(remote.dataset_staging(bucket).await),
+        told(remote.list_changes(changes).await),
+        told(remote.hold_dataset(bucket).await),
+        told(remote.begin_export(bucket, "north".into(), wanted).await),
+        told(remote.export_source(bucket, 1).await),
+        told(remote.confirm_export(bucket, "receipt".into()).await),
+        told(remote.bucket_transfers(bucket).await),
+        told(remote.open_import(bucket, "header".into()).await),
+        told(remote.mirror_work(bucket).await),
+        told(remote.note_mirror(bucket, 1, settling, complete).await),
+        told(removal.await),
+        told(remote.promote_mirror(bucket).await),
+        told(remote.demote_bucket(bucket).await),
+        told(remote.pending_rewrite(bucket, key.clone(), None).await),
         told(remote.set_version_tags(tag_version, None).await),
         told(remote.delete_version(delete_version, None, upload).await),
         told(remote.lookup(lookup.clone()).await),
