@@ -250,3 +250,22 @@ impl Body for Pour {
         SizeHint::with_exact(self.content.length - self.at)
     }
 }
+
+/// A tar with one member. It is too large for the metadata, so its bytes lie on the disks.
+pub(crate) fn tar(member: &str, content: &str) -> String {
+    let mut bytes = vec![0; 10_240];
+    let size = format!("{:011o}", content.len());
+    for (at, field) in [
+        (0, member),
+        (100, "0000644"),
+        (124, &size),
+        (148, "        0"),
+        (257, "ustar\x0000"),
+    ] {
+        bytes[at..at + field.len()].copy_from_slice(field.as_bytes());
+    }
+    let sum: u32 = bytes.iter().map(|byte| u32::from(*byte)).sum();
+    bytes[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());
+    bytes[512..512 + content.len()].copy_from_slice(content.as_bytes());
+    String::from_utf8(bytes).expect("ASCII")
+}

@@ -41,6 +41,7 @@ fn every_command_is_in_the_table() {
     let rows = rows.iter().filter(|row| row.only.is_none());
     let rows: Vec<&str> = rows
         .map(|row| row.command.trim_start_matches(".serve "))
+        .map(|command| command.trim_start_matches(".far "))
         .collect();
     let begins = |line: &str, command: &str| format!("{line} ").starts_with(&format!("{command} "));
     let (mut missing, mut unused) = (Vec::new(), BTreeSet::from(EXCEPTIONS));

@@ -13,12 +13,22 @@ pub(super) struct Subject {
     /// Servers that rows have started. They are dropped before the cluster removes their folders.
     further: Vec<Server>,
     cluster: Kind,
+    /// Another site, for transfers.
+    far: Cluster,
     runtime: tokio::runtime::Runtime,
 }
 
 enum Kind {
     Dev(Box<Cluster>),
     Processes(Box<Joined>),
+}
+
+/// The cluster that a row asks, and the access key with which it does.
+struct Caller {
+    data: String,
+    url: String,
+    id: String,
+    secret: String,
 }
 
 pub(super) struct Outcome {
@@ -30,15 +40,8 @@ pub(super) struct Outcome {
 /// Both clusters have four disks, of which a chunk needs three, and the audit is on.
 impl Subject {
     pub(super) fn dev() -> Self {
-        let shape = Shape {
-            disks: 4,
-            data: 2,
-            parity: 1,
-        };
-        let listen = free_ports(1).unwrap().to_string();
-        let flags = ["--trial", "--audit", "--metadata-listen", &listen];
-        let cluster = Cluster::start_with("commands-dev", shape, &flags);
-        Self::new(Kind::Dev(Box::new(cluster.unwrap())))
+        let cluster = Box::new(trial("commands-dev"));
+        Self::new(Kind::Dev(cluster), trial("commands-dev-far"))
     }
 
     pub(super) fn processes() -> Self {
@@ -48,13 +51,15 @@ impl Subject {
         };
         let program = place::program().unwrap();
         let cluster = Joined::start_shaped(program, "commands-processes", machines, 4, "2+1");
-        Self::new(Kind::Processes(Box::new(cluster.unwrap())))
+        let far = trial("commands-processes-far");
+        Self::new(Kind::Processes(Box::new(cluster.unwrap())), far)
     }
 
-    fn new(cluster: Kind) -> Self {
+    fn new(cluster: Kind, far: Cluster) -> Self {
         let subject = Self {
             further: Vec::new(),
             cluster,
+            far,
             runtime: tokio::runtime::Runtime::new().unwrap(),
         };
         fs::create_dir(subject.folder()).unwrap();
@@ -91,6 +96,7 @@ impl Subject {
             }
         };
         let [first_address, second_address] = [(); 2].map(|()| free_ports(1).unwrap().to_string());
+        let far_key = self.far.credentials().unwrap();
         let values = [
             ("data", text(&data)),
             (
@@ -101,6 +107,11 @@ impl Subject {
             ("second", second),
             ("address-1", first_address),
             ("address-2", second_address),
+            ("far", text(self.far.data())),
+            ("far-second", text(&self.far.data().join("profile-2.toml"))),
+            ("far-url", format!("http://{}", self.far.endpoints().s3)),
+            ("far-id", far_key.access_key),
+            ("far-secret", far_key.secret_key),
         ];
         BTreeMap::from(values.map(|(name, value)| (name.to_owned(), value)))
     }
@@ -115,9 +126,20 @@ impl Subject {
     }
 
     pub(super) fn run(&mut self, words: &[&str], values: &BTreeMap<String, String>) -> Outcome {
-        let value = |name: &str| values.get(name).map_or("", String::as_str);
+        let value = |name: &str| values.get(name).cloned().unwrap_or_default();
+        let (words, url, names) = match words {
+            [".far", rest @ ..] => (rest, value("far-url"), ["far", "far-id", "far-secret"]),
+            _ => (words, self.s3_url(), ["data", "id", "secret"]),
+        };
+        let [data, id, secret] = names.map(value);
+        let caller = Caller {
+            data,
+            url,
+            id,
+            secret,
+        };
         if words[0].starts_with('.') {
-            let (code, out) = match self.step(words, value("id"), value("secret")) {
+            let (code, out) = match self.step(words, &caller) {
                 Ok(text) => (0, text),
                 Err(why) => (1, why),
             };
@@ -127,13 +149,11 @@ impl Subject {
         let mut command = Command::new(place::program().unwrap());
         command.args(words).current_dir(self.folder());
         command.stdin(Stdio::null()).env_clear().envs([
-            (
-                "STRONGROOM_CLUSTER",
-                &*format!("{}/profile.toml", value("data")),
-            ),
-            ("AWS_ENDPOINT_URL", self.s3_url().as_str()),
-            ("AWS_ACCESS_KEY_ID", value("id")),
-            ("AWS_SECRET_ACCESS_KEY", value("secret")),
+            ("STRONGROOM_CLUSTER", caller.data + "/profile.toml"),
+            ("AWS_ENDPOINT_URL", caller.url),
+            ("AWS_ACCESS_KEY_ID", caller.id),
+            ("AWS_SECRET_ACCESS_KEY", caller.secret),
+            ("AWS_SHARED_CREDENTIALS_FILE", "credentials".to_owned()),
         ]);
         let output = command.output().unwrap();
         Outcome {
@@ -143,7 +163,7 @@ impl Subject {
         }
     }
 
-    fn step(&mut self, words: &[&str], id: &str, secret: &str) -> Result<String, String> {
+    fn step(&mut self, words: &[&str], caller: &Caller) -> Result<String, String> {
         let folder = self.folder();
         let done = match (words, &mut self.cluster) {
             ([".stop"], Kind::Dev(cluster)) => cluster.stop().map(drop),
@@ -170,6 +190,7 @@ impl Subject {
             ([".write", file, lines @ ..], _) => {
                 fs::write(folder.join(file), lines.join("\r\n")).map_err(Into::into)
             }
+            ([".folder", path], _) => fs::create_dir(folder.join(path)).map_err(Into::into),
             ([".remove", path], _) => fs::remove_dir_all(folder.join(path)).map_err(Into::into),
             ([".copy-file", from, to], _) => {
                 let copied = fs::copy(folder.join(from), folder.join(to));
@@ -180,16 +201,27 @@ impl Subject {
                 return Ok(if one == other { "same" } else { "differ" }.to_owned());
             }
             ([".search", path, text], _) => return Ok(files_with(Path::new(path), text)),
-            _ => return self.runtime.block_on(s3(self.s3_url(), id, secret, words)),
+            _ => return self.runtime.block_on(s3(caller, words)),
         };
         done.map(|()| String::new())
             .map_err(|error| format!("{error:#}"))
     }
 }
 
-async fn s3(url: String, id: &str, secret: &str, words: &[&str]) -> Result<String, String> {
+fn trial(name: &str) -> Cluster {
+    let shape = Shape {
+        disks: 4,
+        data: 2,
+        parity: 1,
+    };
+    let listen = free_ports(1).unwrap().to_string();
+    let flags = ["--trial", "--audit", "--metadata-listen", &listen];
+    Cluster::start_with(name, shape, &flags).unwrap()
+}
+
+async fn s3(caller: &Caller, words: &[&str]) -> Result<String, String> {
     let connector = aws_smithy_http_client::Builder::new().build_http();
-    let client = support::client_at(url, connector, id, secret);
+    let client = support::client_at(caller.url.clone(), connector, &caller.id, &caller.secret);
     let content = |length: &str| Content::new(7, length.parse().unwrap());
     let done = match *words {
         [".bucket", name] => {
@@ -197,6 +229,12 @@ async fn s3(url: String, id: &str, secret: &str, words: &[&str]) -> Result<Strin
             made.map(drop).map_err(support::refusal)
         }
         [".put", bucket, key, length] => support::put(&client, bucket, key, content(length)).await,
+        [".shard", bucket, key, member] => {
+            let bytes = support::tar(member, "a sample").into_bytes();
+            let put = client.put_object().bucket(bucket).key(key);
+            let stored = put.body(bytes.into()).send().await;
+            stored.map(drop).map_err(support::refusal)
+        }
         [".copy", source, bucket, key] => {
             let copy = client.copy_object().copy_source(source);
             let copied = copy.bucket(bucket).key(key).send().await;

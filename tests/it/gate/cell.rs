@@ -143,9 +143,18 @@ impl Cell {
                 return Err(format!("{place} has several records: {results:?}"));
             }
         }
-        match self.expected {
-            Verdict::Done => self.check_done(&done, &refused),
-            Verdict::Refused => self.check_refused(&done, &refused),
+        match (self.expected, self.way.fails) {
+            (Verdict::Done, Some(why)) => self.check_failed(records, why),
+            (Verdict::Done, None) => self.check_done(&done, &refused),
+            (Verdict::Refused, _) => self.check_refused(&done, &refused),
+        }
+    }
+
+    fn check_failed(&self, records: &[Record], why: &str) -> Result<(), String> {
+        let results: Vec<&str> = records.iter().map(|it| it.result.as_str()).collect();
+        match records {
+            [record] if record.bucket == self.bucket && record.result.contains(why) => Ok(()),
+            _ => Err(format!("is not recorded with its failure: {results:?}")),
         }
     }
 
@@ -180,7 +189,8 @@ impl Cell {
             [_] if self.closing.ends_signature() => Ok(()),
             [record] if is_whole => {
                 let rest = record.bucket.strip_prefix(&self.bucket);
-                match rest.is_some_and(|rest| matches!(rest, "" | "-empty" | "--v1" | "--v2")) {
+                let closed = ["", "-empty", "-mirror", "--v1", "--v2"];
+                match rest.is_some_and(|rest| closed.contains(&rest)) {
                     true => Ok(()),
                     false => Err(format!("the refusal names {}", self.shown(record))),
                 }

@@ -72,7 +72,10 @@ impl Closing {
 
     /// Whether it can refuse a request before its objects are known.
     pub(super) fn refuses_whole(self, way: &Way) -> bool {
-        let lists_first = way.operation == "CopyDatasetVersion";
+        let lists_first = matches!(
+            way.operation,
+            "CopyDatasetVersion" | "GetTransferPack" | "GetDatasetProof"
+        );
         self.ends_signature()
             || self == Self::Label
             || lists_first && matches!(self, Self::Address | Self::Prefix)
@@ -145,7 +148,7 @@ impl Closing {
         }
         match self {
             Self::Label => {
-                for bucket in ["{b}", "{b}-empty"] {
+                for bucket in ["{b}", "{b}-empty", "{b}-mirror"] {
                     site.command(&["bucket", "relabel", &scene.fill(bucket), "level 1"]);
                 }
             }

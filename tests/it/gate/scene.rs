@@ -3,9 +3,10 @@
 //! ```text
 //! {b}         gets closed. It has an object lock, and the objects shut/a to shut/g with the versions {id-a} to {id-g}.
 //!             shut/a is a tar with one member. {parts} and {aborted} are uploads; {etag} is of a first part
-//! {b}--v1     shut/a alone
+//! {b}--v1     shut/a alone. {transfer} is its export to the site `far`
 //! {b}--v2     all objects
 //! {b}-empty   gets closed like {b}
+//! {b}-mirror  gets closed like {b}. It is a mirror that one more step makes writable
 //! {b}-out     belongs to the guest, and stays open. It has the object `own` and the upload {out}
 //! {b}-out--v1 shut/own
 //! {b}-fork    belongs to the guest: a fork of {b}--v1 from before the closing
@@ -15,6 +16,7 @@ use super::SOON;
 use super::closing::Closing;
 use super::site::{Person, Site};
 use super::way::{Signing, Stray, Way, step};
+use crate::support::tar;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -70,6 +72,7 @@ impl Scene {
         scene.make_buckets(site).await;
         scene.make_objects().await;
         scene.make_buckets_of_guest().await;
+        scene.make_transfers().await;
         if closing.ends_signature() {
             scene.guest = site.with_new_key(&site.guest);
             scene.owner = site.with_new_key(&site.owner);
@@ -85,6 +88,7 @@ impl Scene {
         let locked = step("PUT /{b}").header("x-amz-bucket-object-lock-enabled", "true");
         self.prepare(locked).await;
         self.prepare(step("PUT /{b}-empty")).await;
+        self.prepare(step("PUT /{b}-mirror")).await;
         self.prepare(step("PUT /{b}?ownershipControls").body(WITH_ACLS))
             .await;
         self.set_policy(Vec::new()).await;
@@ -102,7 +106,7 @@ impl Scene {
             self.name(
                 "bytes",
                 &if key == "a" {
-                    tar("sample")
+                    tar("sample", CONTENT)
                 } else {
                     CONTENT.into()
                 },
@@ -117,7 +121,7 @@ impl Scene {
                     .await;
             }
         }
-        self.name("tar", &tar("shut/batched"));
+        self.name("tar", &tar("shut/batched", CONTENT));
         self.prepare(step("PUT /{b}?dataset=v2")).await;
         for key in ["parts", "aborted"] {
             self.name("key", key);
@@ -145,12 +149,20 @@ impl Scene {
         self.name("out", &upload);
     }
 
+    async fn make_transfers(&mut self) {
+        let export = step("POST /{b}?export&site=far&version=v1");
+        let export: Value = serde_json::from_str(self.prepare(export).await.text()).unwrap();
+        self.name("transfer", &export["transfer"]["number"].to_string());
+        self.prepare(step("POST /{b}-mirror?demote")).await;
+        self.prepare(step("POST /{b}-mirror?promote")).await;
+    }
+
     /// Gives the buckets that get closed a policy with the guest's grant and further statements.
     pub(super) async fn set_policy(&mut self, mut statements: Vec<Value>) {
         statements.push(self.closing.grant());
         let policy = json!({ "Version": "2012-10-17", "Statement": statements }).to_string();
         // `{policy}` remains that of `{b}`.
-        for bucket in ["{b}-empty", "{b}"] {
+        for bucket in ["{b}-empty", "{b}-mirror", "{b}"] {
             self.name("on", &self.fill(bucket));
             self.name("policy", &self.fill(&policy));
             self.prepare(step("PUT /{on}?policy").body("{policy}"))
@@ -169,7 +181,9 @@ impl Scene {
             (&site.witness, "GET /{b}/shut/parts?uploadId={parts}"),
             (&site.witness, "GET /{b}/shut/b?tagging"),
             (&site.witness, "GET /{b}/shut/b?acl"),
+            (&site.witness, "GET /{b}?transfers"),
             (&site.witness, "GET /{b}-empty?location"),
+            (&site.witness, "GET /{b}-mirror?transfers"),
             (&site.guest, "GET /{b}-out"),
             (&site.guest, "GET /{b}-out/parts?uploadId={out}"),
         ] {
@@ -259,23 +273,4 @@ impl Scene {
         }
         filled
     }
-}
-
-/// A tar with the member `sample`. It is too large for the metadata, so its bytes lie on the disks.
-fn tar(member: &str) -> String {
-    let mut bytes = vec![0; 10_240];
-    let size = format!("{:011o}", CONTENT.len());
-    for (at, field) in [
-        (0, member),
-        (100, "0000644"),
-        (124, &size),
-        (148, "        0"),
-        (257, "ustar\x0000"),
-    ] {
-        bytes[at..at + field.len()].copy_from_slice(field.as_bytes());
-    }
-    let sum: u32 = bytes.iter().map(|byte| u32::from(*byte)).sum();
-    bytes[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());
-    bytes[512..512 + CONTENT.len()].copy_from_slice(CONTENT.as_bytes());
-    String::from_utf8(bytes).expect("ASCII")
 }

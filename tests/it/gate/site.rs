@@ -1,13 +1,15 @@
 //! The cluster of the table test, and the people who use it.
 
+use super::SOON;
 use crate::accounts::Key;
+use crate::processes::metadata::operator_made_in;
 use serde_json::Value;
 use std::net::SocketAddr;
-use strongroom_tests::{Joined, Machines};
+use strongroom_tests::{Joined, Machines, wait_until};
 use strongroom_wire::{Ask, Reply};
 use tokio::task::block_in_place;
 
-/// A cluster of processes with the audit on, and a webhook `indexer` without a label.
+/// A cluster of processes with the audit on, a webhook `indexer` without a label, and another site `far`.
 pub(super) struct Site {
     cluster: Joined,
     pub(super) address: SocketAddr,
@@ -46,6 +48,8 @@ impl Site {
             cluster.gateway.stop().unwrap();
             cluster.gateway.start().unwrap();
             cluster.find_gateway().unwrap();
+            let far = Joined::start("gate-far", 1, 1, 1).unwrap();
+            introduce(&far, "far", &cluster);
             cluster
         });
         let address = cluster.gateway.address("s3").unwrap();
@@ -109,6 +113,22 @@ impl Person {
         assert_eq!(reply.status, 200, "{action}: {}", reply.text());
         reply
     }
+}
+
+/// Has two operators of the cluster `to` add a site.
+fn introduce(site: &Joined, name: &str, to: &Joined) {
+    for cluster in [site, to] {
+        let has_level = || cluster.command(&["site", "show"]).is_ok();
+        wait_until("the cluster has a site key", SOON, has_level);
+    }
+    let file = to.folder("introduction.json");
+    std::fs::write(&file, site.command(&["site", "show"]).unwrap().stdout).unwrap();
+    let file = file.display().to_string();
+    let add = ["site", "add", name, &file, "--label", "0=0"];
+    let second = operator_made_in(to, &to.folder("metadata-0"));
+    to.command(&add).unwrap();
+    let as_second = [&add[..], &["--cluster", &second]].concat();
+    to.offline(&as_second).unwrap();
 }
 
 fn json(cluster: &Joined, arguments: &[&str]) -> Value {

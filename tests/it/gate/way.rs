@@ -27,6 +27,8 @@ pub(super) struct Way {
     pub(super) shows: Option<&'static str>,
     /// The error code of the response if the way is open.
     pub(super) answers: Option<&'static str>,
+    /// A text in the result of its record if the way is open, and the metadata servers refuse the request.
+    pub(super) fails: Option<&'static str>,
     of: &'static [&'static str],
     /// Further objects that have a record if the way is open. No closing is about them.
     pub(super) beside: &'static [&'static str],
@@ -57,6 +59,7 @@ pub(super) const fn way(
         signing: Signing::Header,
         shows: None,
         answers: None,
+        fails: None,
         of: &[],
         beside: &[],
         is_recorded: true,
@@ -100,6 +103,11 @@ impl Way {
 
     pub(super) const fn answers(mut self, code: &'static str) -> Self {
         self.answers = Some(code);
+        self
+    }
+
+    pub(super) const fn fails(mut self, why: &'static str) -> Self {
+        self.fails = Some(why);
         self
     }
 

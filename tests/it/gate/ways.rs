@@ -57,6 +57,13 @@ pub(super) const READS: &[Way] = &[
     way("GetDatasetManifest",      "LAP.....", "GET /{b}?dataset=v1&manifest").shows("shut/a"),
     way("GetDatasetDescription",   "LAP.....", "GET /{b}?dataset=v1&description").shows("a secret card"),
     way("CompareDatasetVersions",  "LAP.....", "GET /{b}?dataset=v2&since=v1").shows("shut/b"),
+    way("CompareDatasetVersions",  "LAP.....", "GET /{b}?dataset=v2&since=v1&order=any").shows("shut/b"),
+
+    // What leaves for another site.
+    way("ListTransfers",           "LAP.....", "GET /{b}?transfers").shows(r#""site":"far""#),
+    way("PlanTransferPack",        "LAPTGN..", "GET /{b}?export={transfer}&plan").shows(r#""entries":1"#),
+    way("GetTransferPack",         "LAPTGN..", "GET /{b}?export={transfer}").of(&["{b}--v1/shut/a"]),
+    way("GetDatasetProof",         "LAPTGN..", "GET /{b}?dataset=v1&proof").shows(r#""objects":1"#).of(&["{b}--v1/shut/a"]),
 ];
 
 /// The rows that change objects or data set versions, and those that read what these have set.
@@ -97,6 +104,15 @@ pub(super) const CHANGES: &[Way] = &[
     way("DeleteObject",            "LAPT..K.", "DELETE /{b}/shut/d?versionId={id-d}").bypassing(),
     way("DeleteObjects",           "LAPT....", "POST /{b}?delete").body(TWO_KEYS).of(&["{b}/shut/e", "{b}/shut/f"]),
     way("DeleteObjects",           "LAPT..K.", "POST /{b}?delete").body(ONE_VERSION).bypassing().of(&["{b}/shut/g"]),
+
+    // Transfers and erasures. The other site sends nothing, and no destruction waits.
+    way("ExportDatasetVersion",    "LA......", "POST /{b}?export&site=far&version=v2").shows(r#""version":2"#),
+    way("PutTransferReceipt",      "LA......", "POST /{b}?receipt").body("unsigned").answers(REFUSED).fails("receipt"),
+    way("ImportDatasetVersion",    "LA......", "POST /{b}?import").body("unsigned").answers(REFUSED).fails("header"),
+    way("PutTransferPack",         "LA......", "POST /{b}?pack").body("unsealed").answers(REFUSED),
+    way("PromoteMirror",           "LA......", "POST /{b}-mirror?promote").shows(r#""writable":true"#),
+    way("DemoteBucket",            "LA......", "POST /{b}-mirror?demote"),
+    way("RedactObject",            "LAPT....", "POST /{b}/shut/a?redact").shows(r#""done":true"#),
 
     // Data set versions.
     way("StageDatasetVersion",     "LA......", "POST /{b}?dataset=v1&stage").shows("bytes_moved"),
@@ -204,6 +220,7 @@ const fn fixed(operation: &'static str, request: &'static str) -> Way {
 
 const OFF: &str = "NotImplemented";
 const NONE: &str = "NoSuchConfiguration";
+const REFUSED: &str = "TransferRefused";
 
 const THREE_ITEMS: &str = r#"{"key":"shut/a","bucket":"{b}"}
 {"key":"own"}
