@@ -79,6 +79,7 @@ impl Closing {
         self.ends_signature()
             || self == Self::Label
             || lists_first && matches!(self, Self::Address | Self::Prefix)
+            || way.operation == "PutTransferPack" && self == Self::Address
     }
 
     /// The status and the code of its refusal.
@@ -148,7 +149,7 @@ impl Closing {
         }
         match self {
             Self::Label => {
-                for bucket in ["{b}", "{b}-empty", "{b}-mirror"] {
+                for bucket in ["{b}", "{b}-empty", "{b}-in", "{b}-mirror"] {
                     site.command(&["bucket", "relabel", &scene.fill(bucket), "level 1"]);
                 }
             }

@@ -5,7 +5,9 @@
 //!             shut/a is a tar with one member. {parts} and {aborted} are uploads; {etag} is of a first part
 //! {b}--v1     shut/a alone. {transfer} is its export to the site `far`
 //! {b}--v2     all objects
+//! {b}--v4     no object. The site `far` has it, and has signed {receipt}
 //! {b}-empty   gets closed like {b}
+//! {b}-in      gets closed like {b}. It has taken {header} from `far`, and waits for {pack}, which has shut/received
 //! {b}-mirror  gets closed like {b}. It is a mirror that one more step makes writable
 //! {b}-out     belongs to the guest, and stays open. It has the object `own` and the upload {out}
 //! {b}-out--v1 shut/own
@@ -44,6 +46,8 @@ pub(super) struct Scene {
     address: SocketAddr,
     /// What the names in braces stand for.
     names: BTreeMap<String, String>,
+    /// The body `{pack}`, which is no text.
+    pack: Vec<u8>,
 }
 
 impl Scene {
@@ -63,6 +67,7 @@ impl Scene {
             names: names
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .into(),
+            pack: Vec::new(),
         }
     }
 
@@ -72,7 +77,7 @@ impl Scene {
         scene.make_buckets(site).await;
         scene.make_objects().await;
         scene.make_buckets_of_guest().await;
-        scene.make_transfers().await;
+        scene.make_transfers(site).await;
         if closing.ends_signature() {
             scene.guest = site.with_new_key(&site.guest);
             scene.owner = site.with_new_key(&site.owner);
@@ -88,14 +93,17 @@ impl Scene {
         let locked = step("PUT /{b}").header("x-amz-bucket-object-lock-enabled", "true");
         self.prepare(locked).await;
         self.prepare(step("PUT /{b}-empty")).await;
+        self.prepare(step("PUT /{b}-in")).await;
         self.prepare(step("PUT /{b}-mirror")).await;
+        self.prepare(step("PUT /{b}?dataset=v4")).await;
         self.prepare(step("PUT /{b}?ownershipControls").body(WITH_ACLS))
             .await;
         self.set_policy(Vec::new()).await;
         if self.closing == Closing::NamedKey {
             site.command(&["kms-key", "add", &self.fill("{b}")]);
-            self.prepare(step("PUT /{b}?encryption").body(NAMED_KEY))
-                .await;
+            for request in ["PUT /{b}?encryption", "PUT /{b}-in?encryption"] {
+                self.prepare(step(request).body(NAMED_KEY)).await;
+            }
         }
     }
 
@@ -149,12 +157,59 @@ impl Scene {
         self.name("out", &upload);
     }
 
-    async fn make_transfers(&mut self) {
-        let export = step("POST /{b}?export&site=far&version=v1");
-        let export: Value = serde_json::from_str(self.prepare(export).await.text()).unwrap();
-        self.name("transfer", &export["transfer"]["number"].to_string());
+    async fn make_transfers(&mut self, site: &Site) {
+        let mut far = Self {
+            preparer: site.far_owner.clone(),
+            address: site.far_address,
+            ..Self::bare(site, Closing::Open, &self.fill("{b}"))
+        };
+        for request in [
+            step("PUT /{b}-in"),
+            step("PUT /{b}"),
+            step("PUT /{b}/shut/received").body(CONTENT),
+            step("PUT /{b}?dataset=v1"),
+        ] {
+            far.prepare(request).await;
+        }
+        self.offer("POST /{b}?export&site=far&version=v4", &mut far)
+            .await;
+        far.prepare(step("POST /{b}-in?pack").body("{pack}")).await;
+        let arrival = far.present_header().await;
+        self.name("receipt", arrival["receipt"].as_str().expect("a receipt"));
+        far.offer("POST /{b}?export&site=home&version=v1", self)
+            .await;
+        // A receipt ends all transfers before its own, so this one comes later.
+        self.export("POST /{b}?export&site=far&version=v1").await;
         self.prepare(step("POST /{b}-mirror?demote")).await;
         self.prepare(step("POST /{b}-mirror?promote")).await;
+    }
+
+    /// Begins a transfer, which becomes `{transfer}`. Returns its header.
+    async fn export(&mut self, request: &'static str) -> String {
+        let reply = self.prepare(step(request)).await;
+        let export: Value = serde_json::from_str(reply.text()).unwrap();
+        self.name("transfer", &export["transfer"]["number"].to_string());
+        export["header"].as_str().expect("a header").to_owned()
+    }
+
+    /// Begins a transfer of one pack, and makes `{b}-in` of the receiver wait for that pack.
+    async fn offer(&mut self, request: &'static str, receiver: &mut Self) {
+        receiver.name("header", &self.export(request).await);
+        receiver.pack = self.prepare(step("GET /{b}?export={transfer}")).await.body;
+        assert_eq!(receiver.present_header().await["pack"], 0);
+    }
+
+    /// Returns the first answer that has a receipt, or asks for a pack.
+    async fn present_header(&self) -> Value {
+        let (import, deadline) = (step("POST /{b}-in?import"), Instant::now() + SOON);
+        loop {
+            let reply = self.prepare(import.body("{header}")).await;
+            let arrival: Value = serde_json::from_str(reply.text()).unwrap();
+            if !(arrival["pack"].is_null() && arrival["receipt"].is_null()) {
+                return arrival;
+            }
+            assert!(Instant::now() < deadline, "the mirror does not settle");
+        }
     }
 
     /// Gives the buckets that get closed a policy with the guest's grant and further statements.
@@ -162,7 +217,7 @@ impl Scene {
         statements.push(self.closing.grant());
         let policy = json!({ "Version": "2012-10-17", "Statement": statements }).to_string();
         // `{policy}` remains that of `{b}`.
-        for bucket in ["{b}-empty", "{b}-mirror", "{b}"] {
+        for bucket in ["{b}-empty", "{b}-in", "{b}-mirror", "{b}"] {
             self.name("on", &self.fill(bucket));
             self.name("policy", &self.fill(&policy));
             self.prepare(step("PUT /{on}?policy").body("{policy}"))
@@ -235,7 +290,10 @@ impl Scene {
         if let Some((name, value)) = way.header {
             ask = ask.header(name, &self.fill(value));
         }
-        ask = ask.body(self.fill(way.body));
+        ask = match way.body {
+            "{pack}" => ask.body(self.pack.clone()),
+            text => ask.body(self.fill(text)),
+        };
         let token = person.token.iter();
         match way.signing {
             Signing::Header => {

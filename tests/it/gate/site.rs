@@ -22,6 +22,10 @@ pub(super) struct Site {
     /// The id of the guest in ACLs, and the account of all.
     pub(super) guest_id: String,
     pub(super) account: String,
+    /// The other site, which calls this one `home`. It runs until it is dropped.
+    _far: Joined,
+    pub(super) far_address: SocketAddr,
+    pub(super) far_owner: Person,
 }
 
 /// A user with an access key or a session.
@@ -48,9 +52,13 @@ impl Site {
             cluster.gateway.stop().unwrap();
             cluster.gateway.start().unwrap();
             cluster.find_gateway().unwrap();
+            cluster
+        });
+        let far = block_in_place(|| {
             let far = Joined::start("gate-far", 1, 1, 1).unwrap();
             introduce(&far, "far", &cluster);
-            cluster
+            introduce(&cluster, "home", &far);
+            far
         });
         let address = cluster.gateway.address("s3").unwrap();
         let added = json(&cluster, &["user", "add", "guest"]);
@@ -64,6 +72,9 @@ impl Site {
             guest_id: added["id"].as_str().expect("an id").to_owned(),
             account: identity.all("Account").concat(),
             cluster,
+            far_address: far.gateway.address("s3").unwrap(),
+            far_owner: Person::new(&far, "steward", "level 0"),
+            _far: far,
         }
     }
 

@@ -182,6 +182,7 @@ impl Way {
         let detail = match (self.signing, self.header) {
             (Signing::Query, _) => "presigned",
             (_, Some(("range" | "x-amz-copy-source", value))) => value,
+            _ if self.fails.is_some() => self.body,
             _ if self.body.starts_with("{\"") || self.body.starts_with("<Delete>") => self.body,
             _ => "",
         };

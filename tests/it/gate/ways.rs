@@ -105,11 +105,14 @@ pub(super) const CHANGES: &[Way] = &[
     way("DeleteObjects",           "LAPT....", "POST /{b}?delete").body(TWO_KEYS).of(&["{b}/shut/e", "{b}/shut/f"]),
     way("DeleteObjects",           "LAPT..K.", "POST /{b}?delete").body(ONE_VERSION).bypassing().of(&["{b}/shut/g"]),
 
-    // Transfers and erasures. The other site sends nothing, and no destruction waits.
+    // Transfers and erasures. No destruction waits for the shard.
     way("ExportDatasetVersion",    "LA......", "POST /{b}?export&site=far&version=v2").shows(r#""version":2"#),
+    way("PutTransferReceipt",      "LA......", "POST /{b}?receipt").body("{receipt}").shows(r#""confirmed":""#),
     way("PutTransferReceipt",      "LA......", "POST /{b}?receipt").body("unsigned").answers(REFUSED).fails("receipt"),
     way("ImportDatasetVersion",    "LA......", "POST /{b}?import").body("unsigned").answers(REFUSED).fails("header"),
-    way("PutTransferPack",         "LA......", "POST /{b}?pack").body("unsealed").answers(REFUSED),
+    way("ImportDatasetVersion",    "LA......", "POST /{b}-in?import").body("{header}").shows(r#""pack":0"#),
+    way("PutTransferPack",         "LAP..N..", "POST /{b}-in?pack").body("{pack}").shows(r#""pack":null"#)
+        .of(&["{b}-in/shut/received"]),
     way("PromoteMirror",           "LA......", "POST /{b}-mirror?promote").shows(r#""writable":true"#),
     way("DemoteBucket",            "LA......", "POST /{b}-mirror?demote"),
     way("RedactObject",            "LAPT....", "POST /{b}/shut/a?redact").shows(r#""done":true"#),
