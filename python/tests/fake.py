@@ -35,6 +35,9 @@ class Store:
         """Objects that exist and cannot be read."""
         self.withheld: set[str] = set()
         """Objects that the caller may list but not read. A batch calls them missing."""
+        self.erased: dict[str, list[range]] = {}
+        """The bytes of each erased member. Without any, all of the object is erased."""
+        self._erased_tags: dict[str, str] = {}
         self.away_until = 0.0
         """Until this time, every request is answered with 503."""
         self.requests: Counter[str] = Counter()
@@ -57,7 +60,21 @@ class Store:
         self.dates[f"{bucket}/{key}"] = self.now
 
     def tag(self, path: str) -> str:
-        return hashlib.md5(self.objects[path]).hexdigest()
+        return self._erased_tags.get(path) or hashlib.md5(self.objects[path]).hexdigest()
+
+    def erase(self, path: str, *members: str) -> None:
+        """As in a data set version: the object keeps its key, its length and its ETag."""
+        self._erased_tags[path] = self.tag(path)
+        ranges, body = self.erased.setdefault(path, []), bytearray(self.objects[path])
+        for name in members:
+            with tarfile.open(fileobj=io.BytesIO(body)) as tar:
+                member = tar.getmember(name)
+            begin, end = member.offset, member.offset_data + member.size + -member.size % 512
+            filler = tarfile.TarInfo("__erased__")
+            filler.size = end - begin - 512
+            body[begin:end] = filler.tobuf(tarfile.USTAR_FORMAT) + bytes(filler.size)
+            ranges.append(range(begin, end))
+        self.objects[path] = bytes(body)
 
 
 @contextmanager
@@ -221,11 +238,15 @@ class Handler(BaseHTTPRequestHandler):
             return 404, "NoSuchKey" if known else "NoSuchBucket"
         if path in self.store.damaged:
             return 500, "InternalError"
+        if self.store.erased.get(path) == []:
+            return 410, "ObjectErased"
         if tag and tag.strip('"') != self.store.tag(path):
             return 412, "PreconditionFailed"
         if not span:
             return body
         first, last = map(int, span.removeprefix("bytes=").split("-"))
+        if any(first in each and last in each for each in self.store.erased.get(path, ())):
+            return 410, "ObjectErased"
         return body[first : last + 1] if first < len(body) else (416, "InvalidRange")
 
     def _list(self, bucket: str, query: dict[str, list[str]]) -> None:

@@ -18,6 +18,7 @@ from strongroom.client import Client, models
 from strongroom.errors import (
     ChangedDataError,
     DamagedCheckpointError,
+    ErasedError,
     MissingItemError,
     StaleIndexError,
     UnavailableError,
@@ -35,6 +36,7 @@ __all__ = [
     "ChangedDataError",
     "Client",
     "DamagedCheckpointError",
+    "ErasedError",
     "Item",
     "Lines",
     "Missing",

@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeAlias
 
 from strongroom.ahead import in_order
 from strongroom.batch import Item, Missing, address
-from strongroom.errors import MissingItemError, StaleIndexError
+from strongroom.errors import ErasedError, MissingItemError, StaleIndexError
 from strongroom.targets import Targets
 
 Items: TypeAlias = Iterable[str | Item]
@@ -20,6 +20,7 @@ Body: TypeAlias = bytes | memoryview | Missing
 TOO_MANY = "a batch was answered with too many items"
 STALE_INDEX = "StaleIndex"
 """The code of a member that may well exist. So it is an error, also where missing items are not."""
+ERASED = "ObjectErased"
 ADVICE = {
     "NoSuchKey": ". It does not exist, or this access key may not read it",
     "UnreadableMember": ". It is a sparse file or a link out of the shard, or the shard is "
@@ -82,10 +83,24 @@ def missing_error(
 ) -> MissingItemError | StaleIndexError:
     """The error for an item that was marked as missing."""
     item = Item(item) if isinstance(item, str) else item
+    if found.code == ERASED:
+        return erased_error(bucket, item)
     message = f"{address(bucket, item)} cannot be read: {found.code}{ADVICE.get(found.code, '')}"
     if found.code == STALE_INDEX:
         return StaleIndexError(message)
     return MissingItemError(message, item.bucket or bucket, item.key, found.code)
+
+
+def erased_error(bucket: str, item: Item) -> ErasedError:
+    """The error for an item that is erased, or has an erased member in its range."""
+    what = address(bucket, item)
+    if item.range:
+        what = f"the record at byte {item.range[0]} of {what}"
+    message = (
+        f"{what} cannot be read: {ERASED}. Two operators have erased it for good. To train without "
+        'erased samples, pass on_erased="skip" to StreamingDataset'
+    )
+    return ErasedError(message, item.bucket or bucket, item.key, ERASED)
 
 
 def read_ahead_of_use(call: Call, parts: Iterable[Iterator[Body]], requests: int) -> Iterator[Body]:

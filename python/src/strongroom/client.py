@@ -358,6 +358,6 @@ class Client:
         try:
             return self._insist(read, address(bucket, item))
         except ClientError as error:
-            if status(error) in (404, 412, 416) or error_code(error) == "AccessDenied":
+            if status(error) in (404, 410, 412, 416) or error_code(error) == "AccessDenied":
                 return Missing(status(error), error_code(error))
             raise

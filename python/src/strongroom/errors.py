@@ -18,6 +18,10 @@ class MissingItemError(FileNotFoundError):
         """The code of S3, such as `NoSuchKey`."""
 
 
+class ErasedError(MissingItemError):
+    """Two operators have erased an object, or a member of a tar shard. It will not come back."""
+
+
 class UnavailableError(ConnectionError):
     """The store did not answer for too long, or always broke off."""
 

@@ -10,6 +10,7 @@ from typing import Any, BinaryIO
 from zlib import crc32
 
 from strongroom.client import Client
+from strongroom.errors import ErasedError
 from strongroom.index.kind import PIECE_BYTES, Folder, Kind, Listed, Scan
 from strongroom.index.opening import open_index
 from strongroom.index.source import IndexedSource
@@ -46,9 +47,12 @@ class Lines(IndexedSource[Any]):
             origin.item(index.key(file), (offset, length), file.etag)
             for (file, _), (offset, length, _) in zip(places, rows, strict=True)
         ]
-        bodies = yield from origin.read(items)
+        bodies = yield from origin.read_unless_erased(items)
         samples = []
         for item, (offset, _, check), body in zip(items, rows, bodies, strict=True):
+            if isinstance(body, ErasedError):
+                samples.append(Undecodable(body))
+                continue
             if crc32(body) != check:
                 raise changed(origin.bucket, item.key)
             try:

@@ -23,8 +23,9 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from botocore.exceptions import ClientError
 
 from strongroom.batch import Item, Missing
+from strongroom.call import ERASED, erased_error
 from strongroom.client import Client, missing_error
-from strongroom.errors import StaleIndexError
+from strongroom.errors import ErasedError, StaleIndexError
 
 T = TypeVar("T")
 Found = list[bytes | Missing]
@@ -81,10 +82,22 @@ class Origin:
 
     def read(self, items: list[Item]) -> Reads[list[bytes]]:
         """The items, as their objects had them when they were indexed."""
-        found = yield from self.find(items)
         bodies = []
+        for body in (yield from self.read_unless_erased(items)):
+            if isinstance(body, ErasedError):
+                raise body
+            bodies.append(body)
+        return bodies
+
+    def read_unless_erased(self, items: list[Item]) -> Reads[list[bytes | ErasedError]]:
+        """The same, with its error in the place of each erased item."""
+        found = yield from self.find(items)
+        bodies: list[bytes | ErasedError] = []
         for item, body in zip(items, found, strict=True):
             if isinstance(body, Missing):
+                if body.code == ERASED:
+                    bodies.append(erased_error(self.bucket, item))
+                    continue
                 if body.code in CHANGED:
                     raise changed(self.bucket, item.key)
                 raise missing_error(self.bucket, item, body)

@@ -18,14 +18,16 @@ from collections.abc import Iterator, Sequence
 from itertools import accumulate
 from typing import Any, NamedTuple
 
+from strongroom.call import erased_error
 from strongroom.client import Client
+from strongroom.errors import ErasedError
 from strongroom.index.cache import Cache
 from strongroom.index.kind import Entry, Folder, Identity, Kind, Listed, Scan
 from strongroom.index.opening import open_index
 from strongroom.index.source import IndexedSource
 from strongroom.order import Permutation
 from strongroom.reads import Reads
-from strongroom.source import Order
+from strongroom.source import Order, Undecodable
 
 MAGIC = b"PAR1"
 TAIL_BYTES = 8
@@ -71,6 +73,8 @@ class Rows(IndexedSource[dict[str, Any]]):
         self._group_rows = -(-len(self) // int(self._index.head.facts["groups"]))
         self._footers: Cache[_Footer] = Cache(CACHE_BYTES // 4)
         self._groups: Cache[Any] = Cache(CACHE_BYTES, KEPT_ROWS)
+        self._erased: set[str] = set()
+        """The keys of files that are known to be erased. Their cached rows are not used."""
 
     @property
     def fingerprint(self) -> str:
@@ -86,6 +90,22 @@ class Rows(IndexedSource[dict[str, Any]]):
 
     def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
         places = yield from self._index.locate(indices)
+        origin = self._index.folder.origin
+        keys = [self._index.key(file) for file, _ in places]
+        while True:
+            kept = [at for at, key in enumerate(keys) if key not in self._erased]
+            try:
+                rows = yield from self._read_rows([places[at] for at in kept])
+                break
+            except ErasedError as error:
+                self._erased.add(error.key)
+        found = dict(zip(kept, rows, strict=True))
+        return [
+            found[at] if at in found else Undecodable(erased_error(origin.bucket, origin.item(key)))
+            for at, key in enumerate(keys)
+        ]
+
+    def _read_rows(self, places: list[tuple[Entry, int]]) -> Reads[list[dict[str, Any]]]:
         files = {file.name: file for file, _ in places}
         footers = yield from self._read_footers(list(files.values()))
         tables: dict[tuple[str, int], Any] = {}

@@ -9,13 +9,14 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from strongroom.client import Client
+from strongroom.errors import ErasedError
 from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
 from strongroom.index.lookup import Index
 from strongroom.index.opening import stored_index
 from strongroom.names import Names
 from strongroom.reads import Origin, Reads, run
 from strongroom.shards import Shards
-from strongroom.source import Samples, Source
+from strongroom.source import Samples, Source, Undecodable
 
 __all__ = ["Object", "ObjectKind", "Objects", "Samples", "Shards"]
 
@@ -75,8 +76,11 @@ class Objects(Source[Object]):
         else:
             places = yield from index.locate(indices)
             items = [origin.item(index.key(entry), None, entry.etag) for entry, _ in places]
-        bodies = yield from origin.read(items)
-        return [Object(item.key, body) for item, body in zip(items, bodies, strict=True)]
+        bodies = yield from origin.read_unless_erased(items)
+        return [
+            Undecodable(body) if isinstance(body, ErasedError) else Object(item.key, body)
+            for item, body in zip(items, bodies, strict=True)
+        ]
 
     @cached_property
     def fingerprint(self) -> str:

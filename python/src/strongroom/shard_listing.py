@@ -11,14 +11,16 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
 
 from strongroom import unchecked_index
-from strongroom.errors import StaleIndexError
+from strongroom.call import erased_error
+from strongroom.errors import ErasedError, StaleIndexError
 from strongroom.index.build import READERS
 from strongroom.index.kind import Folder, Listed
 from strongroom.reads import Reads, changed
 from strongroom.shard_index import INDEX, Shard, ShardIndex, key_hash, parse_index
 from strongroom.shard_scan import scan
+from strongroom.source import Undecodable
 from strongroom.tar import BLOCK
-from strongroom.tar_sample import Sample, tar_sample
+from strongroom.tar_sample import Sample, has_filler, tar_sample
 
 LISTED_PER_REQUEST = 20
 """About so many entries of a listing cost as much as one more request."""
@@ -38,7 +40,7 @@ class ListedShards:
             text = "%s has no checksums, which makes reading slower. %s"
             _log.warning(text, folder.address(INDEX), self._write_again)
 
-    def reads(self, indices: Sequence[int]) -> Reads[list[Sample]]:
+    def reads(self, indices: Sequence[int]) -> Reads[list[Sample | Undecodable]]:
         places = [self.index[index] for index in indices]
         wanted = [_ranges(*place) for place in places]
         items = [
@@ -46,12 +48,31 @@ class ListedShards:
             for (shard, _), spans in zip(places, wanted, strict=True)
             for span in spans
         ]
-        bodies = iter((yield from self._origin.read(items)))
+        bodies = iter((yield from self._origin.read_unless_erased(items)))
         self._check_etags(shard for shard, _ in places if shard.checksum is None)
         return [
-            self._sample(shard, number, list(islice(bodies, len(spans))))
+            self._unless_erased(shard, number, list(islice(bodies, len(spans))))
             for (shard, number), spans in zip(places, wanted, strict=True)
         ]
+
+    def _unless_erased(
+        self, shard: Shard, number: int, found: list[bytes | ErasedError]
+    ) -> Sample | Undecodable:
+        bodies = [b"" if isinstance(body, ErasedError) else body for body in found]
+        span = shard.begin[number] * BLOCK, shard.blocks[number] * BLOCK
+        if shard.checksum is None:
+            # The other ranges are of its neighbours, and the first one may begin before the sample.
+            at = span[0] - unchecked_index.ranges(shard, number)[0][0]
+            if bodies[0] and not has_filler([bodies[0][at : at + span[1]]]):
+                return self._sample(shard, number, bodies)
+        elif all(bodies):
+            try:
+                return self._sample(shard, number, bodies)
+            except StaleIndexError:
+                if not has_filler(bodies):
+                    raise
+        item = self._origin.item(self.prefix + shard.name, span)
+        return Undecodable(erased_error(self.bucket, item))
 
     def _sample(self, shard: Shard, number: int, bodies: list[bytes]) -> Sample:
         """The sample in the bytes of its ranges, if it is the one that the index describes."""

@@ -12,12 +12,16 @@ import sys
 from array import array
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Any
 from zlib import crc32
 
 from strongroom import tar
+from strongroom.batch import Item
+from strongroom.call import erased_error
 from strongroom.client import Client
+from strongroom.errors import ErasedError
 from strongroom.index.build import refuse_compressed
 from strongroom.index.kind import Entry, Folder, Identity, Kind, Listed, Scan
 from strongroom.index.lookup import Index
@@ -26,9 +30,9 @@ from strongroom.reads import Origin, Reads, changed
 from strongroom.shard_index import INDEX, key_hash
 from strongroom.shard_listing import ListedShards
 from strongroom.shard_scan import scan
-from strongroom.source import Source
+from strongroom.source import Source, Undecodable
 from strongroom.tar import BLOCK
-from strongroom.tar_sample import Sample, extension_in, tar_sample
+from strongroom.tar_sample import Sample, extension_in, has_filler, tar_sample
 from strongroom.tar_tree import Tree
 
 ROW = struct.Struct(">5I")
@@ -98,20 +102,26 @@ class Shards(Source[Sample]):
             for row in islice(apart, count):
                 for at in (0, 2):
                     items.append(origin.item(key, (row[at] * BLOCK, row[at + 1] * BLOCK), etag))
-        bodies = iter((yield from origin.read(items)))
-        return [
-            self._sample(index.key(entry), check, list(islice(bodies, 1 + 2 * count)))
-            for (entry, _), (_, _, check, _, count) in zip(places, rows, strict=True)
-        ]
+        found = yield from origin.read_unless_erased(items)
+        samples, at = [], 0
+        for _, _, check, _, count in rows:
+            samples.append(self._sample(items[at], check, found[at : at + 1 + 2 * count]))
+            at += 1 + 2 * count
+        return samples
 
-    def _sample(self, shard: str, check: int, bodies: list[bytes]) -> Sample:
-        try:
-            key, checksum, sample = tar_sample(bodies[::2], list(map(extension_in, bodies[1::2])))
-        except ValueError:
-            raise changed(self.bucket, shard) from None
-        if _check(key_hash(key), checksum) != check:
-            raise changed(self.bucket, shard)
-        return sample
+    def _sample(
+        self, first: Item, check: int, found: list[bytes | ErasedError]
+    ) -> Sample | Undecodable:
+        bodies = [body for body in found if not isinstance(body, ErasedError)]
+        if len(bodies) == len(found):
+            with suppress(ValueError):
+                apart = list(map(extension_in, bodies[1::2]))
+                key, checksum, sample = tar_sample(bodies[::2], apart)
+                if _check(key_hash(key), checksum) == check:
+                    return sample
+            if not has_filler(bodies):
+                raise changed(self.bucket, first.key)
+        return Undecodable(erased_error(self.bucket, first))
 
 
 class TarKind(Kind):

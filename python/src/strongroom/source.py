@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
+from strongroom.errors import ErasedError
 from strongroom.order import Permutation
 from strongroom.reads import Reads, run
 
@@ -29,7 +30,7 @@ class Samples(Protocol[S]):
 
 
 class Undecodable(NamedTuple):
-    """Stands for a sample whose bytes have arrived, and are not what its format needs."""
+    """Stands for a sample that is erased, or whose bytes are not what its format needs."""
 
     error: Exception
 
@@ -90,7 +91,7 @@ def name_of(samples: Samples[Any], index: Any) -> str:
 def reads_of(samples: Samples[Any], indices: Sequence[Any]) -> Reads[list[Any]]:
     if isinstance(samples, Source) and shares_requests(samples):
         return (yield from samples.reads(indices))
-    return samples.read(indices)
+    return _own_read(samples, indices)
 
 
 def shares_requests(samples: Samples[Any]) -> bool:
@@ -104,6 +105,17 @@ def contents_of(samples: Samples[Any]) -> list[str]:
 
 def versions_of(samples: Samples[Any]) -> dict[str, str]:
     return samples.versions() if isinstance(samples, Source) else {}
+
+
+def _own_read(samples: Samples[Any], indices: Sequence[Any]) -> list[Any]:
+    """A `read` fails as a whole, so its erased samples are found by halving."""
+    try:
+        return samples.read(indices)
+    except ErasedError as error:
+        if len(indices) <= 1:
+            return [Undecodable(error)]
+    half = len(indices) // 2
+    return _own_read(samples, indices[:half]) + _own_read(samples, indices[half:])
 
 
 def _plain_order(length: int, seed: int | None, epoch: int) -> Order:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from zlib import crc32
 
 from strongroom.shard_index import add_to_checksum, split_name
 from strongroom.tar import Kind, Member, members
 
 Sample = dict[str, str | bytes]
+FILLER = "__erased__"
+"""The name of the file of zeros that takes the place of an erased member and its headers."""
 
 
 def tar_sample(bodies: list[bytes], apart: list[str]) -> tuple[str, int, Sample]:
@@ -27,6 +30,20 @@ def extension_in(body: bytes) -> str:
     """The extension of the only member in these bytes."""
     [member] = _members(body)
     return split_name(member.name)[1]
+
+
+def is_filler(member: Member) -> bool:
+    return member.name == FILLER and member.kind is Kind.FILE
+
+
+def has_filler(bodies: Iterable[bytes]) -> bool:
+    """Whether a member in these bytes was erased.
+
+    A gateway refuses only a range inside one erased member. A longer range comes with the filler.
+    """
+    with suppress(ValueError):
+        return any(is_filler(member) for body in bodies for member in _members(body))
+    return False
 
 
 def _files(bodies: list[bytes], apart: list[str]) -> tuple[str, list[tuple[str, Member, bytes]]]:

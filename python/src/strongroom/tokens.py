@@ -13,13 +13,14 @@ from typing import Any, NamedTuple
 from zlib import crc32
 
 from strongroom.client import Client
+from strongroom.errors import ErasedError
 from strongroom.index.kind import Entry
 from strongroom.index.opening import open_index
 from strongroom.index.source import IndexedSource
 from strongroom.index.table import SPAN, row_offset
 from strongroom.order import Permutation
 from strongroom.reads import Reads, together
-from strongroom.source import Order
+from strongroom.source import Order, Undecodable
 from strongroom.token_files import BLOCK_TOKENS, TokenKind, token_type
 
 
@@ -115,20 +116,22 @@ class Tokens(IndexedSource[Any]):
 
         pieces = yield from self._pieces(indices)
         windows = numpy.empty((len(indices), self.length), self.dtype)
+        erased: dict[int, Undecodable] = {}
+        fill = self._fill(windows, pieces, erased)
         if not self.documents:
-            yield from self._fill(windows, pieces)
-            return list(windows)
+            yield from fill
+            return [erased.get(window, tokens) for window, tokens in enumerate(windows)]
         begins = numpy.zeros(windows.shape, bool)
         if self._reads_starts:
-            yield from together([self._fill(windows, pieces), self._mark(begins, pieces)])
+            yield from together([fill, self._mark(begins, pieces)])
         else:
-            yield from self._fill(windows, pieces)
+            yield from fill
             begins[:, 1:] = windows[:, :-1] == self.eos
         counted = numpy.arange(self.length)
         positions = counted - numpy.maximum.accumulate(begins * counted, axis=1)
         return [
-            {"tokens": tokens, "positions": own}
-            for tokens, own in zip(windows, positions, strict=True)
+            erased.get(window, {"tokens": tokens, "positions": own})
+            for window, (tokens, own) in enumerate(zip(windows, positions, strict=True))
         ]
 
     def _pieces(self, indices: Sequence[int]) -> Reads[list[_Piece]]:
@@ -145,7 +148,10 @@ class Tokens(IndexedSource[Any]):
                     rest.append((window, at + tokens, token + tokens))
         return pieces
 
-    def _fill(self, windows: Any, pieces: list[_Piece]) -> Reads[None]:
+    def _fill(
+        self, windows: Any, pieces: list[_Piece], erased: dict[int, Undecodable]
+    ) -> Reads[None]:
+        """A window with a piece of an erased file stays unfilled, and is added to `erased`."""
         import numpy
 
         (origin, prefix), width = self._index.folder, windows.itemsize
@@ -154,10 +160,13 @@ class Tokens(IndexedSource[Any]):
         for file, first, end, _ in stretches:
             span = file.details[1] + first * width, (end - first) * width
             items.append(origin.item(prefix + file.name, span, file.etag))
-        bodies = yield from origin.read(items)
+        bodies = yield from origin.read_unless_erased(items)
         # numpy takes longer to make a view than to copy a window.
         target, own = memoryview(windows.reshape(-1).view("u1")), windows.dtype.str
         for (file, first, _, of_stretch), body in zip(stretches, bodies, strict=True):
+            if isinstance(body, ErasedError):
+                erased.update((piece.window, Undecodable(body)) for piece in of_stretch)
+                continue
             is_swapped = file.details[0] != own
             found = numpy.frombuffer(body, own).byteswap().tobytes() if is_swapped else body
             for window, at, _, begin, tokens in of_stretch:

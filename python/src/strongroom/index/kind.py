@@ -7,6 +7,8 @@ import io
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from strongroom.call import ERASED
+from strongroom.errors import ErasedError
 from strongroom.reads import Origin, run
 
 SUFFIX = ".srindex"
@@ -80,8 +82,23 @@ class Folder(NamedTuple):
         if (length := min(length, listed.size - offset)) <= 0:
             return b""
         etag = listed.etag if is_bound else None
-        item = self.origin.item(self.prefix + listed.name, (offset, length), etag)
-        return run(self.origin.read([item]))[0]
+        begin, end = offset, offset + length
+        while True:
+            item = self.origin.item(self.prefix + listed.name, (begin, end - begin), etag)
+            try:
+                return run(self.origin.read([item]))[0][offset - begin : offset - begin + length]
+            except ErasedError:
+                if end - begin == listed.size:
+                    raise ErasedError(
+                        f"{self.address(listed.name)} cannot be indexed: two operators have erased "
+                        "it. Use an index that was written before, or a fork of the data set "
+                        "version, which leaves erased objects out",
+                        self.origin.bucket,
+                        item.key,
+                        ERASED,
+                    ) from None
+            # A gateway refuses a range inside an erased member, but not one that reaches beyond it.
+            begin, end = max(2 * begin - end, 0), min(2 * end - begin, listed.size)
 
     def open(self, listed: Listed, *, is_bound: bool = True) -> io.BufferedReader:
         return io.BufferedReader(_File(self, listed, is_bound), PIECE_BYTES)

@@ -10,6 +10,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 
 from strongroom.batch import Missing
+from strongroom.call import ERASED
 from strongroom.errors import StaleIndexError
 from strongroom.index import table
 from strongroom.index.build import catalog_name
@@ -131,6 +132,8 @@ class Index:
         for entry, offset, length in spans:
             known = self._tables.get(entry.name) if length else b""
             body = next(found) if known is None else known[offset : offset + length]
+            if isinstance(body, Missing) and body.code == ERASED:
+                raise self.wrong_table(entry, "was erased")
             if isinstance(body, Missing) and body.code != "InvalidRange":
                 raise self.wrong_table(entry, "is missing, or this access key may not read it")
             if isinstance(body, Missing) or len(body) != length:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Generic, Literal, TypeVar
 
+from strongroom.errors import ErasedError
 from strongroom.reads import run
 from strongroom.source import Samples, Undecodable, name_of, reads_of
 
@@ -30,6 +31,8 @@ _log = logging.getLogger(__name__)
 class Decoder(Generic[T]):
     transform: Callable[[Any], T]
     on_error: OnError = "raise"
+    on_erased: OnError = "raise"
+    count_erased: Callable[[], None] | None = None
 
     def batch(
         self,
@@ -39,18 +42,23 @@ class Decoder(Generic[T]):
         source: Samples[Any],
     ) -> list[T]:
         """`index_at` gives the index at a position, or that of its substitute in an attempt."""
-        if self.on_error == "raise":
+        if self.on_error == self.on_erased == "raise":
             return transformed(
                 samples, self.transform, source, lambda at: index_at(positions[at], None)
             )
         found = []
         for position, sample in zip(positions, samples, strict=True):
             decoded = self._tolerated(position, sample, source, partial(index_at, position, None))
-            if not decoded and self.on_error == "replace":
+            if self.count_erased and _is_erased(sample):
+                self.count_erased()
+            if not decoded and self._policy(sample) == "replace":
                 decoded = self._replaced(position, index_at, source)
             found += decoded
         # The other ranks wait for this one, so it needs a batch.
         return found or self._replaced(positions[0], index_at, source)
+
+    def _policy(self, sample: Any) -> OnError:
+        return self.on_erased if _is_erased(sample) else self.on_error
 
     def _replaced(
         self, position: int, index_at: Callable[[int, int | None], Any], source: Samples[Any]
@@ -66,6 +74,12 @@ class Decoder(Generic[T]):
     def _tolerated(
         self, position: int, sample: Any, source: Samples[Any], index: Callable[[], Any]
     ) -> list[T]:
+        if self._policy(sample) == "raise":
+            return transformed([sample], self.transform, source, lambda _: index())
+        if _is_erased(sample):
+            text = "on_erased=%r: the sample at position %d is erased, in s3://%s/%s"
+            _log.warning(text, self.on_erased, position, sample.error.bucket, sample.error.key)
+            return []
         try:
             return transformed([sample], self.transform, source, lambda _: index())
         except PASSING:
@@ -101,6 +115,10 @@ def transformed(
                 error.add_note(f"The transform failed with the sample {name}")
             raise
     return found
+
+
+def _is_erased(sample: Any) -> bool:
+    return isinstance(sample, Undecodable) and isinstance(sample.error, ErasedError)
 
 
 def _name(sample: Any, source: Samples[Any], index: Any) -> Any:

@@ -31,11 +31,13 @@ class Slot(IntEnum):
     """One for each worker of another loader: it has read batches that nobody counts."""
     LOADED = BEGUN + MOST_WORKERS
     """One for each worker of `StatefulDataLoader`: the place in the state that it has loaded."""
+    ERASED = LOADED + MOST_WORKERS
+    """From here on, 64 bits for each worker: its erased samples. They may be read at any time."""
 
 
 class Mailbox:
     def __init__(self) -> None:
-        slots = Slot.LOADED + MOST_WORKERS
+        slots = Slot.ERASED + 8 * MOST_WORKERS // SLOT_BYTES
         self._own(torch.zeros(slots, SLOT_BYTES, dtype=torch.uint8, device="cpu"))
 
     def __getstate__(self) -> tuple[torch.Tensor, int]:
@@ -65,6 +67,17 @@ class Mailbox:
     def clear(self, slot: Slot) -> None:
         """Removes what all workers have put there."""
         self._slots()[slot : slot + MOST_WORKERS, 0] = 0
+
+    def count_erased(self) -> None:
+        worker = get_worker_info()
+        self._erased()[worker.id % MOST_WORKERS if worker else 0] += 1
+
+    def erased(self) -> int:
+        """The sum of all workers."""
+        return int(self._erased().sum())
+
+    def _erased(self) -> torch.Tensor:
+        return self._slots()[Slot.ERASED :].flatten().view(torch.int64)
 
     def _slot(self, slot: Slot, worker: int) -> torch.Tensor:
         if worker >= MOST_WORKERS:

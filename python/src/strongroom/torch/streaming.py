@@ -54,8 +54,12 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     replica need the same samples: pass the data-parallel `group`, or `ranks_per_replica`.
 
     `on_error` says what becomes of a sample that fails to decode: "raise", "skip" it in its batch,
-    or "replace" it with a random one. All other samples keep their positions.
+    or "replace" it with a random one. All other samples keep their positions. `on_erased` says the
+    same of a sample that operators have erased, and `erased` counts those samples.
     """
+
+    on_erased: OnError = "raise"
+    """For a data set that an earlier release has pickled."""
 
     def __init__(
         self,
@@ -73,20 +77,22 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         group: Any = None,
         ranks_per_replica: int = 1,
         on_error: OnError = "raise",
+        on_erased: OnError = "raise",
         read_ahead: int = READ_AHEAD,
     ) -> None:
         counts = {"batch_size": batch_size, "read_ahead": read_ahead}
         for name, count in (counts | {"ranks_per_replica": ranks_per_replica}).items():
             if count < 1:
                 raise ValueError(f"{name}={count}: at least 1")
-        if on_error not in get_args(OnError):
-            raise ValueError(f"on_error={on_error!r}: it is one of {get_args(OnError)}")
+        for name, policy in {"on_error": on_error, "on_erased": on_erased}.items():
+            if policy not in get_args(OnError):
+                raise ValueError(f"{name}={policy!r}: it is one of {get_args(OnError)}")
         is_named = rank is not None or world_size is not None
         if is_named + (group is not None) + (ranks_per_replica > 1) > 1:
             raise ValueError("pass only one of group, ranks_per_replica, and rank with world_size")
         if group is not None:
             rank, world_size = _place_in(group)
-        self.on_error, self.read_ahead = on_error, read_ahead
+        self.on_error, self.on_erased, self.read_ahead = on_error, on_erased, read_ahead
         self._has_replicas = group is not None or ranks_per_replica > 1
         self.samples = samples
         self._versions = versions_of(samples)
@@ -142,6 +148,14 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     def epoch(self) -> int:
         """The epoch that the next batch belongs to."""
         return self._place().epoch
+
+    @property
+    def erased(self) -> int:
+        """How many erased samples this rank has skipped or replaced since the data set was made.
+
+        It includes the batches that workers have read ahead, and is no part of the state.
+        """
+        return self._mailbox.erased()
 
     def set_epoch(self, epoch: int) -> None:
         """Goes to the beginning of an epoch. After `load_state_dict`, it keeps the loaded position.
@@ -269,7 +283,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         yield from self._read(plan, turn, workers)
 
     def _read(self, plan: Plan, turn: int, workers: int) -> Iterator[list[T]]:
-        decoder = Decoder(self.transform, self.on_error)
+        decoder = Decoder(self.transform, self.on_error, self.on_erased, self._mailbox.count_erased)
         return read_batches(self.samples, decoder, plan, turn, workers, self.read_ahead)
 
     def _plan(self, start: Place) -> Plan:
