@@ -419,6 +419,16 @@ groups:
           description: Copy them again and run `strongroom recovery confirm --keys DIR`, or keep a recovery key instead.
           runbook: docs/operating/backup.md#key-files
 
+      - alert: StrongroomReplicationLags
+        expr: max by (job) (strongroom_metadata_replication_lag_seconds) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Another site is {{ $value | humanizeDuration }} behind a replicated bucket of {{ $labels.job }}
+          description: '`strongroom status` names the bucket and the site. Check that its `strongroom dataset replicate` runs.'
+          runbook: docs/stewarding/second-site.md#watch-and-compare
+
       - alert: StrongroomRecordsNotSent
         expr: strongroom_audit_export_failing == 1
         for: 30m

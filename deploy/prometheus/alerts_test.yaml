@@ -317,6 +317,27 @@ tests:
           - labels: '{alertname="StrongroomMetadataAuditLate"}'
             value: 1
 
+  - name: replication lags by more than 15 minutes, and catches up
+    interval: 5m
+    input_series:
+      - series: strongroom_metadata_replication_lag_seconds{job="strongroom", instance="a"}
+        values: 900x5 1200x5 0x5
+      - series: strongroom_metadata_replication_lag_seconds{job="strongroom", instance="b"}
+        values: 890x5 1190x5 0x5
+    alert_rule_test:
+      - alertname: StrongroomReplicationLags
+        eval_time: 25m
+      - alertname: StrongroomReplicationLags
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {job: strongroom, severity: warning}
+            exp_annotations:
+              summary: Another site is 20m 0s behind a replicated bucket of strongroom
+              description: '`strongroom status` names the bucket and the site. Check that its `strongroom dataset replicate` runs.'
+              runbook: docs/stewarding/second-site.md#watch-and-compare
+      - alertname: StrongroomReplicationLags
+        eval_time: 65m
+
   - name: one class of disks is nearly full
     interval: 5m
     input_series:
