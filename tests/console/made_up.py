@@ -130,6 +130,10 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
     ]
     made = [bucket(number, dice, now) for number in range(buckets)]
     version = {"id": 90, "name": f"{made[0]['bucket']['name']}--v1", "created": now - 30 * DAY}
+    sent = {"number": 1, "site": "hall-b", "version": 1, "exported": now - DAY, "confirmed": None}
+    lag = {"site": "hall-b", "lag_seconds": 12, "lag_bytes": 3 << 20}
+    about = {"datasets": [{**version, "size": {"objects": 9, "bytes": 9}}]}
+    about["transfers"] = {"exports": [sent], "replications": [lag], "mirror": None}
     operator = {"role": "Operator", "number": 1, "expires": now + 76 * DAY * 1000}
     return {
         "status": {
@@ -169,7 +173,7 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
         "events": events(now),
         "operator ls": [{**operator, "withdrawn": None}],
         "bucket ls": made,
-        "bucket stat": [{**made[0], "datasets": [{**version, "size": {"objects": 9, "bytes": 9}}]}],
+        "bucket stat": [made[0] | about],
         "user ls": [{"name": name, "created": now} for name in PEOPLE],
         "user group ls": [{"name": "research", "members": PEOPLE[:3]}],
         "key ls": [

@@ -48,6 +48,12 @@ def test_a_bucket_shows_its_data_set_versions(open_page):
     expect(page.get_by_role("cell", name="corpus--v1")).to_be_visible()
 
 
+def test_a_bucket_says_where_it_was_sent(open_page):
+    page = open_page("buckets/corpus", answers=made_up.answers())
+    expect(page.get_by_role("row").filter(has_text="hall-b")).to_contain_text("none")
+    expect(page.get_by_text("lacks 3.0 MiB of the last 12 seconds")).to_be_visible()
+
+
 def draining():
     disks = strongroom("rebalance", "status")["disks"]
     return [disk["disk"] for disk in disks if disk["draining"]]

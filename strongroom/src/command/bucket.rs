@@ -11,7 +11,7 @@ use client::RemoteMetadata;
 use serde_json::{Value, json};
 use types::profile::DiskClass;
 use types::wire::accounts::User;
-use types::wire::metadata::{Bucket, Dataset};
+use types::wire::metadata::{Bucket, BucketTransfers, Dataset, MetadataError};
 use types::wire::usage::{
     BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder, ResealProgress,
 };
@@ -212,6 +212,10 @@ async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result
     for (value, of) in values.iter_mut().zip(&buckets) {
         let versions = servers.datasets(of.bucket.id).await?;
         value["datasets"] = json!(versions);
+        value["transfers"] = match servers.bucket_transfers(of.bucket.id).await {
+            Err(MetadataError::NoSuchCall) => Value::Null,
+            transfers => transfers_json(&transfers?),
+        };
         let label = names.text(&of.bucket.label);
         let mut lines = vec![table(of, owners.name(&of.bucket), &label)];
         lines.extend(versions.iter().map(version_text));
@@ -221,6 +225,22 @@ async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result
         true => write_json_with_names(&values, &names),
         false => write_line(&tables.join("\n\n")),
     }
+}
+
+/// Where a bucket's versions were sent, and what other sites lack of it.
+fn transfers_json(transfers: &BucketTransfers) -> Value {
+    let exports = transfers.exports.iter().map(|it| {
+        json!({ "number": it.number, "site": it.site, "version": it.version, "exported": it.exported, "confirmed": it.confirmed })
+    });
+    let lags = transfers
+        .replications
+        .iter()
+        .map(|it| json!({ "site": it.site, "lag_seconds": it.seconds, "lag_bytes": it.bytes }));
+    json!({
+        "exports": exports.collect::<Vec<_>>(),
+        "replications": lags.collect::<Vec<_>>(),
+        "mirror": transfers.mirror.as_ref().map(|it| json!({ "site": it.site })),
+    })
 }
 
 /// `corpus--v3, 2026-01-31 02:00 UTC, keeps 34.5 GiB`.

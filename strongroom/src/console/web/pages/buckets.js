@@ -1,8 +1,8 @@
-// Buckets: whose they are, how much is in them, and the data set versions of each.
+// Buckets: whose they are, how much is in them, the data set versions of each, and where they were sent.
 
 import { read } from '../cluster.js'
 import { h } from '../dom.js'
-import { bytes, count, date, percent, plural } from '../format.js'
+import { bytes, count, date, duration, percent, plural } from '../format.js'
 import { quotaShare } from '../health.js'
 import { command, heading, meter, problem, section, share, table } from '../ui.js'
 
@@ -102,6 +102,23 @@ const VERSIONS = [
   { title: 'Made', value: (version) => version.created, show: (version) => date(version.created) },
 ]
 
+const EXPORTS = [
+  { title: 'Transfer', value: (sent) => sent.number, show: (sent) => `${sent.number}`, number: true },
+  { title: 'Version', value: (sent) => sent.version, show: (sent) => `v${sent.version}` },
+  { title: 'To', value: (sent) => sent.site },
+  { title: 'Exported', value: (sent) => sent.exported, show: (sent) => date(sent.exported) },
+  {
+    title: 'Receipt',
+    value: (sent) => sent.confirmed ?? 0,
+    show: (sent) => (sent.confirmed ? date(sent.confirmed) : h('span', { class: 'quiet' }, 'none')),
+  },
+]
+
+const lag = ({ site, lag_bytes, lag_seconds }) => [
+  `Replicated to ${site}`,
+  `lacks ${bytes(lag_bytes)} of the last ${duration(lag_seconds)}`,
+]
+
 function one(name) {
   const answer = read('bucket stat', { argument: name, every: 30 })
   const back = h('p', {}, h('a', { href: '#/buckets' }, '← All buckets'))
@@ -114,7 +131,7 @@ function one(name) {
   ]
 }
 
-function details({ bucket, usage, quota, quota_text, key, lifecycle, datasets }, buckets) {
+function details({ bucket, usage, quota, quota_text, key, lifecycle, datasets, transfers }, buckets) {
   const used = usage.Counted
   const facts = [
     ['Owner', bucket.owner_text],
@@ -132,6 +149,8 @@ function details({ bucket, usage, quota, quota_text, key, lifecycle, datasets },
     ['Encryption key', `version ${key.present}`],
     ['Lifecycle rules', lifecycle && `${count(lifecycle.removed)} removed, ${bytes(lifecycle.bytes)} deleted`],
     ['Created', bucket.created_text],
+    ['Mirror of', transfers?.mirror && (transfers.mirror.site ?? 'no site yet')],
+    ...(transfers?.replications ?? []).map(lag),
   ]
   return [
     buckets > 1 && h('h2', {}, `${bucket.id_text}, ${labelOf(bucket)}`),
@@ -146,6 +165,11 @@ function details({ bucket, usage, quota, quota_text, key, lifecycle, datasets },
         ? table(`versions-${bucket.id}`, { columns: VERSIONS, rows: datasets, what: 'versions' })
         : h('p', { class: 'quiet' }, 'Not known: the gateway does not list them.'),
     ),
+    transfers?.exports.length > 0 &&
+      section(
+        'Sent to other sites',
+        table(`exports-${bucket.id}`, { columns: EXPORTS, rows: transfers.exports, what: 'transfers' }),
+      ),
     section('Limit it', command(`strongroom bucket quota ${bucket.name} --bytes SIZE`)),
   ]
 }
