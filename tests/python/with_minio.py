@@ -1,6 +1,9 @@
 """The page "Migrate from MinIO or S3" against a real MinIO. `cargo xtask migration` runs this."""
 
+import base64
 import datetime
+import functools
+import hashlib
 import json
 import os
 import pathlib
@@ -17,6 +20,7 @@ from conftest import endpoint, make_client
 from steward import MIB, contents
 
 PAGE = pathlib.Path(__file__).parents[2] / "docs/stewarding/migrate.md"
+BLOCKS = re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.DOTALL)
 KEY, SECRET = "old-store", "old-store-secret"
 OBJECTS = {
     "train/a b+c%20ä.txt": b"small",
@@ -65,6 +69,11 @@ def minio(tmp_path):
         server.wait()
 
 
+def add_md5(request, **_):
+    """MinIO demands it for some documents, and boto3 no longer sends it."""
+    request.headers["Content-MD5"] = base64.b64encode(hashlib.md5(request.body).digest()).decode()
+
+
 def is_ready(client):
     try:
         client.list_buckets()
@@ -87,8 +96,9 @@ def fill(minio, folder):
     minio.put_object(Bucket="corpus", Key="train/a b+c%20ä.txt", Body=b"small", **further, **lock)
 
 
-def test_the_page(minio, tmp_path):
-    fill(minio, tmp_path)
+@pytest.fixture
+def run(minio, tmp_path):
+    """Runs commands of the page, which has made the profile."""
     credentials = tmp_path / "credentials"
     credentials.write_text(pathlib.Path(os.environ["AWS_SHARED_CREDENTIALS_FILE"]).read_text())
     (tmp_path / "strongroom").symlink_to(os.environ["STRONGROOM_BIN"])
@@ -100,14 +110,19 @@ def test_the_page(minio, tmp_path):
         "OLD_SECRET": SECRET,
     }
 
-    def run(commands):
+    def run(commands, code=0):
         shell = ["bash", "-euc", commands.replace("http://minio:9000", minio.meta.endpoint_url)]
         done = subprocess.run(shell, cwd=tmp_path, env=environment, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
 
-    profile, copy, switch, prove = re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.DOTALL)
-    run(profile)
+    run(BLOCKS[0])
+    return run
+
+
+def test_the_page(minio, run, tmp_path):
+    fill(minio, tmp_path)
+    copy, switch, prove = BLOCKS[1:4]
     left = re.findall("left behind: (.*)", run(copy))
     assert set(left) >= {
         "retention of objects",
@@ -130,3 +145,67 @@ def test_the_page(minio, tmp_path):
         assert s3.get_object_tagging(Bucket="corpus--v1", Key=key)["TagSet"] == TAGS
     start = json.loads((tmp_path / "corpus--v1.jsonl").read_text().splitlines()[0])
     assert minio.meta.endpoint_url in start["description"]["source"]
+
+
+def history(s3):
+    """Each key's versions, the newest first, and the keys whose newest is a delete marker."""
+    pages = list(s3.get_paginator("list_object_versions").paginate(Bucket="records"))
+    markers = [it for page in pages for it in page.get("DeleteMarkers", ())]
+    versions = []
+    for listed in (it for page in pages for it in page.get("Versions", ())):
+        found = s3.get_object(Bucket="records", Key=listed["Key"], VersionId=listed["VersionId"])
+        until = found.get("ObjectLockRetainUntilDate")
+        lock = found.get("ObjectLockMode"), until and until.replace(microsecond=0)
+        hold = found.get("ObjectLockLegalHoldStatus") == "ON"
+        described = [found.get(it) for it in ("ETag", "LastModified", "Metadata", "TagCount")]
+        versions.append((listed["Key"], found["Body"].read(), *described, *lock, hold))
+    return versions, sorted((it["Key"], it["IsLatest"]) for it in markers)
+
+
+def test_a_bucket_is_carried_over_with_an_operators_consent(minio, run, tmp_path):
+    minio.create_bucket(Bucket="records", ObjectLockEnabledForBucket=True)
+    put = functools.partial(minio.put_object, Bucket="records")
+    until = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=2)
+    first = put(Key="a ä+", Body=b"1", Tagging="k=v", ObjectLockLegalHoldStatus="ON")
+    put(Key="a ä+", Body=b"2", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=until)
+    minio.delete_object(Bucket="records", Key="a ä+")
+    put(Key="a ä+", Body=b"3", Metadata={"from": "minio"})
+    put(Key="gone", Body=b"4")
+    minio.delete_object(Bucket="records", Key="gone")
+    for number in range(45):
+        put(Key="often", Body=bytes(number // 2))
+    (tmp_path / "large").write_bytes(OBJECTS["train/large"])
+    minio.upload_file(str(tmp_path / "large"), "records", "large")
+    rule = {"ID": "tmp", "Status": "Enabled", "Filter": {"Prefix": "t/"}, "Expiration": {"Days": 9}}
+    rules = {"Rules": [rule]}
+    minio.meta.events.register("before-sign.s3.PutBucketLifecycleConfiguration", add_md5)
+    minio.meta.events.register("before-sign.s3.PutObjectLegalHold", add_md5)
+    minio.put_bucket_lifecycle_configuration(Bucket="records", LifecycleConfiguration=rules)
+    tags = {"TagSet": TAGS}
+    minio.put_bucket_tagging(Bucket="records", Tagging=tags)
+    public = json.dumps(POLICY).replace("corpus", "records")
+    minio.put_bucket_policy(Bucket="records", Policy=public)
+    time.sleep(2)
+
+    make, consent, copy = BLOCKS[4].splitlines()
+    s3 = make_client("http")
+    run(make)
+    assert "operator's consent" in run(copy, code=1)
+    assert history(s3) == ([], [])
+    run(consent)
+    assert "left behind: the bucket's policy: " in run(copy)
+    assert history(s3) == history(minio)
+    assert s3.get_bucket_lifecycle_configuration(Bucket="records")["Rules"] == [rule]
+    assert s3.get_bucket_tagging(Bucket="records")["TagSet"] == TAGS
+
+    released = {"VersionId": first["VersionId"], "LegalHold": {"Status": "OFF"}}
+    minio.put_object_legal_hold(Bucket="records", Key="a ä+", **released)
+    put(Key="gone", Body=b"5")
+    minio.delete_object(Bucket="records", Key="often")
+    assert "1 sent (1 B)" in run(copy + " --delete --tag v1")
+    assert history(s3) == history(minio)
+    assert "0 sent" in run(copy.replace(" --carry-over", ""))
+
+    run(consent.replace("30d", "0d", 1))
+    put(Key="late", Body=b"6")
+    assert "operator's consent" in run(copy, code=1)

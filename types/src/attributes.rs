@@ -52,7 +52,7 @@ pub struct Attributes {
     pub purpose: Option<Box<WritePurpose>>,
 }
 
-/// Why a gateway writes an object, if no client has sent it.
+/// Why a gateway writes an object, if that is no ordinary write of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WritePurpose {
     /// It arrives in a mirror, and keeps its date.
@@ -62,6 +62,8 @@ pub enum WritePurpose {
         replaces: VersionId,
         ranges: Vec<(u64, u64)>,
     },
+    /// It is imported from another store with an operator's consent, and keeps its date and its ETag.
+    CarriedOver { modified: WallTime },
 }
 
 /// The standard content headers.

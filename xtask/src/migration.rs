@@ -15,6 +15,7 @@ pub(crate) fn test() -> Result<()> {
     let mut cluster = Cluster::start("migration")?;
     let mut tests = pytest(&python, &cluster, "with_minio.py");
     tests.env("STRONGROOM_BIN", strongroom_tests::program()?);
+    tests.env("STRONGROOM_CLUSTER", cluster.data().join("profile.toml"));
     let (_, outcome) = run::run_counted(tests.env("MINIO", minio.join("bin/minio")));
     cluster.stop()?;
     outcome

@@ -466,6 +466,10 @@ pub enum TransferRefusal {
         "no destruction waits for this version of the object, or it has changed meanwhile; run the command again"
     )]
     NotDue,
+    #[error(
+        "objects keep the dates and ETags of another store only with an operator's consent: `strongroom bucket carry-over`"
+    )]
+    NoConsent,
 }
 
 impl From<TransferRefusal> for MetadataError {

@@ -1,6 +1,8 @@
 //! `strongroom bucket`: usage, quotas, disks, encryption keys and labels of buckets. Buckets are created and deleted over S3.
 
+use super::downtime::{exact_duration, parse_duration};
 use super::quota::{self, QuotaArgs, row};
+use super::write_done;
 use super::{bucket_release, relabel, write_json, write_line};
 use crate::command::client::cluster::Cluster;
 use crate::command::client::label_names::{LabelArg, names_at};
@@ -10,6 +12,7 @@ use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
 use serde_json::{Value, json};
 use types::profile::DiskClass;
+use types::wire::Sites;
 use types::wire::accounts::User;
 use types::wire::metadata::{Bucket, BucketTransfers, Dataset, MetadataError};
 use types::wire::usage::{
@@ -87,6 +90,18 @@ enum Action {
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
+    /// Let imports into a bucket keep the dates and ETags that its objects have at another store
+    CarryOver {
+        /// The name
+        #[arg(value_parser = bucket_name)]
+        name: BucketName,
+        /// For how long from now, such as 30d; 0d ends it
+        #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
+        for_ms: u64,
+        /// The id, as `bucket stat` shows it, if buckets at several labels have this name
+        #[arg(long)]
+        id: Option<BucketId>,
+    },
     /// Let others use a bucket again that a restore has left open to its owner alone
     Release {
         /// The name
@@ -117,6 +132,19 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
             let quota = servers.set_quota(bucket, change.to_change()).await;
             let quota = quota.with_context(|| format!("setting the quota of bucket {name}"))?;
             quota::write_quota(json, &format!("bucket {name}"), &quota)
+        }
+        Action::CarryOver { name, for_ms, id } => {
+            let bucket = find_bucket(servers, &name, id).await?.bucket.id;
+            let allowed = servers.allow_carry_over(bucket, for_ms).await;
+            allowed.with_context(|| format!("setting what imports into {name} keep"))?;
+            let text = match for_ms {
+                0 => format!("bucket {name}: new objects get their own dates and ETags"),
+                _ => format!(
+                    "bucket {name}: for {}, whoever may write to it may set the dates and ETags of new objects",
+                    exact_duration(for_ms)
+                ),
+            };
+            write_done(json, "carry_over", name.as_str(), &text)
         }
         Action::Class {
             name,

@@ -151,7 +151,7 @@ pub struct OutstandingExports {
 }
 
 service! {
-    /// Introduces other sites, and approves what leaves for them. All calls need feature level 8.
+    /// Introduces other sites, and approves what leaves for them and what comes from other stores. All calls need feature level 8.
     pub trait Sites at "/members/sites/" in site_calls {
         /// This cluster's id and site key. The first call makes the key.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
@@ -180,6 +180,10 @@ service! {
         /// Forgets the erasures that other sites have asked for in a bucket.
         #[call(Idempotent, by: Operator, audit: BucketCommand("declines the erasures that another site asks for"), scope: none)]
         fn decline_erasures(bucket: BucketId) -> ();
+
+        /// Lets imports into a bucket keep the dates and ETags of another store, for this long from now. 0 ends that.
+        #[call(Idempotent, by: Operator, audit: BucketCommand("sets how long imports may keep dates and ETags"), scope: none)]
+        fn allow_carry_over(bucket: BucketId, for_ms: u64) -> ();
 
         /// All sites, what may leave for them, and what they ask for.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]

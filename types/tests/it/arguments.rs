@@ -188,6 +188,7 @@ fn site_calls(line: &Line) {
     send(line.approve_export(transfers::scope()));
     send(line.withdraw_exports(BUCKET, "north".into()));
     send(line.decline_erasures(BUCKET));
+    send(line.allow_carry_over(BUCKET, 86_400_000));
     send(line.sites());
 }
 

@@ -21,7 +21,7 @@ use crate::s3::object::new_object::{CONDITION_HEADERS, permit_condition};
 use crate::s3::protocol::checksum_fields::fill_checksums;
 use crate::s3::protocol::condition::creation_condition;
 use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
-use crate::s3::protocol::declarations::declared_sha256;
+use crate::s3::protocol::declarations::{Original, declared_sha256};
 use crate::s3::protocol::document::Document;
 use crate::s3::protocol::encryption::insert_headers;
 use crate::s3::protocol::error::{ToS3, invalid_argument};
@@ -70,7 +70,8 @@ pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response
     let customer = CustomerKey::of(&OBJECT_KEY, request)?;
     let named = parse_parts(&document)?;
     let declared_sha256 = declared_sha256(request)?;
-    if declared_sha256.is_some() {
+    let original = Original::of(request)?;
+    if declared_sha256.is_some() || original.is_some() {
         permit.require_import_level().await?;
     }
     let events = call.events(&permit, permit.key()).await?;
@@ -98,13 +99,16 @@ pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response
         }
         let choice = open.checksum.unwrap_or(DEFAULT_CHOICE);
         let selected = select_parts(&named, &page.parts, choice, &claims)?;
-        let attributes = Attributes {
+        let mut attributes = Attributes {
             etag: selected.etag,
             checksums: selected.checksum.into_iter().collect(),
             begun_with: None,
             declared_sha256: declared_sha256.clone(),
             ..open.attributes
         };
+        if let Some(original) = &original {
+            original.apply_to(&mut attributes);
+        }
         let (length, parts) = (
             selected.length,
             u32::try_from(selected.parts.len()).unwrap_or(MAX_PART_NUMBER),

@@ -13,6 +13,7 @@ use crate::checksum;
 use crate::events::object_events::{ObjectChange, ObjectState};
 use crate::s3::call::{Call, Payload};
 use crate::s3::protocol::condition::{commit_error, creation_condition};
+use crate::s3::protocol::declarations::Original;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::{Response, WithHeaders, ok};
@@ -48,6 +49,7 @@ async fn put_once(call: &Call, payload: &mut Payload) -> S3Result<Response> {
 pub(crate) struct PutTerms {
     condition: WriteCondition,
     declared: DeclaredBody,
+    original: Option<Original>,
 }
 
 impl PutTerms {
@@ -67,6 +69,7 @@ impl PutTerms {
             Self {
                 condition,
                 declared,
+                original: Original::of(request)?,
             },
         ))
     }
@@ -82,6 +85,7 @@ pub(crate) async fn store(
     let PutTerms {
         condition,
         declared,
+        original,
     } = terms;
     let NewObject {
         permit,
@@ -89,6 +93,9 @@ pub(crate) async fn store(
         change,
         encryption,
     } = object;
+    if original.is_some() {
+        permit.require_import_level().await?;
+    }
     precheck(&permit, &condition).await?;
     let events = call.events(&permit, permit.key()).await?;
     let event = payload.form_lengths().map_or("Put", |_| "Post");
@@ -109,6 +116,9 @@ pub(crate) async fn store(
     upload.set_lock(change.lock);
     attributes.etag = encryption.etag(&digests);
     attributes.checksums = digests.checksums;
+    if let Some(original) = original {
+        original.apply_to(&mut attributes);
+    }
     let etag = attributes.etag.clone();
     let mut response = ok().with(ETAG, Some(format!("\"{etag}\"")));
     checksum::insert_headers(&attributes.checksums, 0, response.headers_mut());

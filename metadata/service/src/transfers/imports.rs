@@ -43,6 +43,10 @@ pub(crate) fn received(
             modified,
             command: command.into(),
         },
+        Some(&WritePurpose::CarriedOver { modified }) => NamespaceCommand::CarriedOver {
+            modified,
+            command: command.into(),
+        },
         _ => command,
     }
 }

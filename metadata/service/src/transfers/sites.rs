@@ -92,6 +92,13 @@ impl CallingOperator {
             .await
     }
 
+    async fn allow_carry_over(&self, bucket: BucketId, for_ms: u64) -> Result<(), MetadataError> {
+        self.server()
+            .propose_transfer(TransferCommand::AllowCarryOver { bucket, for_ms })
+            .await
+            .map(drop)
+    }
+
     async fn sites(&self) -> Result<SitesReport, MetadataError> {
         let erasures = self.server().requested_erasures().await?;
         self.server()

@@ -240,6 +240,9 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
             modified,
             command,
         } => mirror_writes::receive(txn, wall, *turn, *modified, command),
+        NamespaceCommand::CarriedOver { modified, command } => {
+            mirror_writes::carry_over(txn, wall, *modified, command)
+        }
         NamespaceCommand::ChangeMirror {
             bucket,
             key,

@@ -218,10 +218,15 @@ pub enum NamespaceCommand {
     /// Makes a version of a data set with an identity and a description. Needs level 8.
     NameDescribedDataset(NameDescribedDataset),
     /// Begins an upload in a mirror, or makes an object there, in the mirror's present turn. Needs level 8, as the next
-    /// command.
+    /// two commands.
     Received {
         turn: u64,
         /// The object's date at the sender.
+        modified: WallTime,
+        command: Box<Self>,
+    },
+    /// Makes an object with its date at another store, if an operator has allowed that.
+    CarriedOver {
         modified: WallTime,
         command: Box<Self>,
     },

@@ -71,6 +71,10 @@ pub enum TransferCommand {
     Prune {
         bucket: BucketId,
     },
+    AllowCarryOver {
+        bucket: BucketId,
+        for_ms: u64,
+    },
     Replace(Box<ReplaceVersion>),
     /// This version of the shard does not have the member that a destruction erases.
     NoteClean {

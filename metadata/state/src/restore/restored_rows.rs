@@ -8,7 +8,7 @@
 //! epochs         of groups, the table's version and the revision: higher than anybody has seen
 //! sessions       are removed, with leases and tokens; gateways open new ones
 //! approvals      are removed, since they may have been used; the rule that two operators approve stays
-//! sites          are removed, with what may leave for them; the ledger and the mirrors stay
+//! sites          are removed, with what may leave for them or be carried over; the ledger and the mirrors stay
 //! access         goes to those who had it last, if storage servers know it (`access_list.rs`); otherwise to nobody
 //! buckets        keep the labels, settings and locks that they got since, or are closed (`bucket_closings.rs`)
 //! settings       have their later values, unless the backup's are stricter
@@ -34,11 +34,11 @@ use crate::restore::restored_access::{RestoredAccess, restore_access};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    APPROVALS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, CLUSTER_LEVEL, ClusterIdKind, DELETION_HOLD,
-    DeletionHoldRow, EXPORT_APPROVALS, GATEWAY_SESSIONS, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS,
-    INCARNATION, INTACT_KEYS, LEASES, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NAMESPACE_LEVEL,
-    NODES, NamespaceIdKind, NodeRow, READMISSION, RECOVERY, REPLIES, RESEAL_WALKS, REVISION,
-    SESSION_EXPIRY, SESSIONS, SITES, TOKENS, TrustRow,
+    APPROVALS, CARRY_OVERS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, CLUSTER_LEVEL, ClusterIdKind,
+    DELETION_HOLD, DeletionHoldRow, EXPORT_APPROVALS, GATEWAY_SESSIONS, GROUP_EPOCHS,
+    GROUP_TABLE_VERSION, GROUPS, INCARNATION, INTACT_KEYS, LEASES, NAMESPACE_COUNTERS,
+    NAMESPACE_INCARNATION, NAMESPACE_LEVEL, NODES, NamespaceIdKind, NodeRow, READMISSION, RECOVERY,
+    REPLIES, RESEAL_WALKS, REVISION, SESSION_EXPIRY, SESSIONS, SITES, TOKENS, TrustRow,
 };
 use types::id::{self, NodeId};
 use types::placement::Epoch;
@@ -131,6 +131,7 @@ pub fn restore_rows(
     // Operators may have removed a site or withdrawn an approval since.
     SITES.clear(txn)?;
     EXPORT_APPROVALS.clear(txn)?;
+    CARRY_OVERS.clear(txn)?;
     // A restore writes sealed rows, perhaps behind a walk.
     RESEAL_WALKS.clear(txn)?;
     // Later logs and backups have what the restore loses.

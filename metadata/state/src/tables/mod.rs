@@ -367,6 +367,8 @@ pub const AUTOMATIC: Table<(BucketId, BucketId), AutomaticRow> =
     Table::new(0x89, "automatic versions");
 /// Object versions that do not have the record which a destruction is erasing: its number, and the record's place there.
 pub const CLEAN_VERSIONS: Table<VersionId, (u64, u32)> = Table::new(0x8a, "clean versions");
+/// The cluster time until which imports into a bucket may keep dates and ETags.
+pub const CARRY_OVERS: Table<BucketId, u64> = Table::new(0x8b, "carry-overs");
 /// What a restore has to know about a bucket's past.
 pub const BUCKET_CHANGES: Table<BucketId, BucketChangesRow> = Table::new(0x71, "bucket changes");
 /// The last changes of versions' locks, by number, the newest first.

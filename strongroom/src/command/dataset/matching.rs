@@ -214,6 +214,7 @@ mod tests {
                 name: (*name).to_owned(),
                 length: 0,
                 revision: String::new(),
+                version: None,
             };
             spool.push(fold(name), &file).unwrap();
         }

@@ -31,10 +31,15 @@ struct TagSet {
 }
 
 /// The tags of `BUCKET/KEY`, in order.
-pub(super) fn get(client: &S3Client, path: &str) -> Result<Vec<Tag>> {
+pub(super) fn get(
+    client: &S3Client,
+    path: &str,
+    version: Option<(&str, &str)>,
+) -> Result<Vec<Tag>> {
     let answer = client
         .prepare(Method::GET, path)
         .query(&TAGGING)
+        .query(version.as_slice())
         .persistent()
         .send()?;
     let mut tags = quick_xml::de::from_reader::<_, Tagging>(&answer.body[..])?

@@ -92,6 +92,7 @@ pub(super) fn rows(g: &mut Samples) {
         destructions: 2..4,
     };
     g.check_row("export", &EXPORTS, &(BUCKET, 7), &export);
+    g.check_row("carry-over", &CARRY_OVERS, &BUCKET, &86_400_000);
     for (name, kind, bytes) in [("arrival", ARRIVAL, 5000), ("departure", DEPARTURE, 0)] {
         let change = ChangeRow {
             key: key("a\0key/ä"),
@@ -239,11 +240,22 @@ fn transfer_commands() -> Vec<(&'static str, TransferCommand)> {
         ("prune automatic versions", T::Prune { bucket }),
         ("replace erased version", T::Replace(Box::new(replace))),
         ("note clean version", note_clean),
+        (
+            "allow carry-over",
+            T::AllowCarryOver {
+                bucket,
+                for_ms: 86_400_000,
+            },
+        ),
     ]
 }
 
-fn mirror_writes() -> [(&'static str, NamespaceCommand); 4] {
+fn mirror_writes() -> [(&'static str, NamespaceCommand); 5] {
     let inline = commit(CommittedLocation::Inline { sealed: sealed() });
+    let carried = NamespaceCommand::CarriedOver {
+        modified: DATE,
+        command: Box::new(NamespaceCommand::Commit(inline.clone())),
+    };
     let received = NamespaceCommand::Received {
         turn: 9,
         modified: DATE,
@@ -274,6 +286,7 @@ fn mirror_writes() -> [(&'static str, NamespaceCommand); 4] {
     };
     [
         ("commit received", received),
+        ("commit carried over", carried),
         ("remove from mirror", change(remove)),
         ("amend in mirror", change(amend)),
         ("note erased in mirror", change(erased)),

@@ -50,7 +50,8 @@ pub(super) fn note_refusal(
         NamespaceCommand::SetBucketTags(it) => it.bucket,
         NamespaceCommand::SetBucketSetting(it) => it.bucket,
         NamespaceCommand::NameDescribedDataset(it) if it.sealed.is_some() => it.name.bucket,
-        NamespaceCommand::Received { command, .. } => return note_refusal(txn, command),
+        NamespaceCommand::Received { command, .. }
+        | NamespaceCommand::CarriedOver { command, .. } => return note_refusal(txn, command),
         NamespaceCommand::ChangeMirror { bucket, .. } => *bucket,
         _ => return Ok(()),
     };

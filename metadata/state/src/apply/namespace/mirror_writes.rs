@@ -1,5 +1,6 @@
-//! Writes to a mirror. Only the gateway that works in the mirror's present turn may change its objects.
+//! Writes of objects that keep the date which they have elsewhere: in a mirror, or with an operator's consent.
 //!
+//! Only the gateway that works in a mirror's present turn may change its objects.
 //! So a pack that arrives late, after another transfer has begun or the mirror became writable, changes nothing.
 
 use super::blobs::writable_bucket;
@@ -9,11 +10,14 @@ use super::{dispatch, locking, next_revision, tagging, usage, versioning, versio
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{DeleteVersion, NamespaceCommand, SealedMirrorChange, SetObjectLock, SetTags};
 use crate::queries::datasets::storing_bucket;
+use crate::queries::time::cluster_time_ms;
 use crate::queries::transfers::needs_version;
 use crate::reply::{Reply, TransferRefusal};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
-use crate::tables::{HEADS, HeadRow, LockRow, MIRRORS, REVISION, VERSION_IDS, VersionRow};
+use crate::tables::{
+    CARRY_OVERS, HEADS, HeadRow, LockRow, MIRRORS, REVISION, VERSION_IDS, VersionRow,
+};
 use types::StorageClass;
 use types::id::BucketId;
 use types::name::ObjectKey;
@@ -92,11 +96,35 @@ pub(super) fn receive(
 ) -> ApplyResult {
     let (bucket, key) = written_object(command).ok_or(TransferRefusal::TurnOver)?;
     check_turn(txn, bucket, turn)?;
-    let (key, before) = ((bucket, key.clone()), REVISION.get(txn, &())?.unwrap_or(0));
+    write_dated(txn, wall, &(bucket, key.clone()), modified, command)
+}
+
+pub(super) fn carry_over(
+    txn: &mut Txn<'_>,
+    wall: WallTime,
+    modified: WallTime,
+    command: &NamespaceCommand,
+) -> ApplyResult {
+    let (bucket, key) = written_object(command).ok_or(TransferRefusal::NoConsent)?;
+    check_client_write(txn, command)?;
+    if CARRY_OVERS.get(txn, &bucket)?.unwrap_or(0) <= cluster_time_ms(txn)? {
+        return Err(TransferRefusal::NoConsent.into());
+    }
+    write_dated(txn, wall, &(bucket, key.clone()), modified, command)
+}
+
+fn write_dated(
+    txn: &mut Txn<'_>,
+    wall: WallTime,
+    key: &(BucketId, ObjectKey),
+    modified: WallTime,
+    command: &NamespaceCommand,
+) -> ApplyResult {
+    let before = REVISION.get(txn, &())?.unwrap_or(0);
     // A default retention counts from now, so the date is set afterwards.
     let reply = dispatch(txn, wall, command)?;
-    if let Some(head) = HEADS.get(txn, &key)?.filter(|head| head.born > before) {
-        versions::set_head(txn, &key, Some(&HeadRow { modified, ..head }));
+    if let Some(head) = HEADS.get(txn, key)?.filter(|head| head.born > before) {
+        versions::set_head(txn, key, Some(&HeadRow { modified, ..head }));
     }
     Ok(reply)
 }

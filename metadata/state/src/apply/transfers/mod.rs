@@ -16,7 +16,7 @@ use crate::reply::{Refusal, Reply, TransferRefusal};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::TableKey;
-use crate::tables::{AUTOMATIC, AutomaticRow, SITE_SECRETS, SITES};
+use crate::tables::{AUTOMATIC, AutomaticRow, BUCKETS, CARRY_OVERS, SITE_SECRETS, SITES};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use types::codec;
@@ -71,6 +71,9 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &TransferCommand
             }
             Ok(Reply::Done)
         }
+        TransferCommand::AllowCarryOver { bucket, for_ms } => {
+            allow_carry_over(txn, *bucket, *for_ms)
+        }
         TransferCommand::Replace(replace) => erasure::replace(txn, replace),
         TransferCommand::NoteClean {
             bucket,
@@ -117,6 +120,17 @@ fn add_site(txn: &mut Txn<'_>, by: u64, site: &Site) -> ApplyResult {
         return Ok(waits);
     }
     SITES.put(txn, &site.name, site);
+    Ok(Reply::Done)
+}
+
+fn allow_carry_over(txn: &mut Txn<'_>, bucket: BucketId, for_ms: u64) -> ApplyResult {
+    BUCKETS.get(txn, &bucket)?.ok_or(Refusal::NoSuchBucket)?;
+    let now_ms = cluster_time_ms(txn)?;
+    CARRY_OVERS.put(txn, &bucket, &now_ms.saturating_add(for_ms));
+    let all: Vec<_> = CARRY_OVERS.entries(txn, &[]).collect::<Result<_, _>>()?;
+    for (ended, _) in all.into_iter().filter(|(_, until_ms)| *until_ms <= now_ms) {
+        CARRY_OVERS.delete(txn, &ended);
+    }
     Ok(Reply::Done)
 }
 

@@ -5,6 +5,7 @@
 //! transfer.rs   one file, or a batch of small ones: read, verify, compare, send
 //! parts.rs      a large file, also after an interruption
 //! target.rs     the requests to the cluster
+//! carry_over/   old versions, locks and settings of another store
 //! ```
 //!
 //! An import keeps no state of its own. The bucket's digests say what has arrived, so any later run, on any machine, goes
@@ -13,6 +14,7 @@
 //! - A file that differs from its listed checksum never becomes an object.
 //! - Nothing is deleted, and no version stays named, unless every file was found right.
 
+mod carry_over;
 mod parts;
 mod round;
 mod target;
@@ -31,6 +33,7 @@ use crate::command::client::s3_client::{S3Client, refusal};
 use crate::command::output::display::size;
 use crate::command::{quota, write_json, write_line};
 use anyhow::{Context, Result, bail, ensure};
+use carry_over::CarryOver;
 use reqwest::Method;
 use round::{Import, Round};
 use serde_json::json;
@@ -59,6 +62,9 @@ pub(super) struct Options {
     /// Delete the objects that the source does not have, if everything else matches
     #[arg(long)]
     delete: bool,
+    /// Bring along a bucket's ETags, dates, old versions, locks and settings. Needs `strongroom bucket carry-over`
+    #[arg(long, conflicts_with = "checksums")]
+    carry_over: bool,
     /// Read and compare everything, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -85,10 +91,11 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         let has_others = options.checksums.is_some()
             || options.tag.is_some()
             || options.card.card.is_some()
+            || options.carry_over
             || options.delete;
         ensure!(
             !has_others,
-            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums and --delete"
+            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --carry-over and --delete"
         );
         ensure!(
             !options.dry_run,
@@ -116,14 +123,29 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
     let compared = named_before.map_or(location.clone(), |tag| {
         description::location_of(&location, tag.number)
     });
+    let mut target = Target::open(client, compared, pace::rate(options.bandwidth)?)?;
+    target.carries_over = options.carry_over;
     let import = Import {
         source: &source,
         list: list.as_ref(),
-        target: Target::open(client, compared, pace::rate(options.bandwidth)?)?,
+        target,
         is_dry: options.dry_run || named_before.is_some(),
         jobs: options.reading.jobs.into(),
     };
-    let (round, findings) = until_unchanged(&import)?;
+    let carry_over = options
+        .carry_over
+        .then(|| CarryOver::begin(&import, named_before.is_some()))
+        .transpose()?;
+    let (round, findings) = until_unchanged(&import, carry_over.as_ref())?;
+    let mut left_behind = source
+        .bucket()
+        .map_or_else(Vec::new, |bucket| bucket.left_behind(options.carry_over));
+    left_behind.extend(
+        carry_over
+            .map(CarryOver::finish)
+            .transpose()?
+            .unwrap_or_default(),
+    );
     settle_leftovers(
         &import,
         &round,
@@ -144,6 +166,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         &import,
         &round,
         problems,
+        &left_behind,
         named.as_ref().ok().and_then(Option::as_ref),
         as_json,
     )?;
@@ -263,10 +286,20 @@ impl Tag {
 }
 
 /// Runs rounds until one finds the source as it was before that round.
-fn until_unchanged(import: &Import<'_>) -> Result<(Round, Findings)> {
+fn until_unchanged(
+    import: &Import<'_>,
+    carry_over: Option<&CarryOver<'_>>,
+) -> Result<(Round, Findings)> {
     let (mut rounds, mut sent_before) = (1, (0, 0));
     loop {
         let findings = Findings::new()?;
+        if let Some(carry_over) = carry_over {
+            let history = carry_over.copy_history(&findings)?;
+            sent_before = (
+                sent_before.0 + history.sent_files,
+                sent_before.1 + history.sent_bytes,
+            );
+        }
         let mut round = import.run_round(&findings)?;
         let totals = &mut round.totals;
         (totals.sent_files, totals.sent_bytes) = (
@@ -332,15 +365,11 @@ fn print_summary(
     import: &Import<'_>,
     round: &Round,
     problems: u64,
+    left_behind: &[String],
     named: Option<&Version>,
     as_json: bool,
 ) -> Result<()> {
     let totals = &round.totals;
-    let left_behind = import
-        .source
-        .bucket()
-        .map(|bucket| bucket.left_behind())
-        .unwrap_or_default();
     if as_json {
         return write_json(&json!({
             "files": round.files,
@@ -375,7 +404,7 @@ fn print_summary(
         }
     }
     for what in left_behind {
-        text += &format!("\nleft behind: {}", printable(&what));
+        text += &format!("\nleft behind: {}", printable(what));
     }
     match import.list {
         Some(list) if problems == 0 => {

@@ -159,7 +159,12 @@ impl<'a> PartUpload<'a> {
         Ok(sent.into_inner())
     }
 
-    pub(super) fn complete(self, sha256: &str, digests: &BodyDigests) -> Result<()> {
+    pub(super) fn complete(
+        self,
+        sha256: &str,
+        digests: &BodyDigests,
+        further: &[(String, String)],
+    ) -> Result<()> {
         let part = |(number, etag)| {
             format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>")
         };
@@ -167,7 +172,8 @@ impl<'a> PartUpload<'a> {
         let crc = STANDARD.encode(&digests.of(Crc64Nvme).value);
         let request = self
             .request(Method::POST)
-            .headers([(CRC, crc.as_str()), ("x-strongroom-sha256", sha256)]);
+            .headers([(CRC, crc.as_str()), ("x-strongroom-sha256", sha256)])
+            .headers(borrowed(further));
         request
             .body(format!(
                 "<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"

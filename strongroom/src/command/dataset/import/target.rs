@@ -35,6 +35,8 @@ pub(super) struct Target<'a> {
     exists: AtomicBool,
     pub(super) upload_pace: Pace,
     pub(super) download_pace: Pace,
+    /// Objects keep the dates and ETags of their source.
+    pub(super) carries_over: bool,
 }
 
 /// An object, as the listing with digests has it.
@@ -81,6 +83,7 @@ impl<'a> Target<'a> {
             location,
             upload_pace: pace(),
             download_pace: pace(),
+            carries_over: false,
         })
     }
 

@@ -128,14 +128,19 @@ impl<'a> Transfer<'a> {
     /// Returns a file that fits into one request, and is done with any other.
     fn prepare(&self, job: &Job) -> Result<Option<NewObject>> {
         let Job { file, sums, .. } = job;
-        let stamp = stamp_of(&file.revision);
+        // An object that was carried over is not replaced by one that is not.
+        let stamps = [stamp(file, true), stamp(file, self.target.carries_over)];
         // What the bucket has, if that can be this file. At another store, a new date may mean new metadata.
         let stored = job
             .stored
             .as_ref()
             .filter(|stored| stored.bytes == file.length);
         let stored = stored.filter(|stored| {
-            self.source.bucket().is_none() || stored.source_stamp.as_ref() == Some(&stamp)
+            self.source.bucket().is_none()
+                || stored
+                    .source_stamp
+                    .as_ref()
+                    .is_some_and(|it| stamps.contains(it))
         });
         let stored = stored.and_then(|stored| stored.sha256.clone());
         let is_listed_as = |sha256: &str| {
@@ -197,6 +202,7 @@ impl<'a> Transfer<'a> {
             return Ok(None);
         }
         let mut headers = self.headers(file, piece.headers)?;
+        headers.extend(self.original(file));
         headers.push((
             "x-amz-checksum-sha256".to_owned(),
             STANDARD.encode(&digests.of(Sha256).value),
@@ -228,7 +234,7 @@ impl<'a> Transfer<'a> {
             .and_then(|sent| Ok((sent, reader.finish()?)))
             .inspect_err(|error| upload.abort_after(error))?;
         let sha256 = sha256_of(&digests);
-        upload.complete(&sha256, &digests)?;
+        upload.complete(&sha256, &digests, &self.original(file))?;
         self.note(&file.name, sha256, job.sent(sent))
     }
 
@@ -246,7 +252,8 @@ impl<'a> Transfer<'a> {
         if let Some(bucket) = self.source.bucket() {
             let (tags, path) = (bucket.tags(file)?, self.target.location.path_of(&file.name));
             if tags
-                != tags::get(self.target.client, &path).context("reading its tags in the bucket")?
+                != tags::get(self.target.client, &path, None)
+                    .context("reading its tags in the bucket")?
             {
                 outcome = Outcome::Retagged;
                 if !self.is_dry {
@@ -267,9 +274,25 @@ impl<'a> Transfer<'a> {
             if !tags.is_empty() {
                 headers.push(("x-amz-tagging".to_owned(), tags::header(&tags)));
             }
-            headers.push((SOURCE_STAMP.to_owned(), stamp_of(&file.revision)));
+            headers.push((
+                SOURCE_STAMP.to_owned(),
+                stamp(file, self.target.carries_over),
+            ));
         }
         Ok(headers)
+    }
+
+    /// The headers with which an object keeps its ETag and its date.
+    fn original(&self, file: &SourceFile) -> Vec<(String, String)> {
+        let (etag, date) = file.etag_and_date();
+        let headers = [
+            ("x-strongroom-original-etag", etag),
+            ("x-strongroom-original-date", date),
+        ];
+        let headers = headers.into_iter().filter(|_| self.target.carries_over);
+        headers
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect()
     }
 
     fn note(&self, name: &str, sha256: String, outcome: Outcome) -> Result<()> {
@@ -285,6 +308,14 @@ impl<'a> Transfer<'a> {
         }
         arrived.push(name.to_owned(), &sha256)
     }
+}
+
+fn stamp(file: &SourceFile, is_carried_over: bool) -> String {
+    stamp_of(&format!(
+        "{}{}",
+        file.revision,
+        if is_carried_over { " carried over" } else { "" }
+    ))
 }
 
 fn sha256_of(digests: &BodyDigests) -> String {

@@ -1,4 +1,4 @@
-//! A bucket of any S3 store as a source. It is only read, with ListObjectsV2, GetObject and GetObjectTagging.
+//! A bucket of any S3 store as a source. It is only read.
 
 use super::left_behind::LeftBehind;
 use super::{Piece, SourceFile, SourceOptions};
@@ -28,8 +28,8 @@ const CONTENT_HEADERS: [&str; 7] = [
 ];
 
 pub(in crate::command::dataset) struct SourceBucket {
-    client: S3Client,
-    location: Location,
+    pub(in crate::command::dataset) client: S3Client,
+    pub(in crate::command::dataset) location: Location,
     left_behind: LeftBehind,
 }
 
@@ -98,13 +98,18 @@ impl SourceBucket {
     }
 
     /// Sentences about what an import of this bucket does not bring along.
-    pub(in crate::command::dataset) fn left_behind(&self) -> Vec<String> {
-        self.left_behind.report(&self.client, &self.location.bucket)
+    pub(in crate::command::dataset) fn left_behind(&self, carries_over: bool) -> Vec<String> {
+        self.left_behind
+            .report(&self.client, &self.location.bucket, carries_over)
     }
 
     /// In order. A store that does not know tags has none.
     pub(in crate::command::dataset) fn tags(&self, file: &SourceFile) -> Result<Vec<Tag>> {
-        match tags::get(&self.client, &self.location.path_of(&file.name)) {
+        match tags::get(
+            &self.client,
+            &self.location.path_of(&file.name),
+            file.version_query(),
+        ) {
             Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 501) => {
                 Ok(Vec::new())
             }
@@ -123,12 +128,7 @@ impl SourceBucket {
                 .list(token.as_deref())
                 .with_context(|| format!("listing {}", self.describe()))?;
             for listed in page.contents {
-                let key = match page.encoding_type.as_deref() {
-                    Some("url") => percent_decode_str(&listed.key.replace('+', " "))
-                        .decode_utf8()?
-                        .into_owned(),
-                    _ => listed.key,
-                };
+                let key = listed_key(listed.key, page.encoding_type.as_deref())?;
                 let name = key
                     .strip_prefix(&self.location.prefix)
                     .context("the store lists a key outside the prefix")?;
@@ -144,6 +144,7 @@ impl SourceBucket {
                         name: name.to_owned(),
                         length: listed.size,
                         revision,
+                        version: None,
                     })?;
                 }
             }
@@ -162,12 +163,13 @@ impl SourceBucket {
 
     pub(super) fn read(&self, file: &SourceFile, range: Range<u64>) -> Result<Piece> {
         let path = self.location.path_of(&file.name);
-        let (etag, _) = file.revision.split_once(' ').unwrap_or_default();
+        let (etag, _) = file.etag_and_date();
         let bytes =
             (range != (0..file.length)).then(|| format!("bytes={}-{}", range.start, range.end - 1));
         let request = self
             .client
             .prepare(Method::GET, &path)
+            .query(file.version_query().as_slice())
             .headers([("if-match", etag)]);
         let request = request.headers(bytes.as_deref().map(|bytes| ("range", bytes)));
         let answer = request
@@ -209,8 +211,21 @@ impl SourceBucket {
     }
 }
 
+/// A key as a listing with this `EncodingType` means it.
+pub(in crate::command::dataset) fn listed_key(
+    key: String,
+    encoding: Option<&str>,
+) -> Result<String> {
+    Ok(match encoding {
+        Some("url") => percent_decode_str(&key.replace('+', " "))
+            .decode_utf8()?
+            .into_owned(),
+        _ => key,
+    })
+}
+
 /// A refusal that concerns one object, such as that of an object under a client's key (SSE-C), does not end the import.
-fn of_object(error: anyhow::Error, what: &str) -> anyhow::Error {
+pub(in crate::command::dataset) fn of_object(error: anyhow::Error, what: &str) -> anyhow::Error {
     match refusal(&error) {
         Some(it) if matches!(it.status.as_u16(), 404 | 412 | 416) => {
             Kind::Changed.because("it has changed since the bucket was listed")

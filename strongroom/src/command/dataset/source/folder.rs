@@ -70,6 +70,7 @@ impl Folder {
                         name: name.to_owned(),
                         length: metadata.len(),
                         revision: revision(&metadata),
+                        version: None,
                     })?;
                     continue;
                 }

@@ -45,8 +45,11 @@ const HEADERS: [(&str, &str, &str); 5] = [
         "metadata that the source cannot send as headers",
     ),
 ];
-const ALWAYS: &str =
-    "cards, dates, owners and ACLs, ETags of objects in parts, users and their policies";
+const ALWAYS: &str = "cards, owners and ACLs, users and their policies";
+const UNLESS_CARRIED_OVER: &str = "dates, and ETags of objects in parts; see --carry-over";
+/// So many of the first [`SETTINGS`] and [`HEADERS`] can be carried over.
+const CARRIED_SETTINGS: usize = 6;
+const CARRIED_HEADERS: usize = 2;
 
 /// Which of [`HEADERS`] an object has had.
 #[derive(Default)]
@@ -62,15 +65,23 @@ impl LeftBehind {
         }
     }
 
-    pub(super) fn report(&self, client: &S3Client, bucket: &str) -> Vec<String> {
+    pub(super) fn report(
+        &self,
+        client: &S3Client,
+        bucket: &str,
+        carries_over: bool,
+    ) -> Vec<String> {
         let mut report = vec![ALWAYS.to_owned()];
+        report.extend((!carries_over).then(|| UNLESS_CARRIED_OVER.to_owned()));
+        let carried = |count| if carries_over { count } else { 0 };
         let seen = self
             .0
             .iter()
             .zip(HEADERS)
+            .skip(carried(CARRIED_HEADERS))
             .filter(|(seen, _)| seen.load(Relaxed));
         report.extend(seen.map(|(_, (.., what))| what.to_owned()));
-        for (parameter, sign, what) in SETTINGS {
+        for (parameter, sign, what) in SETTINGS.into_iter().skip(carried(CARRIED_SETTINGS)) {
             match client.request(&Method::GET, bucket, &[(parameter, "")]) {
                 Ok(answer) if String::from_utf8_lossy(&answer).contains(sign) => {
                     report.push(what.to_owned())

@@ -2,7 +2,7 @@
 //!
 //! Neither has snapshots. So a scan notes the *revision* of each file, and reading fails if the file has another one.
 
-mod bucket;
+pub(super) mod bucket;
 mod folder;
 mod left_behind;
 
@@ -58,6 +58,8 @@ pub(super) struct SourceFile {
     pub(super) length: u64,
     /// Changes when the file does.
     pub(super) revision: String,
+    /// The id of an object's version. `None`: the current one.
+    pub(super) version: Option<String>,
 }
 
 /// All files of a source.
@@ -88,6 +90,17 @@ pub(super) struct FileReader<'a> {
     hasher: Option<BodyHasher>,
     md5: Option<Vec<u8>>,
     position: u64,
+}
+
+impl SourceFile {
+    /// The ETag and the date of an object.
+    pub(super) fn etag_and_date(&self) -> (&str, &str) {
+        self.revision.split_once(' ').unwrap_or_default()
+    }
+
+    pub(super) fn version_query(&self) -> Option<(&str, &str)> {
+        Some(("versionId", self.version.as_deref()?))
+    }
 }
 
 impl Source {
