@@ -39,6 +39,7 @@ mod soak;
 mod steps;
 mod suite;
 mod training;
+mod transfers;
 mod upgrade;
 mod workspace;
 
@@ -151,6 +152,8 @@ enum Command {
     RootKeys,
     /// Import buckets from a real MinIO, by the commands of the manual
     Migration,
+    /// Carry data between two clusters, on FAT images and over https, while both are killed
+    Transfers,
     /// Build the program with a FIPS module, and store and read objects with it
     Fips,
     /// Install the Python package with PyTorch and other libraries, and test it with them
@@ -227,6 +230,7 @@ fn main() -> ExitCode {
         Command::Monitoring => monitoring::check(),
         Command::RootKeys => root_keys::test(),
         Command::Migration => migration::test(),
+        Command::Transfers => transfers::test(),
         Command::Fips => fips::test(),
         Command::Python => python_package::extras(),
         Command::Wheel => python_package::wheel(),

@@ -14,7 +14,7 @@ use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{
     bench, clients, console, deny, features, fips, full_disk, fuzz, migration, python_lint,
-    python_package, root_keys, training,
+    python_package, root_keys, training, transfers,
 };
 use anyhow::{Context, Result};
 use std::path::Path;
@@ -224,6 +224,7 @@ fn rarely_broken(report: &Report, workspace: &Workspace, python: Option<&Python>
     report.go_on(report.step("Python package, extras", python_package::extras));
     report.go_on(report.step("root keys", root_keys::test));
     report.go_on(report.step("migration", migration::test));
+    report.go_on(report.step("transfers", transfers::test));
     report.go_on(report.step("FIPS", fips::test));
     report.go_on(report.step("fuzz", || fuzz::run(None, FUZZ_SECONDS)));
 }
