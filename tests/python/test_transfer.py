@@ -55,8 +55,8 @@ def carry(a, b, bucket, version, options=""):
     return written
 
 
-def replicate(near, far, bucket):
-    words = f"s3://{bucket} --to {far.name} {far.target()} --once"
+def replicate(near, far, bucket, options=""):
+    words = f"s3://{bucket} --to {far.name} {far.target()} --once {options}"
     return near.run(f"strongroom dataset replicate {words}")
 
 
@@ -201,6 +201,8 @@ def test_a_second_site_and_the_way_back(halls):
     assert "hall-b lacks 0 B and 0 s" in a.run("strongroom status")
     assert "is equal" in a.run(f"strongroom dataset compare s3://live {b.target()}")
     assert replicate(a, b, "live") == ""
+    assert "of this site" in a.run(f"strongroom dataset compare s3://live {a.target()}", code=1)
+    assert refusal(b.s3.delete_object_tagging, Bucket="live", Key="a") == "TransferRefused"
 
     a.s3.delete_objects(Bucket="live", Delete={"Objects": [{"Key": "b"}, {"Key": "c"}]})
     replicate(a, b, "live")
@@ -222,6 +224,18 @@ def test_a_second_site_and_the_way_back(halls):
     a.s3.put_object(Bucket="live", Key="again", Body=b"6")
     replicate(a, b, "live")
     assert b.state("live") == a.state("live") and len(b.state("live")) == 3
+
+
+def test_a_new_mirror_gets_the_versions_that_an_earlier_one_has_got(halls):
+    a, b = halls
+    fill(a, "twice", {})
+    for version in ("v1", "v2"):
+        a.s3.put_object(Bucket="twice", Key=version, Body=b"x")
+        a.run(f"strongroom dataset tag s3://twice {version}")
+    a.both("strongroom site approve hall-b twice --replicate")
+    replicate(a, b, "twice")
+    replicate(a, b, "twice", "--target s3://again")
+    assert [list(b.state(f"again--{it}")) for it in ("v1", "v2")] == [["v1"], ["v1", "v2"]]
 
 
 def test_locks_and_named_keys_travel_and_a_clients_key_does_not(halls):

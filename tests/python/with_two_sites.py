@@ -54,7 +54,7 @@ def test_a_version_crosses_on_fat_between_networks_without_a_route(tmp_path):
         for folder in media:
             folder.mkdir(parents=True)
         a.both(manual(PAGE, "site approve"))
-        a.run(manual(PAGE, "dataset export") + " --medium-size 32MiB")
+        a.run(manual(PAGE, "dataset export") + " --medium-size 45MiB")
         for folder in media:
             through_fat(folder)
         assert "parity makes up" in b.run(manual(PAGE, "dataset check"))
@@ -78,10 +78,10 @@ def chance():
 
 def with_kills(hall, line, victims, chance, look=lambda: None):
     """Runs a command until it succeeds. Kills it or a cluster, at moments that get later."""
-    for kills in range(100):
+    for kills in range(25):
         command = hall.begin(line)
         try:
-            out, said = command.communicate(timeout=chance.uniform(0.1, 0.4 + 0.15 * kills))
+            out, said = command.communicate(timeout=chance.uniform(0.3, 1) * 0.3 * 1.4**kills)
             assert command.returncode == 0 or "imported before" in said, out + said
             assert kills >= 2, "it was too quick to be interrupted"
             return
@@ -189,5 +189,6 @@ def test_a_mirror_follows_steady_writes_with_whole_states(halls):
             stop.set()
             carrier.kill()
             carrier.communicate()
+    wait_until(lambda: len(a.json("strongroom dataset ls s3://corpus")) == 1)
     rate = len(written) / (written[-1] - written[0])
     print(f"at {rate:.0f} writes a second, the longest lag was {max(lags):.1f} s")

@@ -434,7 +434,7 @@ pub enum TransferRefusal {
         "the bucket is a mirror of another site's bucket, and is read-only until `strongroom dataset promote`"
     )]
     IsMirror,
-    #[error("the mirror shows or needs this version")]
+    #[error("the mirror shows or needs this version; `strongroom dataset promote` ends that")]
     VersionInUse,
     #[error(
         "the bucket has objects or versions of its own; take an empty one, or run `strongroom dataset demote`"
@@ -443,10 +443,12 @@ pub enum TransferRefusal {
     #[error("the bucket mirrors another bucket; take an empty one")]
     OtherSource,
     #[error(
-        "the bucket's label does not cover the one that the sites have paired with the sender's; use an access key with that label"
+        "the bucket's label does not cover the one that the sites have paired with the sender's; a new bucket needs an access key with that label, and a mirror `strongroom bucket relabel`"
     )]
     LabelTooLow,
-    #[error("transfer {0} of that bucket has arrived already, and this one is no newer")]
+    #[error(
+        "transfer {0} of that bucket has arrived in this cluster already, perhaps in another bucket, and this one is no newer"
+    )]
     Outdated(u64),
     #[error(
         "the transfer is a difference from v{0}, which this bucket does not have; import that first"

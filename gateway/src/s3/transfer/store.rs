@@ -13,7 +13,7 @@ use crate::s3::protocol::error::ToS3;
 use bytes::Bytes;
 use client::{GetError, PutError, Upload};
 use futures::{Stream, TryStreamExt};
-use s3s::{S3ErrorCode, S3Result};
+use s3s::{S3Error, S3ErrorCode, S3Result};
 use std::sync::Arc;
 use types::attributes::WritePurpose;
 use types::encryption::ObjectEncryption;
@@ -255,7 +255,9 @@ impl Mirror<'_> {
         let mut change = Change::default().creating(true);
         (change.tags, change.lock) = (tags.clone(), lock);
         let access = Access::new(PUT_OBJECT, Object::current(key.clone())).writing(&change);
-        let permit = self.call.gate.permit_item(&self.bucket, access).await?;
+        let permit = self.call.gate.permit_item(&self.bucket, access).await;
+        let permit = permit
+            .map_err(|error| with_reason(error, "an object of the transfer may not be written"))?;
         let encryption = Ok((Method::Default { bucket_key: None }, None));
         let requested = RequestedObject {
             attributes: Attributes::default(),
@@ -273,4 +275,13 @@ async fn write(mut upload: Upload, bytes: impl Stream<Item = S3Result<Bytes>>) -
         upload.write(piece).await.map_err(ToS3::to_s3)?;
     }
     Ok(upload)
+}
+
+/// It names no object: the caller only carries them.
+fn with_reason(mut error: S3Error, what: &str) -> S3Error {
+    error.set_message(format!(
+        "{what}: {}",
+        error.message().unwrap_or(error.code().as_str())
+    ));
+    error
 }

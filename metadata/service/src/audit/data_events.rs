@@ -19,7 +19,7 @@ use types::wire::metadata_calls::{
     copy_object, copy_part, drop_dataset, name_dataset, name_described_dataset, raise_label,
 };
 use types::wire::service::AuditRule;
-use types::wire::site_calls::approve_export;
+use types::wire::site_calls::{add_site, approve_export};
 use types::wire::usage::QuotaHolder;
 use types::wire::usage_calls::{rotate_key, set_quota};
 use types::{BucketId, ClusterId, Label, codec};
@@ -139,6 +139,21 @@ impl MetadataServer {
                     }
                     None => format!("sets {name} to {value}"),
                 };
+                return Ok(());
+            }
+            add_site::PATH => {
+                let add_site::Arguments { site } = decode(body)?;
+                let pairs = site
+                    .labels
+                    .iter()
+                    .map(|pair| format!("{} = {}", pair.here, pair.there));
+                first.text = format!(
+                    "adds the site {}: cluster {}, site key {}, labels {}",
+                    site.name.escape_debug(),
+                    site.identity.cluster,
+                    site.identity.key.id(),
+                    pairs.collect::<Vec<_>>().join("; ")
+                );
                 return Ok(());
             }
             rotate_key::PATH => {

@@ -15,9 +15,9 @@ use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, ExpectedVersion, NamespaceCommand};
 use metadata_state::queries::versions::resolve;
-use metadata_state::reply::{Refusal, Reply};
+use metadata_state::reply::{Refusal, Reply, TransferRefusal};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, HEADS, HeadRow};
+use metadata_state::tables::{BUCKETS, HEADS, HeadRow, MIRRORS};
 use types::id::{BucketId, RequestId};
 use types::name::ObjectKey;
 use types::wire::metadata::{MetadataError, ObjectVersion, WriteCondition};
@@ -118,7 +118,12 @@ impl MetadataServer {
     {
         for _ in 0..MAX_ATTEMPTS {
             let resolved = self.find_for(&target, move |store, key| {
-                Ok(resolve(store, key, version)?.map(|(_, head)| head))
+                Ok(match resolve(store, key, version)? {
+                    Err(MetadataError::NoSuchBucket) if MIRRORS.contains(store, &key.0)? => {
+                        Err(TransferRefusal::IsMirror.into())
+                    }
+                    found => found.map(|(_, head)| head),
+                })
             });
             let found = match resolved.await? {
                 WriteState::Answered(reply) => return reply.into_result(),

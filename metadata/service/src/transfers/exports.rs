@@ -153,6 +153,8 @@ impl MetadataServer {
             )))
         };
         let (allowed, row) = self.read(find).await?.ok_or_else(ended)?;
+        // The name may be another cluster's by now.
+        let allowed = Some(allowed?).filter(|allowed| allowed.site.identity.cluster == row.to);
         let (_, key) = self
             .site_secret(&SiteSecret::export(row.record.id))
             .await?
@@ -161,8 +163,6 @@ impl MetadataServer {
             .try_into()
             .map(OutsideKey::new)
             .map_err(|_| MetadataError::RowDamaged)?;
-        // The name may be another cluster's by now.
-        let allowed = Some(allowed?).filter(|allowed| allowed.site.identity.cluster == row.to);
         Ok((row, allowed.ok_or_else(ended)?, key))
     }
 
@@ -341,15 +341,12 @@ fn choose_next(
         .rev()
         .filter(|it| it.1.revision > after && !known.contains(&identity(it)))
     {
-        let mut sent = ledger
-            .iter()
-            .filter(|row| row.record.site == site && row.dataset == version.0);
-        let is_due = match AUTOMATIC.contains(store, &(bucket, version.0))? && mirror.is_none() {
-            true => sent.any(|row| row.record.confirmed.is_none()),
-            // Its owner there may have removed it.
-            false => sent.all(|row| row.record.confirmed.is_none()),
+        let is_open = |row: &ExportRow| {
+            row.record.site == site && row.dataset == version.0 && row.record.confirmed.is_none()
         };
-        if is_due {
+        // A state that was never sent, or has arrived and is gone there, is outdated.
+        let is_state = AUTOMATIC.contains(store, &(bucket, version.0))? && mirror.is_none();
+        if !is_state || ledger.iter().any(is_open) {
             return choice(Some(version.0));
         }
     }

@@ -41,6 +41,13 @@ impl Transfers {
             .with_context(|| format!("asking for the transfers of {bucket}"))
     }
 
+    /// Whether both are of one bucket.
+    pub(super) fn shares_ledger(&self, other: &Self) -> bool {
+        self.exports
+            .iter()
+            .any(|ours| other.exports.iter().any(|theirs| theirs.id == ours.id))
+    }
+
     pub(super) fn shown(self) -> Option<Version> {
         self.mirror?.shows
     }

@@ -14,7 +14,7 @@ use crate::command::{quota, write_json, write_line};
 use crate::s3_endpoint::{ForeignStore, S3Endpoint};
 use crate::size::size;
 use anyhow::Context;
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use reqwest::{Method, Url};
 use serde::Deserialize;
 use serde_json::json;
@@ -221,6 +221,13 @@ pub(crate) fn compare(
     as_json: bool,
 ) -> Result<()> {
     let (bucket, (far, mirror)) = (source.whole_bucket()?, far.open(source)?);
+    let is_same_bucket = (near.address(), bucket) == (far.address(), &*mirror.bucket)
+        || Transfers::of(near, bucket)?.shares_ledger(&Transfers::of(&far, &mirror.bucket)?);
+    ensure!(
+        !is_same_bucket,
+        "{} is a gateway of this site; name one of the other",
+        far.address()
+    );
     let (ours, theirs) = common_version((near, bucket), (&far, &mirror.bucket), version)?;
     let (mut after, mut objects, mut bytes) = (Some(String::new()), 0, 0);
     while let Some(cursor) = after {
@@ -262,12 +269,13 @@ pub(crate) fn compare(
     }
     match as_json {
         true => write_json(
-            &json!({ "name": ours.name, "identity": ours.identity, "objects": objects, "bytes": bytes, "equal": true }),
+            &json!({ "name": ours.name, "name_there": theirs.name, "identity": ours.identity, "objects": objects, "bytes": bytes, "equal": true }),
         ),
         false => write_line(&format!(
-            "{}, made {}, is equal at both sites: {objects} objects and {} were read at each",
+            "{}, made {}, is equal to {} at the other site: {objects} objects and {} were read at each",
             ours.name,
             ours.created,
+            theirs.name,
             size(bytes)
         )),
     }

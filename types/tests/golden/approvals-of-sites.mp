@@ -1,0 +1,1 @@
+’¤Site‚¤name¥north¦digestÄ ¦Export„¦bucket¤site¥north¥labelƒ¥level¬compartments’	­releasability‘Í§version’

@@ -1,0 +1,1 @@
+ƒ¤copy‚¦bucket¦digestÄ ¤like¯train/âˆ .tar¤fromÀ

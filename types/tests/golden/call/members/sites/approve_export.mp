@@ -1,0 +1,1 @@
+¥scope„¦bucket¤site¥north¥labelƒ¥level¬compartments’	­releasability‘Í§version’

@@ -1,0 +1,1 @@
+ƒ¦bucket¤site¥north¦wanted§Version‚¦number¥since

@@ -1,0 +1,1 @@
+„¦bucket£key¯train/âˆ .tar¤turn	¦change¥Amend‚¤tags‘’¥split¥train¤lockªlegal_hold¢On

@@ -1,0 +1,1 @@
+‚¦bucket§receipt¬signed lines

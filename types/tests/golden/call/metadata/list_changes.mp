@@ -1,0 +1,1 @@
+§request„¦bucket¥since¥after£Key¯train/âˆ .tar¥limitÍè

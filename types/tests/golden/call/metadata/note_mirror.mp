@@ -1,0 +1,1 @@
+„¦bucket¤turn	¤from§Storing‚¤next‚¦number¤linkÄ¦upload’Ä																‚¦number¤linkÄ¢to¨Complete

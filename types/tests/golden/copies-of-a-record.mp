@@ -1,0 +1,1 @@
+ƒ§buckets¤nextÀ§objects‘‚¦bucket¦digestÄ 

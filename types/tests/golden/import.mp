@@ -1,0 +1,1 @@
+†¤site¥north¦number§version¨erasures§receipt¬signed lines«is_repeatedÂ

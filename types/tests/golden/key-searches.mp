@@ -1,0 +1,1 @@
+“¥Found¯train/âˆ .tar¥After¯train/âˆ .tar§Missing

@@ -1,0 +1,1 @@
+’¯TransferRefused£why¦Erased

@@ -1,0 +1,1 @@
+„¤turn	¥stage¨Settling¥after§Arrival¤base’¨transfer’ÄzzzzzzzzzzzzzzzzÄ 

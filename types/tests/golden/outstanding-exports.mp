@@ -1,0 +1,1 @@
+ƒ¤site¥north¦bucket©transfers’

@@ -1,0 +1,1 @@
+ƒ¦member¨0001.jpg§versionÄ																§dataset

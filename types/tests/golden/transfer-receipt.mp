@@ -1,0 +1,1 @@
+†¨receivedÙ 7a7a7a7a7a7a7a7a7a7a7a7a7a7a7a7a¤fromÙ c0c0c0c0c0c0c0c0c0c0c0c0c0c0c0c0¢toÙ c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1¨identityÙ 1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d¦number¦signedÎeSñ

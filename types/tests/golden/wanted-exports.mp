@@ -1,0 +1,1 @@
+’§Version‚¦number¥since¤Next‚¥known‘Ù 1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d¥shownÙ 1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d
