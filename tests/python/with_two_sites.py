@@ -147,11 +147,11 @@ def test_replication_survives_kills_and_promotion_undoes_half_a_transfer(halls, 
 
     whole = b.state("corpus")
     overwrite(a, "corpus")
-    carrier = a.begin(replicating + " --bandwidth 2MiB")
+    carrier = a.begin(replicating + " --bandwidth 1MiB")
 
     def has_begun():
-        versions = b.s3.list_object_versions(Bucket="corpus", Prefix="sample/0")["Versions"]
-        return versions[0]["Size"] == len(b"later")
+        (bucket,) = b.json("strongroom bucket stat corpus")
+        return bucket["usage"]["Counted"].get("kept_bytes", 0) > 0
 
     wait_until(has_begun)
     a.kill()
