@@ -104,7 +104,7 @@ pub struct NewExport {
 pub struct IncomingTransfer {
     pub bucket: BucketId,
     pub from: ClusterId,
-    /// As in [`TransferContents`], like the next six.
+    /// As in [`types::wire::metadata::TransferContents`], like the next six.
     pub record: ExportRecord,
     pub prefix: Option<ObjectKey>,
     pub base: Option<DatasetIdentity>,

@@ -56,7 +56,7 @@ pub struct MirrorRow {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorWorkRow {
-    /// As in [`MirrorWork`]. It is a revision, so earlier writes have lower ones.
+    /// As in [`types::wire::metadata::MirrorWork`]. It is a revision, so earlier writes have lower ones.
     pub turn: u64,
     pub stage: MirrorStage,
     pub base: Option<BucketId>,
