@@ -3,6 +3,7 @@
 //! ```text
 //! frontend/       an HTTP request is authenticated, becomes a call, and its result a response; CORS, forms
 //! operations.rs   the table of all operations, S3's and ours
+//! transfer/       what leaves for another site, and arrives from one
 //! batch/  dataset/  copy/  multipart/  bucket/  object/     the operations
 //! sharing.rs                                                what they share
 //! call/           what an operation gets: the request, its body and its gate
@@ -26,4 +27,4 @@ mod object;
 pub(crate) mod operations;
 pub(crate) mod protocol;
 mod sharing;
-pub(crate) mod transfer;
+mod transfer;

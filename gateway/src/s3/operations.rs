@@ -9,9 +9,10 @@ use super::bucket::{
 use super::call::{Call, Payload};
 use super::copy::copy_source::COPY_SOURCE as COPY;
 use super::copy::{copy_object, copy_part};
-use super::members::redaction;
 use super::multipart::{complete_upload, upload_part, uploads};
-use super::object::{acl, delete, get_object, lock, object_attributes, put_object, tagging};
+use super::object::{
+    acl, delete, get_object, lock, object_attributes, put_object, redaction, tagging,
+};
 use super::protocol::methods::not_allowed;
 use super::protocol::request::Request;
 use super::protocol::response::Response;

@@ -8,6 +8,7 @@
 //! user.
 
 use crate::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
+use crate::server::random;
 use crate::server::{MetadataServer, lock, unavailable, unexpected_reply};
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
@@ -300,9 +301,7 @@ fn well_formed(id: &str, secret: &AccessKeySecret) -> Result<(), MetadataError> 
 
 /// 256 random bits in hex, as S3's canonical user ids.
 pub(crate) fn random_user_id() -> String {
-    let mut id = [0; 32];
-    getrandom::fill(&mut id).expect("the system has randomness");
-    hex::encode(id)
+    hex::encode(random::<32>())
 }
 
 fn all_users(store: &Store) -> Result<Vec<User>, StoreError> {

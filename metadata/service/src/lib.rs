@@ -17,6 +17,7 @@
 //! | `reads` | linearizable reads beside commits; the cache of buckets and keys; whether the server is busy |
 //! | `upkeep` | what storage servers pull and report; which disk has which slots |
 //! | `objects`, `accounts`, `usage` | what gateways ask |
+//! | `transfers` | other sites, and what leaves for them or arrives from them |
 //! | `shares` | weights and ceilings, and how they are divided among gateways |
 //! | `named_keys` | keys to which clients bind objects |
 //! | `audit` | records who asks for what, before it is answered |

@@ -295,13 +295,26 @@ pub(crate) fn unexpected_reply() -> MetadataError {
     MetadataError::Unavailable(text.to_owned())
 }
 
-pub(crate) fn report_damaged(what: &str, bucket: BucketId, error: KeyError) -> MetadataError {
-    if let KeyError::NoRingKey { .. } = error {
+pub(crate) fn random<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).expect("the system has randomness");
+    bytes
+}
+
+/// The error for a sealed row that does not open.
+pub(crate) fn unopened(error: KeyError) -> MetadataError {
+    match error {
         // The leader sends this server the key within seconds, and other servers have it.
-        return MetadataError::Unavailable(error.to_string());
+        KeyError::NoRingKey { .. } => MetadataError::Unavailable(error.to_string()),
+        KeyError::Refused => MetadataError::RowDamaged,
     }
-    tracing::error!(%bucket, %error, "{what} does not open");
-    MetadataError::RowDamaged
+}
+
+pub(crate) fn report_damaged(what: &str, bucket: BucketId, error: KeyError) -> MetadataError {
+    if let KeyError::Refused = error {
+        tracing::error!(%bucket, %error, "{what} does not open");
+    }
+    unopened(error)
 }
 
 /// Why a version of a bucket's key does not exist.

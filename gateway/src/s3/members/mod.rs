@@ -10,7 +10,6 @@
 //! What was read stays in the memory of this gateway. An index says of which version it is, and counts only for that one.
 
 pub(crate) mod pax;
-pub(crate) mod redaction;
 mod scanner;
 mod stored;
 mod table;

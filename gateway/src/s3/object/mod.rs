@@ -12,4 +12,5 @@ pub(crate) mod object_attributes;
 mod object_stream;
 mod part_checksums;
 pub(crate) mod put_object;
+pub(crate) mod redaction;
 pub(crate) mod tagging;

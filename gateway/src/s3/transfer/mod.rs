@@ -12,7 +12,7 @@
 //! The caller is only a carrier, and sees no plaintext. Yet each object passes the gate in the caller's name, as a GET
 //! or a PUT would.
 
-pub(crate) mod pack;
+mod pack;
 mod plan;
 mod receive;
 mod send;
@@ -44,6 +44,12 @@ async fn permit_transfer(call: &Call) -> S3Result<Permit<Whole>> {
 
 fn refused(why: impl Into<String>) -> S3Error {
     transfer_refused(why.into())
+}
+
+fn prefixed(what: impl std::fmt::Display, mut error: S3Error) -> S3Error {
+    let text = error.message().unwrap_or(error.code().as_str());
+    error.set_message(format!("{what}: {text}"));
+    error
 }
 
 pub(crate) async fn list(call: &Call) -> S3Result<Response> {

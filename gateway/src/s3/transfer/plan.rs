@@ -2,6 +2,7 @@
 //! and make it again.
 
 use super::pack::{Content, Entry, MAX_ENTRIES, PackedObject, PackedPart, record};
+use super::prefixed;
 use super::refused;
 use crate::auth::action::{GET_OBJECT, GET_OBJECT_TAGGING};
 use crate::s3::call::Call;
@@ -250,8 +251,6 @@ impl Source<'_> {
 }
 
 /// Names the object in an error. The caller may list it.
-pub(super) fn about(key: &ObjectKey, mut error: S3Error) -> S3Error {
-    let text = error.message().unwrap_or(error.code().as_str());
-    error.set_message(format!("{}: {text}", key.as_str().escape_debug()));
-    error
+pub(super) fn about(key: &ObjectKey, error: S3Error) -> S3Error {
+    prefixed(key.as_str().escape_debug(), error)
 }

@@ -2,6 +2,7 @@
 
 use super::pack::{Content, Entry, PackedObject, PackedPart};
 use super::plan::about;
+use super::prefixed;
 use super::refused;
 use crate::auth::action::{DELETE_OBJECT, PUT_OBJECT};
 use crate::s3::call::Call;
@@ -10,10 +11,11 @@ use crate::s3::object::new_object::{NewObject, RequestedObject};
 use crate::s3::protocol::acl::RequestedAcl;
 use crate::s3::protocol::encryption::Method;
 use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::part_number::MAX_PART_NUMBER;
 use bytes::Bytes;
 use client::{GetError, PutError, Upload};
 use futures::{Stream, TryStreamExt};
-use s3s::{S3Error, S3ErrorCode, S3Result};
+use s3s::{S3ErrorCode, S3Result};
 use std::sync::Arc;
 use types::attributes::WritePurpose;
 use types::encryption::ObjectEncryption;
@@ -163,7 +165,7 @@ impl Mirror<'_> {
             .map_err(ToS3::to_s3)?;
         if part.is_last {
             let parts = permit
-                .parts(0, object.parts.min(10_000))
+                .parts(0, object.parts.min(MAX_PART_NUMBER))
                 .await
                 .map_err(ToS3::to_s3)?
                 .parts;
@@ -256,8 +258,9 @@ impl Mirror<'_> {
         (change.tags, change.lock) = (tags.clone(), lock);
         let access = Access::new(PUT_OBJECT, Object::current(key.clone())).writing(&change);
         let permit = self.call.gate.permit_item(&self.bucket, access).await;
+        // The error names no object: the caller only carries them.
         let permit = permit
-            .map_err(|error| with_reason(error, "an object of the transfer may not be written"))?;
+            .map_err(|error| prefixed("an object of the transfer may not be written", error))?;
         let encryption = Ok((Method::Default { bucket_key: None }, None));
         let requested = RequestedObject {
             attributes: Attributes::default(),
@@ -275,13 +278,4 @@ async fn write(mut upload: Upload, bytes: impl Stream<Item = S3Result<Bytes>>) -
         upload.write(piece).await.map_err(ToS3::to_s3)?;
     }
     Ok(upload)
-}
-
-/// It names no object: the caller only carries them.
-fn with_reason(mut error: S3Error, what: &str) -> S3Error {
-    error.set_message(format!(
-        "{what}: {}",
-        error.message().unwrap_or(error.code().as_str())
-    ));
-    error
 }

@@ -4,9 +4,9 @@
 //! The objects of a data set version are known only until it is deleted, so its copies are searched before. Those of
 //! other targets are searched afterwards, when nobody can copy them any more.
 
-use crate::keyring::KeyError;
 use crate::keyring::targets::DestroyedTarget;
 use crate::server::MetadataServer;
+use crate::server::unopened;
 use bytes::Bytes;
 use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
 use metadata_state::feature_level;
@@ -126,12 +126,7 @@ impl MetadataServer {
         let opened = rows
             .iter()
             .map(|(at, sealed)| keys.open_target(*at, sealed));
-        opened
-            .collect::<Result<_, _>>()
-            .map_err(|error| match error {
-                KeyError::NoRingKey { .. } => MetadataError::Unavailable(error.to_string()),
-                KeyError::Refused => MetadataError::RowDamaged,
-            })
+        opened.collect::<Result<_, _>>().map_err(unopened)
     }
 
     /// Goes on with a search until it is done, or until the deadline.

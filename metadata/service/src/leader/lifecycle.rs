@@ -18,6 +18,7 @@ mod due;
 use crate::keyring::BucketKey;
 use crate::leader::key_rotation::versions;
 use crate::server::MetadataServer;
+use crate::server::random;
 use due::{BucketWalk, due_walks};
 use futures::future::join_all;
 use metadata_state::command::{Command, Expire, ExpiredVersion, NamespaceCommand};
@@ -337,11 +338,7 @@ impl OpenRules {
                 let opener = self.keys.get(&key_version)?;
                 opener.open_tags(key, version, sealed).ok()
             },
-            draw_id: &|| {
-                let mut id = [0; 16];
-                getrandom::fill(&mut id).expect("the system has randomness");
-                VersionId::new(id)
-            },
+            draw_id: &|| VersionId::new(random()),
         })
     }
 }

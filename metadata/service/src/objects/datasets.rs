@@ -6,11 +6,10 @@ use metadata_state::feature_level;
 use metadata_state::queries::datasets;
 use metadata_state::queries::listing::RowPage;
 use metadata_state::queries::object_list;
+use metadata_state::queries::transfers::versions_of_bucket;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{
-    BUCKET_USAGE, BUCKETS, DATASETS, DatasetRow, HeadRow, NAMED_REVISIONS, TableKey,
-};
+use metadata_state::tables::{BUCKET_USAGE, BUCKETS, DatasetRow, HeadRow};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::BucketId;
@@ -53,14 +52,8 @@ impl MetadataServer {
 
     pub(crate) async fn datasets(&self, bucket: BucketId) -> Result<Vec<Dataset>, MetadataError> {
         self.read(move |store| {
-            let mut found = Vec::new();
-            for row in NAMED_REVISIONS.scan(store, &bucket.bytes()) {
-                let (_, named) = row?;
-                let row = DATASETS.get(store, &named.dataset)?;
-                found.push(row.ok_or(StoreError::Damaged)?.shown(named.dataset));
-            }
-            found.reverse();
-            Ok(found)
+            let versions = versions_of_bucket(store, bucket)?.into_iter().rev();
+            Ok(versions.map(|(id, row)| row.shown(id)).collect())
         })
         .await
     }

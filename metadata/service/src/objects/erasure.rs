@@ -1,8 +1,8 @@
 //! Seals the rows that take the place of an object version with an erased record.
 
 use crate::keyring::BucketKey;
+use crate::server::random;
 use crate::server::{MetadataServer, report_damaged};
-use crate::transfers::random;
 use bytes::Bytes;
 use metadata_state::command::{Commit, ReplaceVersion, TransferCommand};
 use metadata_state::queries::datasets::find_shown;

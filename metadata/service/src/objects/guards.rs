@@ -26,12 +26,7 @@ impl MetadataServer {
             .map_err(|error| report_damaged("the attributes of an object", bucket, error))?;
         let tags = match row.tags {
             None => Tags::default(),
-            Some(sealed) => {
-                let opener = self.opener(bucket, &sealed).await?;
-                opener
-                    .open_tags(&key, version, &sealed)
-                    .map_err(|error| report_damaged("an object's tags", bucket, error))?
-            }
+            Some(sealed) => self.open_tags(bucket, &key, version, &sealed).await?,
         };
         Ok(Some(ObjectGuards {
             tags,

@@ -22,11 +22,12 @@ const MAX_REQUEST_BYTES: usize = 100 << 10;
 
 impl MetadataServer {
     /// The destructions that the next header for a site tells of. Those that do not fit wait for the header after it.
+    /// Also returns whether they have erased a record of the bucket.
     pub(super) async fn untold_destructions(
         &self,
         bucket: BucketId,
         site: &str,
-    ) -> Result<Range<u64>, MetadataError> {
+    ) -> Result<(Range<u64>, bool), MetadataError> {
         let site = site.to_owned();
         let find = move |store: &Store| {
             let (mut unended, mut unbegun) = (0, 0);
@@ -46,10 +47,10 @@ impl MetadataServer {
         };
         let untold = self.read(find).await?;
         let erasures = self.erasures_in(bucket, untold.clone()).await?;
-        Ok(untold.start
-            ..erasures
-                .get(MAX_ERASURES)
-                .map_or(untold.end, |it| it.destruction))
+        let end = erasures
+            .get(MAX_ERASURES)
+            .map_or(untold.end, |it| it.destruction);
+        Ok((untold.start..end, !erasures.is_empty()))
     }
 
     /// The records of a bucket that some destructions name, the oldest first.

@@ -1,7 +1,8 @@
 //! The sender's calls.
 
-use super::{random, refused};
+use super::refused;
 use crate::server::MetadataServer;
+use crate::server::random;
 use crate::server::unexpected_reply;
 use metadata_state::command::{NewExport, TransferCommand};
 use metadata_state::feature_level;
@@ -41,11 +42,7 @@ impl MetadataServer {
     ) -> Result<Option<Export>, MetadataError> {
         self.require_level(feature_level::TRANSFERS).await?;
         let (is_continuous, to) = (matches!(wanted, WantedExport::Next { .. }), site.clone());
-        let destructions = self.untold_destructions(bucket, &site).await?;
-        let has_erasures = !self
-            .erasures_in(bucket, destructions.clone())
-            .await?
-            .is_empty();
+        let (destructions, has_erasures) = self.untold_destructions(bucket, &site).await?;
         let choose = move |store: &Store| match &wanted {
             WantedExport::Version { number, since } => {
                 choose_version(store, bucket, *number, *since)

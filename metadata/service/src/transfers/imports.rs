@@ -1,9 +1,10 @@
 //! The receiver's calls. The state decides what may arrive; here it is proven who has sent it.
 
-use super::{random, refused};
+use super::refused;
 use crate::objects::tags::{self, MAX_TAGS};
 use crate::objects::write::{bounded_attributes, bounded_label};
 use crate::server::MetadataServer;
+use crate::server::random;
 use bytes::Bytes;
 use metadata_state::command::{
     Command, IncomingTransfer, NamespaceCommand, SealedMirrorChange, TransferCommand,

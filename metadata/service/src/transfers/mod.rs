@@ -16,8 +16,8 @@ mod upkeep;
 
 pub(crate) use imports::received;
 
-use crate::keyring::KeyError;
 use crate::server::MetadataServer;
+use crate::server::unopened;
 use bytes::Bytes;
 use ca::{Identity, Role, TextSignature};
 use metadata_state::command::{Command, TransferCommand};
@@ -93,13 +93,11 @@ impl MetadataServer {
         else {
             return Ok(None);
         };
-        match self.keys.open_site_secret(name, &sealed) {
-            Ok(plain) => Ok(Some((sealed, plain))),
-            Err(error @ KeyError::NoRingKey { .. }) => {
-                Err(MetadataError::Unavailable(error.to_string()))
-            }
-            Err(KeyError::Refused) => Err(MetadataError::RowDamaged),
-        }
+        let plain = self
+            .keys
+            .open_site_secret(name, &sealed)
+            .map_err(unopened)?;
+        Ok(Some((sealed, plain)))
     }
 
     /// `Unavailable` if the row is not `was` any more.
@@ -182,10 +180,4 @@ impl MetadataServer {
 
 fn refused(why: impl Into<String>) -> MetadataError {
     MetadataError::TransferRefused(why.into())
-}
-
-pub(crate) fn random<const N: usize>() -> [u8; N] {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).expect("the system has randomness");
-    bytes
 }

@@ -10,6 +10,8 @@
 //! ```
 //!
 //! Names pass from one step to the next in a `spool`, so memory does not grow with their number.
+//!
+//! `transfer/` carries versions to another site.
 
 mod checksum_list;
 mod comparison;

@@ -130,7 +130,7 @@ pub(in crate::apply) fn drop(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
 }
 
 /// Whether a bucket has versions of data sets.
-pub(in crate::apply) fn has_any(rows: &impl Rows, bucket: BucketId) -> Result<bool, StoreError> {
+pub(super) fn has_any(rows: &impl Rows, bucket: BucketId) -> Result<bool, StoreError> {
     let named = NAMED_REVISIONS.scan(rows, &bucket.bytes()).next();
     Ok(named.transpose()?.is_some())
 }

@@ -26,7 +26,7 @@ pub(super) fn note_new_key(
 }
 
 /// Changes at most one row.
-pub(in crate::apply) fn note_loss(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
+pub(super) fn note_loss(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
     if INTACT_KEYS.contains(txn, &bucket)? {
         INTACT_KEYS.delete(txn, &bucket);
     }

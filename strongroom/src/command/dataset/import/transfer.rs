@@ -129,18 +129,15 @@ impl<'a> Transfer<'a> {
     fn prepare(&self, job: &Job) -> Result<Option<NewObject>> {
         let Job { file, sums, .. } = job;
         // An object that was carried over is not replaced by one that is not.
-        let stamps = [stamp(file, true), stamp(file, self.target.carries_over)];
+        let is_current =
+            |it: &String| *it == stamp(file, self.target.carries_over) || *it == stamp(file, true);
         // What the bucket has, if that can be this file. At another store, a new date may mean new metadata.
         let stored = job
             .stored
             .as_ref()
             .filter(|stored| stored.bytes == file.length);
         let stored = stored.filter(|stored| {
-            self.source.bucket().is_none()
-                || stored
-                    .source_stamp
-                    .as_ref()
-                    .is_some_and(|it| stamps.contains(it))
+            self.source.bucket().is_none() || stored.source_stamp.as_ref().is_some_and(is_current)
         });
         let stored = stored.and_then(|stored| stored.sha256.clone());
         let is_listed_as = |sha256: &str| {
