@@ -62,6 +62,8 @@ pub(crate) fn client_at(
     access_key: &str,
     secret_key: &str,
 ) -> Client {
+    // The SDK allows 3.1 s to connect. On a busy machine, many TLS handshakes in one thread take longer.
+    let timeouts = TimeoutConfig::builder().connect_timeout(PATIENCE);
     let config = Config::builder()
         .behavior_version(BehaviorVersion::latest())
         .region(Region::new("us-east-1"))
@@ -72,7 +74,7 @@ pub(crate) fn client_at(
         .force_path_style(true)
         .http_client(connector)
         .retry_config(RetryConfig::disabled())
-        .timeout_config(TimeoutConfig::builder().operation_timeout(PATIENCE).build());
+        .timeout_config(timeouts.operation_timeout(PATIENCE).build());
     Client::from_conf(config.build())
 }
 
