@@ -1,9 +1,9 @@
 //! The MD5 and the checksums of a body. [`background`](super::background) computes them beside the upload.
 
+use super::sha256::Sha256;
 use bytes::Bytes;
 use s3s::crypto::{
-    self, Checksum as _, Crc32, Crc32c, Crc64Nvme, Sha1, Sha256, Sha512, XxHash3, XxHash64,
-    XxHash128,
+    self, Checksum as _, Crc32, Crc32c, Crc64Nvme, Sha1, Sha512, XxHash3, XxHash64, XxHash128,
 };
 use seal::md5::{self, Md5};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};

@@ -8,6 +8,7 @@ pub(crate) mod content_md5;
 mod crc_combine;
 pub(crate) mod digest;
 pub(crate) mod multipart;
+pub(crate) mod sha256;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -9,9 +9,10 @@
 //! after its whole body was read, so nothing is kept of a body that fails.
 
 use super::body_error::BodyError;
+use crate::checksum::sha256::Sha256;
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderName, HeaderValue};
-use s3s::crypto::{Checksum as _, Sha256};
+use s3s::crypto::Checksum as _;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 

@@ -5,7 +5,8 @@
 //! only somebody who can read the shard can make a table for it. This module does no I/O.
 
 use super::tree::{MemberError, Unreadable, plain_name};
-use s3s::crypto::{Checksum, Sha256};
+use crate::checksum::sha256::Sha256;
+use s3s::crypto::Checksum;
 
 pub(super) const HEADER_BYTES: u64 = 72;
 /// So many bytes of a shard make its secret.
