@@ -21,6 +21,7 @@ mod enrolment;
 mod event_calls;
 mod kept_backups;
 mod label_names;
+mod lag_metrics;
 mod member_removal;
 mod readers;
 mod readmission;
@@ -91,6 +92,7 @@ pub struct Registrar {
     gate: Arc<ReadmissionGate>,
     watch_task: JoinHandle<()>,
     ring_task: JoinHandle<()>,
+    lag_task: JoinHandle<()>,
     events_task: JoinHandle<()>,
     this: Weak<Self>,
 }
@@ -157,6 +159,7 @@ impl Registrar {
             gate,
             watch_task: tokio::spawn(look),
             ring_task: tokio::spawn(ring_key_rotation::follow(Weak::clone(registrar))),
+            lag_task: tokio::spawn(lag_metrics::follow(Weak::clone(registrar))),
             events_task: tokio::spawn(events),
             this: Weak::clone(registrar),
         });
@@ -252,6 +255,7 @@ impl Drop for Registrar {
     fn drop(&mut self) {
         self.watch_task.abort();
         self.ring_task.abort();
+        self.lag_task.abort();
         self.events_task.abort();
     }
 }

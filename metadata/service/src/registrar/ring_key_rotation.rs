@@ -14,7 +14,7 @@
 use super::destruction::{RingKeyAge, RowRewrite};
 use super::{Registrar, RegistrarConfig};
 use crate::peer_calls::send_ring_key;
-use crate::server::{MetadataServer, unexpected_reply};
+use crate::server::unexpected_reply;
 use crate::server_secrets::{FIRST, SecretsError};
 use metadata_state::apply::certificates_of;
 use metadata_state::command::{
@@ -62,9 +62,6 @@ pub(super) async fn follow(registrar: Weak<Registrar>) {
         };
         if let Err(error) = registrar.rotate_if_due(&config, &mut sent).await {
             tracing::warn!(%error, "the new ring key is not in use yet");
-        }
-        if let Err(error) = registrar.applied(MetadataServer::record_lag) {
-            tracing::debug!(%error, "the lag of replication cannot be read now");
         }
         if let Err(error) = registrar.record_kept_keys() {
             tracing::debug!(%error, "the kept keys cannot be read now");

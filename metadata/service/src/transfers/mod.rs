@@ -6,7 +6,7 @@
 //! | `exports.rs` | chooses what to send, signs headers, verifies receipts |
 //! | `imports.rs` | verifies headers, writes to mirrors, signs receipts |
 //! | `erasures.rs` | what sites ask each other to erase |
-//! | `upkeep.rs` | the leader's rounds, and the metrics |
+//! | `upkeep.rs` | the leader's rounds |
 
 mod erasures;
 mod exports;

@@ -1,10 +1,9 @@
-//! The leader removes what transfers leave behind. Every server reports the lag.
+//! The leader removes what transfers leave behind.
 
 use super::erasures::buckets_with_requests;
 use crate::server::MetadataServer;
 use metadata_state::command::TransferCommand;
 use metadata_state::queries::removals::removals_are_held;
-use metadata_state::queries::transfers::lags;
 use metadata_state::queries::transfers::{live_dataset, unneeded_versions};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{AUTOMATIC, BUCKETS, EXPORTS, ExportRow, SITE_SECRETS, SiteSecret};
@@ -16,16 +15,6 @@ impl MetadataServer {
         for command in self.read(due_commands).await? {
             self.propose_transfer(command).await?;
         }
-        Ok(())
-    }
-
-    /// The metrics name no site, so that none stays behind when its replication ends.
-    pub(crate) fn record_lag(rows: &Store) -> Result<(), StoreError> {
-        let lags = lags(rows, &[])?;
-        let seconds = lags.iter().map(|lag| lag.seconds).max().unwrap_or(0);
-        metrics::gauge!("strongroom_metadata_replication_lag_seconds").set(seconds as f64);
-        metrics::gauge!("strongroom_metadata_replication_lag_bytes")
-            .set(lags.iter().fold(0.0, |sum, lag| sum + lag.bytes as f64));
         Ok(())
     }
 }
