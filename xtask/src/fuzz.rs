@@ -15,7 +15,7 @@ use std::process::Command;
 const PACKAGE: &str = "strongroom-fuzz";
 
 /// The names of the targets.
-pub(crate) const TARGETS: [&str; 10] = [
+pub(crate) const TARGETS: [&str; 11] = [
     "signature",
     "framing",
     "document",
@@ -26,6 +26,7 @@ pub(crate) const TARGETS: [&str; 10] = [
     "tombstone",
     "footer",
     "policy",
+    "media",
 ];
 
 /// The coverage that libFuzzer needs. With one unit of code generation for each crate, the counters of a function stay

@@ -92,7 +92,7 @@ enum Command {
     },
     /// Fuzz requests, documents and disk formats, guided by coverage
     Fuzz {
-        /// One of signature, framing, document, form, stored, record, tombstone, footer, policy [default: all]
+        /// One of signature, framing, document, batch, form, stored, record, tombstone, footer, policy, media [default: all]
         target: Option<String>,
         /// Duration for each target
         #[arg(long, default_value_t = 60)]

@@ -1,5 +1,5 @@
-//! Fuzz targets for everything that a gateway reads before it knows the client, and for everything that a storage
-//! server reads from a disk.
+//! Fuzz targets for everything that a gateway reads before it knows the client, for everything that a storage
+//! server reads from a disk, and for the media of a transfer.
 //!
 //! The targets for requests send one request, made from the fuzzer's bytes, to a real gateway. Instead of a cluster, a
 //! [`World`] answers the gateway and counts its calls. So each target can check what must never happen:
@@ -15,6 +15,7 @@
 //! tombstone.rs  the same for tombstones, which remove exactly the earlier shards that they name
 //! footer.rs     the same for footers, which list exactly the records in their volume
 //! policy.rs     every document is a policy or an error, and means the same however it was saved
+//! media.rs      a pack on altered media opens as it was sealed, or not at all
 //! ```
 //!
 //! `cargo xtask fuzz` builds the targets with coverage of our own crates, and runs them. The tests here run each target
@@ -26,6 +27,7 @@ mod document;
 mod footer;
 mod form;
 mod framing;
+mod media;
 mod plain;
 mod policy;
 mod record;
@@ -94,6 +96,11 @@ pub fn policy(data: &[u8]) {
     policy::try_one(data);
 }
 
+/// Damages and forges the media of a transfer.
+pub fn media(data: &[u8]) {
+    media::try_one(data);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,6 +119,7 @@ mod tests {
             ("tombstone", tombstone),
             ("footer", footer),
             ("policy", policy),
+            ("media", media),
         ] {
             let folder = format!("{}/seeds/{name}", env!("CARGO_MANIFEST_DIR"));
             let seeds = std::fs::read_dir(folder).expect("there are seeds");

@@ -1,7 +1,5 @@
 //! `strongroom dataset import` from media, and `strongroom dataset check`. The receiving cluster knows how far it is.
 
-use super::media::group::{Group, Lost};
-use super::media::{self, Media, Packs};
 use super::sides::{self, Arrival, Incoming};
 use crate::command::client::s3_client::{S3Client, persist};
 use crate::command::dataset::location::Location;
@@ -11,6 +9,8 @@ use crate::files::{self, FileAccess};
 use crate::size::size;
 use anyhow::Context;
 use anyhow::{Result, anyhow, bail, ensure};
+use media::group::{Group, Lost};
+use media::{Media, Packs};
 use reqwest::Method;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -220,7 +220,7 @@ fn incomplete(
                 .with_context(|| format!("writing to {}", folder.display()))?;
         }
     }
-    let missing = Packs::from(next).without(early.iter().copied());
+    let missing = Packs::beginning_with(next).without(early.iter().copied());
     if as_json {
         write_json(&json!({ "named": null, "missing_packs": missing.to_string() }))?;
     }
@@ -252,7 +252,7 @@ pub(crate) fn check(paths: &[PathBuf], as_json: bool) -> Result<()> {
             Ok(())
         },
     )?;
-    let missing = Packs::from(0).without(readable);
+    let missing = Packs::beginning_with(0).without(readable);
     let (missing, bytes) = (
         missing.first().map(|_| missing.to_string()),
         done.into_inner(),

@@ -2,14 +2,13 @@
 //!
 //! ```text
 //! sides.rs        the requests to the sending and the receiving gateway
-//! to_media.rs     sender --> media/
-//! from_media.rs   media/ --> receiver
+//! to_media.rs     sender --> media
+//! from_media.rs   media --> receiver
 //! replication.rs  sender --> receiver, again and again; and the proof that both are equal
 //! mirror.rs       what a bucket has sent and received; promotion and the way back
 //! ```
 
 pub(super) mod from_media;
-mod media;
 pub(super) mod mirror;
 pub(super) mod replication;
 mod sides;

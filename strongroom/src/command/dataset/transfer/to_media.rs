@@ -1,7 +1,5 @@
 //! `strongroom dataset export`. It keeps no state: the media say which packs they have.
 
-use super::media::group::{self, Group, GroupWriter};
-use super::media::{self, Packs};
 use super::sides::{self, Outgoing, PackCursor};
 use crate::command::client::s3_client::{S3Client, persist};
 use crate::command::dataset::location::Location;
@@ -10,6 +8,8 @@ use crate::command::{quota, write_json, write_line};
 use crate::size::size;
 use anyhow::Context;
 use anyhow::{Result, bail, ensure};
+use media::Packs;
+use media::group::{self, Group, GroupWriter};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
@@ -75,7 +75,7 @@ pub(crate) fn export(client: &S3Client, options: &Options, as_json: bool) -> Res
         AtomicU64::new(0),
     );
     let id = TransferId::parse(&outgoing.entry.id).context("the transfer has no id")?;
-    let wanted = options.packs.clone().unwrap_or(Packs::from(0));
+    let wanted = options.packs.clone().unwrap_or(Packs::beginning_with(0));
     let mut export = Export {
         outgoing,
         id,
@@ -191,7 +191,7 @@ impl Export<'_> {
         }
         // The receiver may have got another key since the groups were written.
         match folder.exists() && !has_header {
-            true => media::prepare(&folder, &self.outgoing.header),
+            true => Ok(media::prepare(&folder, &self.outgoing.header)?),
             false => Ok(()),
         }
     }

@@ -10,11 +10,10 @@
 //! Checks are BLAKE3 without a key. They find damage; the receiver finds forgery. Headers are written last, so a group
 //! that was interrupted has none.
 
-use anyhow::Result;
 use bytes::Bytes;
 use erasure::ErasureCoder;
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -24,30 +23,30 @@ use types::profile::{DiskClass, Profile};
 const MAGIC: &[u8; 8] = b"SRGROUP1";
 const DATA_FILES: u8 = 16;
 const PARITY_FILES: u8 = 2;
-pub(super) const FILES: u8 = DATA_FILES + PARITY_FILES;
+pub(crate) const FILES: u8 = DATA_FILES + PARITY_FILES;
 const BLOCK_BYTES: u64 = 64 << 10;
 const ROW_BYTES: u64 = DATA_FILES as u64 * BLOCK_BYTES;
 const CHECK_BYTES: usize = 16;
 const HEADER_BYTES: usize = 72;
 /// A group is full at this length.
-pub(crate) const FULL_BYTES: u64 = 256 << 20;
+pub const FULL_BYTES: u64 = 256 << 20;
 /// A full group and the longest pack. Its files stay far below the 4 GiB of FAT32.
 const MAX_BYTES: u64 = 6 << 30;
 /// The largest cluster of exFAT by default. A file takes a multiple of it.
 const CLUSTER_BYTES: u64 = 128 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Group {
+pub struct Group {
     folder: PathBuf,
     transfer: TransferId,
     /// Tells it from a group with the same packs that was written another time.
     nonce: [u8; 8],
-    pub(crate) packs: Range<u64>,
-    pub(crate) length: u64,
-    pub(crate) is_last: bool,
+    pub packs: Range<u64>,
+    pub length: u64,
+    pub is_last: bool,
 }
 
-pub(crate) struct GroupWriter {
+pub struct GroupWriter {
     group: Group,
     files: Vec<File>,
     coder: ErasureCoder,
@@ -55,7 +54,7 @@ pub(crate) struct GroupWriter {
     rows: u64,
 }
 
-pub(crate) struct GroupReader<'g> {
+pub struct GroupReader<'g> {
     group: &'g Group,
     files: Vec<Option<File>>,
     coder: ErasureCoder,
@@ -66,24 +65,24 @@ pub(crate) struct GroupReader<'g> {
 
 /// What reading all of a group has found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Damage {
-    pub(crate) blocks: u64,
+pub struct Damage {
+    pub blocks: u64,
     /// Parity cannot make up for them.
-    pub(crate) is_lost: bool,
+    pub is_lost: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
 #[error("more of its files are damaged or missing than parity makes up for")]
-pub(crate) struct Lost;
+pub struct Lost;
 
 /// Names are short and in capitals, as FAT has them without long names.
-pub(super) fn file_path(folder: &Path, first_pack: u64, file: u8) -> PathBuf {
+pub(crate) fn file_path(folder: &Path, first_pack: u64, file: u8) -> PathBuf {
     let name = format!("{first_pack:08}.{file:03}");
     folder.join(name)
 }
 
 /// The room that a stream takes on a medium, at most.
-pub(crate) fn room_for(length: u64) -> u64 {
+pub fn room_for(length: u64) -> u64 {
     let file = HEADER_BYTES as u64
         + length.div_ceil(DATA_FILES.into())
         + length.div_ceil(ROW_BYTES) * CHECK_BYTES as u64;
@@ -110,7 +109,7 @@ fn check(parts: &[&[u8]]) -> [u8; CHECK_BYTES] {
 
 impl Group {
     /// By the first of its files whose header is whole. `None`: none is.
-    pub(super) fn find(folder: &Path, transfer: TransferId, first_pack: u64) -> Option<Self> {
+    pub(crate) fn find(folder: &Path, transfer: TransferId, first_pack: u64) -> Option<Self> {
         (0..FILES).find_map(|file| {
             let mut header = [0; HEADER_BYTES];
             File::open(file_path(folder, first_pack, file))
@@ -166,7 +165,7 @@ impl Group {
         check(&[&self.nonce, &[file], &row.to_be_bytes(), block])
     }
 
-    pub(crate) fn reader(&self) -> GroupReader<'_> {
+    pub fn reader(&self) -> GroupReader<'_> {
         let files =
             (0..FILES).map(|file| File::open(file_path(&self.folder, self.packs.start, file)).ok());
         GroupReader {
@@ -179,7 +178,7 @@ impl Group {
     }
 
     /// Reads every block, parity included.
-    pub(crate) fn damage(&self) -> Damage {
+    pub fn damage(&self) -> Damage {
         let (reader, mut damage) = (self.reader(), Damage::default());
         for row in 0..self.length.div_ceil(ROW_BYTES) {
             let bad = (0..FILES)
@@ -192,12 +191,18 @@ impl Group {
     }
 
     /// Writes it anew in another folder, without the damage that parity makes up for.
-    pub(crate) fn copy_to(&self, folder: &Path) -> Result<()> {
+    ///
+    /// # Errors
+    /// It is [`Lost`], or the folder cannot be written.
+    pub fn copy_to(&self, folder: &Path) -> io::Result<()> {
         let (mut reader, mut writer) = (
             self.reader(),
             GroupWriter::create(folder, self.transfer, self.packs.start)?,
         );
-        while let Some(piece) = reader.next(self.length - reader.position)? {
+        while let Some(piece) = reader
+            .next(self.length - reader.position)
+            .map_err(io::Error::other)?
+        {
             writer.write(&piece)?;
         }
         writer.group.packs = self.packs.clone();
@@ -206,9 +211,11 @@ impl Group {
 }
 
 impl GroupWriter {
-    pub(crate) fn create(folder: &Path, transfer: TransferId, first_pack: u64) -> Result<Self> {
+    /// # Errors
+    /// A file cannot be written.
+    pub fn create(folder: &Path, transfer: TransferId, first_pack: u64) -> io::Result<Self> {
         let mut nonce = [0; 8];
-        getrandom::fill(&mut nonce)?;
+        getrandom::fill(&mut nonce).map_err(|error| io::Error::other(error.to_string()))?;
         let create = |file| {
             let mut file = File::create(file_path(folder, first_pack, file))?;
             file.write_all(&[0; HEADER_BYTES]).map(|()| file)
@@ -230,22 +237,26 @@ impl GroupWriter {
         })
     }
 
-    pub(crate) fn length(&self) -> u64 {
+    pub fn length(&self) -> u64 {
         self.group.length
     }
 
-    pub(crate) fn begin_pack(&mut self, length: u64) -> Result<()> {
+    /// # Errors
+    /// A file cannot be written.
+    pub fn begin_pack(&mut self, length: u64) -> io::Result<()> {
         self.group.packs.end += 1;
         self.write(&length.to_be_bytes())
     }
 
-    pub(crate) fn write(&mut self, mut bytes: &[u8]) -> Result<()> {
+    /// # Errors
+    /// A file cannot be written.
+    pub fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         self.group.length += bytes.len() as u64;
         while !bytes.is_empty() {
             let (taken, rest) = bytes.split_at(
                 bytes
                     .len()
-                    .min(usize::try_from(ROW_BYTES)? - self.row.len()),
+                    .min(usize::try_from(ROW_BYTES).expect("a row is short") - self.row.len()),
             );
             self.row.extend_from_slice(taken);
             bytes = rest;
@@ -256,7 +267,7 @@ impl GroupWriter {
         Ok(())
     }
 
-    fn write_row(&mut self) -> Result<()> {
+    fn write_row(&mut self) -> io::Result<()> {
         let length = self.row.len().div_ceil(DATA_FILES.into());
         self.row.resize(length * usize::from(FILES), 0);
         let (data, parity) = self.row.split_at_mut(length * usize::from(DATA_FILES));
@@ -273,7 +284,9 @@ impl GroupWriter {
         Ok(())
     }
 
-    pub(crate) fn finish(mut self, is_last: bool) -> Result<Group> {
+    /// # Errors
+    /// A file cannot be written.
+    pub fn finish(mut self, is_last: bool) -> io::Result<Group> {
         if !self.row.is_empty() {
             self.write_row()?;
         }
@@ -289,7 +302,10 @@ impl GroupWriter {
 
 impl GroupReader<'_> {
     /// The length of the pack that begins here.
-    pub(crate) fn pack_length(&mut self) -> Result<u64, Lost> {
+    ///
+    /// # Errors
+    /// Its row is lost, or the group is too short for it.
+    pub fn pack_length(&mut self) -> Result<u64, Lost> {
         let mut length = Vec::new();
         while let Some(piece) = self.next(8 - length.len() as u64)? {
             length.extend_from_slice(&piece);
@@ -300,13 +316,16 @@ impl GroupReader<'_> {
             .ok_or(Lost)
     }
 
-    pub(crate) fn skip(&mut self, bytes: u64) {
+    pub fn skip(&mut self, bytes: u64) {
         self.position = self.position.saturating_add(bytes).min(self.group.length);
         self.rest.clear();
     }
 
     /// The next bytes, at most `most`. `None` for none, and at the end.
-    pub(crate) fn next(&mut self, most: u64) -> Result<Option<Bytes>, Lost> {
+    ///
+    /// # Errors
+    /// Their row is lost.
+    pub fn next(&mut self, most: u64) -> Result<Option<Bytes>, Lost> {
         let most = most.min(self.group.length - self.position);
         if most == 0 {
             return Ok(None);

@@ -8,14 +8,14 @@
 //!
 //! Every medium has the header, and whole groups. So media can be read one at a time, and copied into one folder.
 
-pub(super) mod group;
+pub mod group;
+mod packs;
 
-use anyhow::Context;
-use anyhow::{Result, bail, ensure};
+pub use packs::Packs;
+
 use group::Group;
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
-use std::ops::Range;
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use types::id::TransferId;
 use types::wire::metadata::{MAX_HEADER_BYTES, TransferHeader};
@@ -25,22 +25,40 @@ const HEADERS: [&str; 2] = ["HEADER.000", "HEADER.001"];
 const EXTENSION: &str = "SRT";
 
 /// The folders of one transfer.
-pub(crate) struct Media {
-    pub(super) id: TransferId,
+pub struct Media {
+    pub id: TransferId,
     /// As it was signed.
-    pub(super) header: String,
-    pub(super) groups: Vec<Group>,
+    pub header: String,
+    pub groups: Vec<Group>,
+}
+
+/// Why media do not make one transfer.
+#[derive(Debug, thiserror::Error)]
+pub enum MediaError {
+    #[error("{} has no transfer", .0.display())]
+    NoTransfer(PathBuf),
+    #[error("both headers in {} are damaged; add another medium of this transfer, or export any of its packs again", .0.display())]
+    NoHeader(PathBuf),
+    #[error("{} and {} are different transfers; name the folder of one", .0.display(), .1.display())]
+    TwoTransfers(PathBuf, PathBuf),
+    #[error("reading {}", .0.display())]
+    Unreadable(PathBuf, #[source] io::Error),
 }
 
 impl Media {
     /// The transfer on these media. Each path is a medium, or a transfer's folder on it. `None`: the first has none.
-    pub(super) fn open(paths: &[PathBuf]) -> Result<Option<Self>> {
+    ///
+    /// # Errors
+    /// The media are not those of one transfer, or cannot be read.
+    pub fn open(paths: &[PathBuf]) -> Result<Option<Self>, MediaError> {
         let mut folders = Vec::new();
         for (at, path) in paths.iter().enumerate() {
             let found = transfer_folders(path);
             if found.is_empty() {
-                ensure!(at == 0, "{} has no transfer", path.display());
-                return Ok(None);
+                return match at {
+                    0 => Ok(None),
+                    _ => Err(MediaError::NoTransfer(path.clone())),
+                };
             }
             folders.extend(found);
         }
@@ -49,17 +67,12 @@ impl Media {
             .filter_map(|folder| Some((read_header(folder)?, folder)))
             .collect();
         let Some(((id, header), first)) = headers.first().cloned() else {
-            bail!(
-                "both headers in {} are damaged; add another medium of this transfer, or export any of its packs again",
-                folders[0].display()
-            );
+            return folders
+                .first()
+                .map_or(Ok(None), |folder| Err(MediaError::NoHeader(folder.clone())));
         };
         if let Some((_, other)) = headers.iter().find(|((other, _), _)| *other != id) {
-            bail!(
-                "{} and {} are different transfers; name the folder of one",
-                first.display(),
-                other.display()
-            );
+            return Err(MediaError::TwoTransfers(first.clone(), (*other).clone()));
         }
         // The newest header is for the receiver's newest key.
         let signed = |text: &String| TransferHeader::parse(text).map_or(0, |header| header.signed);
@@ -71,7 +84,7 @@ impl Media {
         let groups = folders
             .iter()
             .map(|folder| groups_in(folder, id))
-            .collect::<Result<Vec<_>>>()?;
+            .collect::<Result<Vec<_>, _>>()?;
         Ok(Some(Self {
             id,
             header,
@@ -141,14 +154,18 @@ fn read_header(folder: &Path) -> Option<(TransferId, String)> {
     })
 }
 
-pub(super) fn folder_on(medium: &Path, id: TransferId) -> PathBuf {
+/// Where a medium has this transfer.
+pub fn folder_on(medium: &Path, id: TransferId) -> PathBuf {
     medium
         .join(id.to_string()[..8].to_uppercase())
         .with_extension(EXTENSION)
 }
 
 /// Makes the folder of a transfer, with its header.
-pub(super) fn prepare(folder: &Path, header: &str) -> Result<()> {
+///
+/// # Errors
+/// The folder cannot be written.
+pub fn prepare(folder: &Path, header: &str) -> io::Result<()> {
     let text = format!(
         "{FIRST_WORDS}{}\n{header}",
         blake3::hash(header.as_bytes()).to_hex()
@@ -164,107 +181,25 @@ pub(super) fn prepare(folder: &Path, header: &str) -> Result<()> {
 }
 
 /// In the order of their packs.
-pub(super) fn groups_in(folder: &Path, id: TransferId) -> Result<Vec<Group>> {
+///
+/// # Errors
+/// The folder exists, and cannot be read.
+pub fn groups_in(folder: &Path, id: TransferId) -> Result<Vec<Group>, MediaError> {
+    let unreadable = |error| MediaError::Unreadable(folder.to_owned(), error);
     let mut firsts = BTreeSet::new();
     if folder.exists() {
-        for entry in
-            std::fs::read_dir(folder).with_context(|| format!("reading {}", folder.display()))?
-        {
-            firsts.extend(entry?.file_name().to_str().and_then(first_pack));
+        for entry in std::fs::read_dir(folder).map_err(unreadable)? {
+            firsts.extend(
+                entry
+                    .map_err(unreadable)?
+                    .file_name()
+                    .to_str()
+                    .and_then(first_pack),
+            );
         }
     }
     Ok(firsts
         .into_iter()
         .filter_map(|first| Group::find(folder, id, first))
         .collect())
-}
-
-/// Numbers of packs, as `--packs` takes them: `0-3,7,12-`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Packs(Vec<Range<u64>>);
-
-impl Packs {
-    pub(super) fn from(first: u64) -> Self {
-        Self(std::iter::once(first..u64::MAX).collect())
-    }
-
-    /// Those that no group has. No pack follows the last group.
-    pub(super) fn without<'g>(mut self, groups: impl IntoIterator<Item = &'g Group>) -> Self {
-        for group in groups {
-            self.remove(
-                group.packs.start..if group.is_last {
-                    u64::MAX
-                } else {
-                    group.packs.end
-                },
-            );
-        }
-        self
-    }
-
-    pub(super) fn remove(&mut self, gone: Range<u64>) {
-        let parts = self.0.iter().flat_map(|it| {
-            [
-                it.start..it.end.min(gone.start),
-                it.start.max(gone.end)..it.end,
-            ]
-        });
-        self.0 = parts.filter(|part| !part.is_empty()).collect();
-    }
-
-    pub(super) fn first(&self) -> Option<u64> {
-        self.0.iter().map(|range| range.start).min()
-    }
-
-    pub(super) fn contains(&self, pack: u64) -> bool {
-        self.0.iter().any(|range| range.contains(&pack))
-    }
-}
-
-impl std::str::FromStr for Packs {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let range = |text: &str| {
-            let (first, last) = text.split_once('-').unwrap_or((text, text));
-            let end = match last.trim() {
-                "" => u64::MAX,
-                last => last.parse::<u64>().ok()?.checked_add(1)?,
-            };
-            Some(first.trim().parse().ok()?..end).filter(|range| !range.is_empty())
-        };
-        text.split(',')
-            .map(range)
-            .collect::<Option<_>>()
-            .map(Self)
-            .ok_or("write numbers of packs as 0-3,7,12-")
-    }
-}
-
-impl std::fmt::Display for Packs {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let text = |range: &Range<u64>| match (range.start, range.end) {
-            (first, u64::MAX) => format!("{first}-"),
-            (first, end) if end == first + 1 => first.to_string(),
-            (first, end) => format!("{first}-{}", end - 1),
-        };
-        f.write_str(&self.0.iter().map(text).collect::<Vec<_>>().join(","))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn missing_packs_are_written_as_the_export_takes_them() {
-        let mut packs = Packs::from(0);
-        packs.remove(4..7);
-        packs.remove(8..12);
-        assert_eq!(packs.to_string(), "0-3,7,12-");
-        assert_eq!("0-3, 7,12-".parse(), Ok(packs));
-        for wrong in ["", "-3", "4-2", "a", "1,,2"] {
-            assert!(wrong.parse::<Packs>().is_err(), "{wrong}");
-        }
-    }
 }
