@@ -5,21 +5,36 @@ use reqwest::Method;
 use reqwest::header::HeaderMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// Settings of a bucket: the parameter, a text that shows that it is set, and what it is.
-const SETTINGS: [(&str, &str, &str); 9] = [
-    (
+/// A setting of a bucket.
+#[derive(Clone, Copy)]
+pub(in crate::command::dataset) struct Setting {
+    pub(in crate::command::dataset) parameter: &'static str,
+    /// A text of its document that shows that it is set.
+    pub(in crate::command::dataset) sign: &'static str,
+    pub(in crate::command::dataset) what: &'static str,
+}
+
+/// `--carry-over` sets these before the objects.
+const EARLY: [Setting; 2] = [
+    setting(
         "versioning",
         "<Status>",
         "old versions of objects, and the setting for versioning",
     ),
-    ("object-lock", "Enabled", "the setting for object lock"),
-    ("policy", "Statement", "the bucket's policy"),
-    ("lifecycle", "<Rule>", "lifecycle rules"),
-    ("cors", "<CORSRule>", "CORS rules"),
-    ("tagging", "<Tag>", "the bucket's tags"),
-    ("encryption", "<Rule>", "the bucket's default encryption"),
-    ("notification", "<Event>", "event notifications"),
-    ("replication", "<Rule>", "replication rules"),
+    setting("object-lock", "Enabled", "the setting for object lock"),
+];
+/// It sets these after the objects, since they might refuse, lock or expire them.
+pub(in crate::command::dataset) const LATE: [Setting; 5] = [
+    setting("object-lock", "<DefaultRetention>", "the default retention"),
+    setting("lifecycle", "<Rule>", "lifecycle rules"),
+    setting("cors", "<CORSRule>", "CORS rules"),
+    setting("tagging", "<Tag>", "the bucket's tags"),
+    setting("policy", "Statement", "the bucket's policy"),
+];
+const NEVER: [Setting; 3] = [
+    setting("encryption", "<Rule>", "the bucket's default encryption"),
+    setting("notification", "<Event>", "event notifications"),
+    setting("replication", "<Rule>", "replication rules"),
 ];
 /// Headers of objects, a value that says nothing special, and what they are.
 const HEADERS: [(&str, &str, &str); 5] = [
@@ -45,11 +60,17 @@ const HEADERS: [(&str, &str, &str); 5] = [
         "metadata that the source cannot send as headers",
     ),
 ];
-const ALWAYS: &str = "cards, owners and ACLs, users and their policies";
+const ALWAYS: &str =
+    "cards, owners and ACLs; for users and their policies, see `strongroom user import`";
 const UNLESS_CARRIED_OVER: &str = "dates, and ETags of objects in parts; see --carry-over";
-/// So many of the first [`SETTINGS`] and [`HEADERS`] can be carried over.
-const CARRIED_SETTINGS: usize = 6;
-const CARRIED_HEADERS: usize = 2;
+
+const fn setting(parameter: &'static str, sign: &'static str, what: &'static str) -> Setting {
+    Setting {
+        parameter,
+        sign,
+        what,
+    }
+}
 
 /// Which of [`HEADERS`] an object has had.
 #[derive(Default)]
@@ -73,15 +94,20 @@ impl LeftBehind {
     ) -> Vec<String> {
         let mut report = vec![ALWAYS.to_owned()];
         report.extend((!carries_over).then(|| UNLESS_CARRIED_OVER.to_owned()));
-        let carried = |count| if carries_over { count } else { 0 };
+        let is_carried = |header: &str| carries_over && header.starts_with("x-amz-object-lock-");
         let seen = self
             .0
             .iter()
             .zip(HEADERS)
-            .skip(carried(CARRIED_HEADERS))
-            .filter(|(seen, _)| seen.load(Relaxed));
+            .filter(|(seen, (name, ..))| seen.load(Relaxed) && !is_carried(name));
         report.extend(seen.map(|(_, (.., what))| what.to_owned()));
-        for (parameter, sign, what) in SETTINGS.into_iter().skip(carried(CARRIED_SETTINGS)) {
+        let settings = EARLY.into_iter().chain(LATE).filter(|_| !carries_over);
+        for Setting {
+            parameter,
+            sign,
+            what,
+        } in settings.chain(NEVER)
+        {
             match client.request(&Method::GET, bucket, &[(parameter, "")]) {
                 Ok(answer) if String::from_utf8_lossy(&answer).contains(sign) => {
                     report.push(what.to_owned())

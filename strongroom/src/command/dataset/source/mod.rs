@@ -4,7 +4,7 @@
 
 pub(super) mod bucket;
 mod folder;
-mod left_behind;
+pub(super) mod left_behind;
 
 use super::checksum_list::ListedSum;
 use super::findings::{Findings, Kind};

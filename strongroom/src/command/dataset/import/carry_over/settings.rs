@@ -3,21 +3,13 @@
 use crate::command::client::s3_client::{S3Client, refusal};
 use crate::command::dataset::import::target::{CRC, Target, crc_of};
 use crate::command::dataset::source::bucket::SourceBucket;
+use crate::command::dataset::source::left_behind::{LATE, Setting};
 use anyhow::{Context, Result};
 use reqwest::Method;
 
 const VERSIONED: &str =
     "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 const LOCKABLE: &str = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>";
-/// Set after the objects, since they might refuse, lock or expire them: the parameter, a text that shows that it is set,
-/// and what it is.
-const LATE: [(&str, &str, &str); 5] = [
-    ("object-lock", "<DefaultRetention>", "the default retention"),
-    ("lifecycle", "<Rule>", "lifecycle rules"),
-    ("cors", "<CORSRule>", "CORS rules"),
-    ("tagging", "<Tag>", "the bucket's tags"),
-    ("policy", "Statement", "the bucket's policy"),
-];
 
 pub(super) struct Settings<'a> {
     source: &'a SourceBucket,
@@ -69,7 +61,12 @@ impl<'a> Settings<'a> {
             self.is_suspended
                 .then(|| "that versioning is suspended; it is enabled here".to_owned()),
         );
-        for (parameter, sign, what) in LATE {
+        for Setting {
+            parameter,
+            sign,
+            what,
+        } in LATE
+        {
             match self.copy(parameter, sign) {
                 Ok(true) => {}
                 Ok(false) => left.push(format!(
