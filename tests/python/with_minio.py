@@ -102,12 +102,15 @@ def run(minio, tmp_path):
     credentials = tmp_path / "credentials"
     credentials.write_text(pathlib.Path(os.environ["AWS_SHARED_CREDENTIALS_FILE"]).read_text())
     (tmp_path / "strongroom").symlink_to(os.environ["STRONGROOM_BIN"])
+    (tmp_path / "mc").symlink_to(os.environ["MC"])
     environment = os.environ | {
         "PATH": f"{tmp_path}:{os.environ['PATH']}",
         "AWS_ENDPOINT_URL": endpoint("https"),
         "AWS_SHARED_CREDENTIALS_FILE": str(credentials),
         "OLD_KEY": KEY,
         "OLD_SECRET": SECRET,
+        "MC_CONFIG_DIR": str(tmp_path / "mc-config"),
+        "MC_HOST_old": minio.meta.endpoint_url.replace("//", f"//{KEY}:{SECRET}@"),
     }
 
     def run(commands, code=0):
@@ -209,3 +212,85 @@ def test_a_bucket_is_carried_over_with_an_operators_consent(minio, run, tmp_path
     run(consent.replace("30d", "0d", 1))
     put(Key="late", Body=b"6")
     assert "operator's consent" in run(copy, code=1)
+
+
+def statement(effect, actions, resource, **further):
+    return {"Effect": effect, "Action": actions, "Resource": f"arn:aws:s3:::{resource}", **further}
+
+
+BY_GROUP = {"StringEquals": {"aws:groups": "interns"}}
+USER_POLICIES = {
+    "home": [
+        statement("Allow", ["s3:GetObject", "s3:PutObject"], "team/${aws:username}/*"),
+        statement("Allow", ["s3:ListBucket", "s3:ListenBucketNotification"], "team/*"),
+    ],
+    "not-vault": [statement("Deny", ["s3:*"], "vault/*")],
+    "odd": [statement("Deny", ["s3:*"], "vault/*", Condition=BY_GROUP)],
+}
+ACCOUNTS = """
+for user in ada bob cyd dee eve fay; do mc admin user add old $user $user-secret; done
+for policy in home not-vault odd; do mc admin policy create old $policy $policy.json; done
+mc admin policy attach old home --user ada
+mc admin policy attach old consoleAdmin --user bob
+mc admin policy attach old readonly --user cyd
+mc admin group add old staff bob cyd
+mc admin policy attach old not-vault --group staff
+mc admin group add old interns dee
+mc admin policy attach old odd readwrite --group interns
+mc admin user disable old eve
+mc admin policy attach old readwrite --user fay
+mc admin user svcacct add old ada
+strongroom user add fay
+strongroom key add fay
+"""
+
+
+def allowed(address, key, secret):
+    s3 = boto3.client(
+        "s3", endpoint_url=address, aws_access_key_id=key, aws_secret_access_key=secret
+    )
+    found = set()
+    for bucket in ("team", "vault"):
+        requests = [("list_objects_v2", {})] + [
+            (call, {"Key": key})
+            for call in ("get_object", "put_object")
+            for key in ("ada/a", "bob/a")
+        ]
+        for call, further in requests:
+            try:
+                getattr(s3, call)(Bucket=bucket, **further)
+                found.add((call, bucket, *further.values()))
+            except ClientError as error:
+                assert error.response["Error"]["Code"] == "AccessDenied"
+    return found
+
+
+def test_users_may_do_here_what_they_may_there(minio, run, tmp_path):
+    for store in (minio, make_client("http")):
+        for bucket in ("team", "vault"):
+            store.create_bucket(Bucket=bucket)
+            for key in ("ada/a", "bob/a"):
+                store.put_object(Bucket=bucket, Key=key)
+    for name, statements in USER_POLICIES.items():
+        (tmp_path / f"{name}.json").write_text(json.dumps(POLICY | {"Statement": statements}))
+    run(ACCOUNTS)
+    export, unpack, dry_run, bring = BLOCKS[5].splitlines()[:4]
+    run(f"{export}\n{unpack}\n{dry_run}")
+    assert "ada" not in run("strongroom user ls").split()
+    said = run(bring)
+    assert "users: 3, groups: 1" in said and "-secret" not in said
+    left = {line.split(": ")[1] for line in said.splitlines() if line.startswith("left behind")}
+    assert left == {
+        *("user dee", "user eve", "user fay", "group interns"),
+        *("of the policy home", "of the policy consoleAdmin"),
+        "service accounts, and the policies that limit them",
+    }
+    assert run("strongroom user policy ls fay --json").strip() == "[]"
+
+    for user, count in (("ada", 3), ("bob", 5), ("cyd", 2)):
+        made = json.loads(run(f"strongroom key add {user} --json 2>/dev/null"))
+        there = allowed(minio.meta.endpoint_url, user, f"{user}-secret")
+        assert allowed(endpoint("http"), made["id"], made["secret"]) == there
+        assert len(there) == count
+    again = run(f"rm -r iam-assets old-iam-info.zip\n{export}\n{unpack}\n{bring}")
+    assert "users: 3, groups: 1, changes made: 0" in again

@@ -24,6 +24,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use strongroom_tests::{Cluster, Shape};
 
+pub(crate) const MINIO_CLIENT: &str = "minio-client=2025.08.13.08.35.41";
+
 /// Where a program comes from.
 enum Source {
     /// Pinned packages of conda-forge. The first names the program.
@@ -40,7 +42,7 @@ const PROGRAMS: [(&str, Source); 14] = [
         Source::Conda(&["terraform=1.15.5", "terraform-provider-aws=6.46.0"]),
     ),
     ("restic", Source::Conda(&["restic=0.18.1"])),
-    ("mc", Source::Conda(&["minio-client=2025.08.13.08.35.41"])),
+    ("mc", Source::Conda(&[MINIO_CLIENT])),
     (
         "duckdb",
         Source::Conda(&["duckdb-cli=1.5.1", "duckdb-extension-httpfs=1.5.1"]),

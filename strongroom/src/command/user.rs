@@ -1,6 +1,7 @@
 //! `strongroom user`: users, who own buckets.
 
 mod group;
+mod import;
 mod policy;
 
 use super::{write_done, write_json, write_line};
@@ -10,6 +11,7 @@ use crate::role::DEFAULT_TENANT;
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
 use client::RemoteMetadata;
+use std::path::PathBuf;
 use types::wire::AccountService;
 use types::wire::accounts::is_user_name;
 
@@ -37,6 +39,14 @@ enum Action {
     /// Groups of users, who share policies
     #[command(subcommand)]
     Group(group::Action),
+    /// Add the users, groups and policies of a MinIO, as far as they translate; no access key comes along
+    Import {
+        /// The unpacked file of `mc admin cluster iam export`
+        folder: PathBuf,
+        /// Only say what would be done
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// Remove a user, who must have no access keys and own no buckets
     Rm {
         /// The name
@@ -58,6 +68,9 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Action::Ls => list(servers, json).await.context("listing the users"),
         Action::Policy(action) => policy::run(servers, json, action).await,
         Action::Group(action) => group::run(servers, json, action).await,
+        Action::Import { folder, dry_run } => import::run(servers, json, &folder, dry_run)
+            .await
+            .with_context(|| format!("importing the users in {}", folder.display())),
         Action::Rm { name, dry_run } => {
             let removed = match dry_run {
                 true => check(servers, json, &name).await,

@@ -1,9 +1,9 @@
 //! What a version says about itself: naming it with a card and a source, and showing them.
 
 use super::Version;
-use super::findings::printable;
 use super::location::Location;
 use crate::command::client::s3_client::S3Client;
+use crate::command::output::display::printable;
 use crate::command::{write_json, write_line};
 use anyhow::{Context, Result, ensure};
 use gateway::decode_text;

@@ -2,6 +2,7 @@
 
 use super::spool::{Sorted, Spool};
 use super::workers::lock;
+use crate::command::output::display::printable;
 use crate::command::{write_json, write_line};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
@@ -118,13 +119,4 @@ impl Findings {
         let collected = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
         collected.by_name.finish()
     }
-}
-
-/// A text in which nothing can steer a terminal or begin a line.
-pub(super) fn printable(text: &str) -> String {
-    let shown = |c: char| match c.is_control() {
-        true => c.escape_default().to_string(),
-        false => c.to_string(),
-    };
-    text.chars().map(shown).collect()
 }

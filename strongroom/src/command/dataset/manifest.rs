@@ -6,8 +6,8 @@
 use super::super::signed_text::signer;
 use super::super::{write_json, write_line};
 use super::description;
-use super::findings::printable;
 use crate::command::client::s3_client::S3Client;
+use crate::command::output::display::printable;
 use crate::command::output::display::{date, size};
 use anyhow::{Context, Result, bail, ensure};
 use ca::Identity;

@@ -44,6 +44,15 @@ pub(crate) fn key_scope(
     }
 }
 
+/// A text in which nothing can steer a terminal or begin a line.
+pub(crate) fn printable(text: &str) -> String {
+    let shown = |c: char| match c.is_control() {
+        true => c.escape_default().to_string(),
+        false => c.to_string(),
+    };
+    text.chars().map(shown).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,11 +5,11 @@
 use super::mirror::Transfers;
 use super::sides::{self, Incoming, Outgoing, PackCursor, ask};
 use crate::command::client::s3_client::{S3Client, persist};
-use crate::command::dataset::findings::printable;
 use crate::command::dataset::location::Location;
 use crate::command::dataset::pace::{self, Pace};
 use crate::command::dataset::workers::join;
 use crate::command::dataset::{Version, versions};
+use crate::command::output::display::printable;
 use crate::command::{quota, write_json, write_line};
 use crate::s3_endpoint::{ForeignStore, S3Endpoint};
 use crate::size::size;
