@@ -17,6 +17,12 @@ from playwright.sync_api import expect, sync_playwright
 
 expect.set_options(timeout=20_000)
 
+CARD = "# Corpus\n\nLicence: <b>CC BY 4.0</b>\n"
+
+
+def as_user():
+    return {**os.environ, "AWS_ENDPOINT_URL": os.environ["STRONGROOM_S3"]}
+
 
 def strongroom(*arguments):
     """Runs a command on the cluster, and returns its answer."""
@@ -27,10 +33,11 @@ def strongroom(*arguments):
 
 
 @contextlib.contextmanager
-def running_console():
+def running_console(**variables):
     """Starts a console, and gives the link that it prints."""
     command = [os.environ["STRONGROOM"], "console", "--no-browser"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+    environment = as_user() | variables
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as process:
         try:
             yield process.stdout.readline().split()[1]
         finally:
@@ -38,16 +45,16 @@ def running_console():
 
 
 @pytest.fixture(scope="session", autouse=True)
-def objects():
+def objects(tmp_path_factory):
     """A bucket with a data set version."""
     s3 = boto3.client("s3", endpoint_url=os.environ["STRONGROOM_S3"])
     s3.create_bucket(Bucket="corpus")
     for number in range(4):
         s3.put_object(Bucket="corpus", Key=f"part-{number}", Body=os.urandom(100_000))
-    tag = [os.environ["STRONGROOM"], "dataset", "tag", "s3://corpus", "v1"]
-    subprocess.run(
-        tag, check=True, env={**os.environ, "AWS_ENDPOINT_URL": os.environ["STRONGROOM_S3"]}
-    )
+    card = tmp_path_factory.mktemp("card") / "card.md"
+    card.write_text(CARD)
+    tag = [os.environ["STRONGROOM"], "dataset", "tag", "s3://corpus", "v1", "--card", card]
+    subprocess.run(tag, check=True, env=as_user())
 
 
 @pytest.fixture(scope="session")

@@ -6,7 +6,7 @@ import urllib.parse
 
 import made_up
 import pytest
-from conftest import running_console, strongroom
+from conftest import CARD, running_console, strongroom
 from playwright.sync_api import expect
 
 PAGES = ["Overview", "Disks", "Work", "Servers", "Performance", "Traffic", "Buckets", "Access"]
@@ -46,6 +46,26 @@ def test_a_bucket_shows_its_data_set_versions(open_page):
     page.get_by_role("link", name="corpus").click()
     expect(heading(page)).to_have_text("corpus")
     expect(page.get_by_role("cell", name="corpus--v1")).to_be_visible()
+
+
+def test_a_version_shows_its_card_as_text(open_page):
+    page = open_page("buckets/corpus")
+    page.get_by_role("link", name="corpus--v1").click()
+    expect(heading(page)).to_have_text("corpus--v1")
+    expect(page.locator("pre")).to_have_text(CARD)
+
+
+def test_an_operator_without_an_access_key_sees_no_card(browser):
+    with running_console(AWS_SHARED_CREDENTIALS_FILE="/dev/null") as link:
+        page = browser.new_page()
+        page.goto(link)
+        page.get_by_role("navigation").get_by_role("link", name="Buckets").click()
+        page.get_by_role("link", name="corpus").click()
+        page.get_by_role("link", name="corpus--v1").click()
+        expect(page.get_by_text("The card is not known")).to_be_visible()
+        expect(page.get_by_text("Identity")).to_be_visible()
+        expect(page.locator("pre")).to_have_count(0)
+        page.close()
 
 
 def test_a_bucket_says_where_it_was_sent(open_page):

@@ -239,7 +239,7 @@ async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result
     let (mut values, mut tables) = (owners.to_json(&buckets), Vec::new());
     for (value, of) in values.iter_mut().zip(&buckets) {
         let versions = servers.datasets(of.bucket.id).await?;
-        value["datasets"] = json!(versions);
+        value["datasets"] = versions.iter().map(version_json).collect();
         value["transfers"] = match servers.bucket_transfers(of.bucket.id).await {
             Err(MetadataError::NoSuchCall) => Value::Null,
             transfers => transfers_json(&transfers?),
@@ -256,6 +256,12 @@ async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result
 }
 
 /// Where a bucket's versions were sent, and what other sites lack of it.
+fn version_json(version: &Dataset) -> Value {
+    let mut value = json!(version);
+    value["identity"] = version.shown_identity().to_string().into();
+    value
+}
+
 fn transfers_json(transfers: &BucketTransfers) -> Value {
     let exports = transfers.exports.iter().map(|it| {
         json!({ "number": it.number, "site": it.site, "version": it.version, "exported": it.exported, "confirmed": it.confirmed })

@@ -3,7 +3,7 @@
 //! Each is a process of this program, so the console needs no knowledge of the cluster, and an answer or an error is
 //! that of the command. Only the commands listed here run, with at most one argument, which is never taken for an option.
 
-use crate::command::client::own_program::own_command;
+use crate::command::client::own_program::{own_command, user_command};
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -32,7 +32,10 @@ const READS: &[&str] = &[
     "metadata status",
     "metadata level",
     "top",
+    SHOW_VERSION,
 ];
+/// Operators read no cards. This command takes the access key of whoever has started the console.
+const SHOW_VERSION: &str = "dataset show";
 /// Commands that change something. Pages ask first.
 const CHANGES: &[&str] = &["disk drain", "disk drain --cancel", "scrub start"];
 /// The metrics that pages show. Those of single disks would be megabytes.
@@ -89,6 +92,13 @@ impl Commands {
 
     fn command(&self, request: &Request) -> Command {
         let words: Vec<&str> = request.run.split(' ').collect();
+        if request.run == SHOW_VERSION {
+            let name = request.with.as_deref().unwrap_or_default();
+            let (bucket, version) = name.rsplit_once("--").unwrap_or_default();
+            let mut command = user_command(&words);
+            command.args(["--json", "--", &format!("s3://{bucket}"), version]);
+            return command;
+        }
         let mut command = own_command(&words, &self.connection_file);
         match request.run.as_str() {
             "metrics" => command.arg("--all").args(METRICS),

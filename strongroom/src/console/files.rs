@@ -30,6 +30,7 @@ const FILES: &[(&str, &str)] = files![
     "pages/performance.js",
     "pages/servers.js",
     "pages/traffic.js",
+    "pages/version.js",
     "pages/work.js",
     "state.js",
     "style.css",

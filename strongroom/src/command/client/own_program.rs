@@ -6,12 +6,15 @@ use std::process::{Command, Stdio};
 
 /// `strongroom WORDS --cluster FILE`, without input.
 pub(crate) fn own_command(words: &[&str], connection_file: &Path) -> Command {
+    let mut command = user_command(words);
+    command.arg("--cluster").arg(connection_file);
+    command
+}
+
+/// `strongroom WORDS`, without input.
+pub(crate) fn user_command(words: &[&str]) -> Command {
     // Also after an upgrade has replaced the program's file.
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("strongroom").args(words);
-    command
-        .arg("--cluster")
-        .arg(connection_file)
-        .stdin(Stdio::null());
+    command.arg0("strongroom").args(words).stdin(Stdio::null());
     command
 }

@@ -47,6 +47,14 @@ export const share = (part, all, level, more = '') => [
 export const fact = (name, value, ...below) =>
   h('div', { class: 'fact' }, h('dt', {}, name), h('dd', {}, h('strong', {}, value), below))
 
+/** Pairs of a name and a value. Those without a value are left out. */
+export const details = (facts) =>
+  h(
+    'dl',
+    { class: 'details' },
+    facts.filter(([, value]) => value).map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)]),
+  )
+
 /** A short message for everybody, also for those who only hear the page. */
 export function notice(text) {
   const place = document.getElementById('notice')

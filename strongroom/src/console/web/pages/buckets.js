@@ -4,7 +4,8 @@ import { read } from '../cluster.js'
 import { h } from '../dom.js'
 import { bytes, count, date, duration, percent, plural } from '../format.js'
 import { quotaShare } from '../health.js'
-import { command, heading, meter, problem, section, share, table } from '../ui.js'
+import { command, details, heading, meter, problem, section, share, table } from '../ui.js'
+import { version } from './version.js'
 
 const labelOf = (thing) => thing.label_name ?? thing.label_text
 
@@ -62,7 +63,8 @@ function byOwner(buckets) {
   return table('owners', { columns, rows, what: 'users', sort: 1, descending: true })
 }
 
-export function buckets({ buckets }, name) {
+export function buckets({ buckets }, name, versionName) {
+  if (versionName) return version(name, versionName)
   if (name) return one(name)
   if (!buckets.value) return [heading('Buckets'), problem(buckets, 'The buckets are not known')]
   const all = buckets.value
@@ -80,8 +82,12 @@ export function buckets({ buckets }, name) {
   ]
 }
 
-const VERSIONS = [
-  { title: 'Version', value: (version) => version.name },
+const versionColumns = (bucket) => [
+  {
+    title: 'Version',
+    value: (version) => version.name,
+    show: ({ name }) => h('a', { href: `#/buckets/${[bucket, name].map(encodeURIComponent).join('/')}` }, name),
+  },
   {
     title: 'Keys that begin with',
     value: (version) => version.prefix ?? 'all',
@@ -127,11 +133,11 @@ function one(name) {
     back,
     heading(name),
     problem(answer, 'The bucket'),
-    answer.value.map((found) => details(found, answer.value.length)),
+    answer.value.map((found) => described(found, answer.value.length)),
   ]
 }
 
-function details({ bucket, usage, quota, quota_text, key, lifecycle, datasets, transfers }, buckets) {
+function described({ bucket, usage, quota, quota_text, key, lifecycle, datasets, transfers }, buckets) {
   const used = usage.Counted
   const facts = [
     ['Owner', bucket.owner_text],
@@ -154,15 +160,11 @@ function details({ bucket, usage, quota, quota_text, key, lifecycle, datasets, t
   ]
   return [
     buckets > 1 && h('h2', {}, `${bucket.id_text}, ${labelOf(bucket)}`),
-    h(
-      'dl',
-      { class: 'details' },
-      facts.filter(([, value]) => value).map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)]),
-    ),
+    details(facts),
     section(
       'Data set versions',
       datasets
-        ? table(`versions-${bucket.id}`, { columns: VERSIONS, rows: datasets, what: 'versions' })
+        ? table(`versions-${bucket.id}`, { columns: versionColumns(bucket.name), rows: datasets, what: 'versions' })
         : h('p', { class: 'quiet' }, 'Not known: the gateway does not list them.'),
     ),
     transfers?.exports.length > 0 &&

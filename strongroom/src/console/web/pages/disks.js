@@ -4,7 +4,7 @@ import { drain, scrub, stopDrain } from '../actions.js'
 import { h } from '../dom.js'
 import { bytes, count, date, percent, plural } from '../format.js'
 import { diskLevel, isLost, serverName, whyText } from '../health.js'
-import { command, heading, problem, section, share, state, table } from '../ui.js'
+import { command, details, heading, problem, section, share, state, table } from '../ui.js'
 
 const slotsOf = (slots) => new Map(slots?.disks.map((disk) => [disk.disk, disk]))
 const serverOf = (disk) => serverName(disk) ?? 'this server'
@@ -151,11 +151,7 @@ function one(disk, status, slots, scrubs, racks) {
       h('h1', { tabindex: -1 }, disk.disk_text, ' ', state(levelOf(disk, own), stateText(disk, own))),
     ),
     disk.why && h('p', { class: 'why' }, whyText(disk)),
-    h(
-      'dl',
-      { class: 'details' },
-      facts.filter(([, value]) => value).map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)]),
-    ),
+    details(facts),
     h('div', { class: 'buttons' }, buttons),
     problem(slots, 'Moves cannot be changed here'),
     drained &&
