@@ -2,8 +2,10 @@
 
 import datetime
 import io
+import pathlib
 import random
 import shutil
+import sys
 import tarfile
 
 import pytest
@@ -337,3 +339,25 @@ def test_a_record_is_erased_and_the_other_site_is_asked(halls):
     assert b.json("strongroom site ls")["erasures"] == []
     assert bodies(b, "people") == {"7.tar": shard(members), "two": b"stays", "later": b"later"}
     assert "DIFFERS" in a.run(f"strongroom dataset compare s3://people {b.target()}", code=1)
+
+
+READ_MEMBERS = """
+from strongroom import Client, Item, Missing
+items = [Item("0.tar", member=name) for name in ("1.jpg", "2.jpg", "3.jpg")]
+found = Client().get("indexed--v1", items, missing="mark")
+print([None if isinstance(it, Missing) else it for it in found])
+"""
+
+
+def test_an_indexed_shard_serves_its_other_members_after_an_erasure(halls):
+    """The table of a shard is bound to its first bytes, which this erasure changes."""
+    a, _ = halls
+    source = pathlib.Path(__file__).parents[2] / "python/src"
+    python = f"env PYTHONPATH={source} PYTHONDONTWRITEBYTECODE=1 {sys.executable}"
+    fill(a, "indexed", {"0.tar": shard({"1.jpg": b"first", "2.jpg": WORDS, "3.jpg": b"third"})})
+    a.run(f"{python} -m strongroom index s3://indexed/")
+    a.run("strongroom dataset tag s3://indexed v1")
+    a.both("strongroom destroy begin --reason x --after 0m --erase-member indexed/0.tar 2.jpg")
+    wait_until(lambda: "dataset redact" in a.run("strongroom destroy status"))
+    a.run("strongroom dataset redact s3://indexed/0.tar")
+    assert a.run(f"{python} -c '{READ_MEMBERS}'") == "[b'first', None, b'third']\n"
