@@ -492,6 +492,30 @@ impl Joined {
         self.first.join("profile.toml")
     }
 
+    /// The profile of another operator, whose certificate is made with the files of the metadata server in `home`.
+    pub fn operator_made_in(&self, home: &Path) -> Result<String> {
+        let [data, out, theirs] =
+            ["", "operator-9.pem", "profile-9.toml"].map(|name| text(&home.join(name)));
+        self.offline(&[
+            "certificate",
+            "--role",
+            "operator",
+            "--node",
+            "9",
+            "--data",
+            &data,
+            "--out",
+            &out,
+        ])?;
+        let profile = fs::read_to_string(self.folder("metadata-0").join("profile.toml"))?;
+        let lines = profile.lines().map(|line| match line {
+            own if own.starts_with("operator") => format!("operator = {out:?}"),
+            other => other.to_owned(),
+        });
+        fs::write(&theirs, lines.collect::<Vec<_>>().join("\n"))?;
+        Ok(theirs)
+    }
+
     /// The metadata servers, as their leader sees them.
     pub fn members(&self) -> Result<Vec<Value>> {
         let output = self.command(&["metadata", "status", "--json"])?;

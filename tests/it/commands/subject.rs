@@ -1,6 +1,5 @@
 //! The cluster that the table runs against, and the steps of the table that are no commands.
 
-use crate::processes::metadata::operator_made_in;
 use crate::support;
 use std::collections::BTreeMap;
 use std::fs;
@@ -91,7 +90,7 @@ impl Subject {
             }
             Kind::Processes(cluster) => {
                 let data = cluster.folder("metadata-0");
-                let second = operator_made_in(cluster, &data);
+                let second = cluster.operator_made_in(&data).unwrap();
                 (data, second)
             }
         };

@@ -2,7 +2,6 @@
 
 use super::SOON;
 use crate::accounts::Key;
-use crate::processes::metadata::operator_made_in;
 use serde_json::Value;
 use std::net::SocketAddr;
 use strongroom_tests::{Joined, Machines, wait_until};
@@ -136,7 +135,7 @@ fn introduce(site: &Joined, name: &str, to: &Joined) {
     std::fs::write(&file, site.command(&["site", "show"]).unwrap().stdout).unwrap();
     let file = file.display().to_string();
     let add = ["site", "add", name, &file, "--label", "0=0"];
-    let second = operator_made_in(to, &to.folder("metadata-0"));
+    let second = to.operator_made_in(&to.folder("metadata-0")).unwrap();
     to.command(&add).unwrap();
     let as_second = [&add[..], &["--cluster", &second]].concat();
     to.offline(&as_second).unwrap();

@@ -1,7 +1,6 @@
 //! What operators keep opens their backups, or the cluster says that it does not.
 
 use super::SOON;
-use super::metadata::operator_made_in;
 use super::restored::escrow;
 use serde_json::Value;
 use std::fs;
@@ -156,7 +155,10 @@ fn a_restore_brings_no_replaced_key_back() {
 fn a_destruction_waits_for_a_new_recovery_key() {
     let cluster = Joined::start("joined-destroy-keys", 1, 1, 1).unwrap();
     let home = cluster.folder("metadata-0");
-    let (theirs, backups) = (operator_made_in(&cluster, &home), home.join("backups"));
+    let (theirs, backups) = (
+        cluster.operator_made_in(&home).unwrap(),
+        home.join("backups"),
+    );
     let (old, old_id) = new_recovery_key(&cluster, "old.key");
     cluster.command(&["metadata", "backup", "before"]).unwrap();
     let begin = ["destroy", "begin", "--reason", "ended", "--after", "0m"];

@@ -360,7 +360,9 @@ fn two_operators_add_time() {
 #[test]
 fn two_operators_approve_a_key() {
     let cluster = Joined::start("joined-approvals", 1, 1, 1).unwrap();
-    let theirs = operator_made_in(&cluster, &cluster.folder("metadata-0"));
+    let theirs = cluster
+        .operator_made_in(&cluster.folder("metadata-0"))
+        .unwrap();
     let program = place::program().unwrap();
     let second = |arguments: &[&str]| {
         let arguments = [arguments, &["--cluster", &theirs]].concat();
@@ -392,27 +394,9 @@ fn two_operators_approve_a_key() {
     cluster.command(&of_level_3).unwrap();
 }
 
-/// The profile of another operator, whose certificate is made with a metadata server's files.
-pub(crate) fn operator_made_in(cluster: &Joined, home: &Path) -> String {
-    let program = place::program().unwrap();
-    let [data, out, theirs] =
-        ["", "operator-9.pem", "profile-9.toml"].map(|name| home.join(name).display().to_string());
-    let make = ["certificate", "--role", "operator", "--node", "9"];
-    let make = [&make[..], &["--data", &data, "--out", &out]].concat();
-    place::run(&program, &make).unwrap();
-    let profile = cluster.folder("metadata-0").join("profile.toml");
-    let profile = std::fs::read_to_string(profile).unwrap();
-    let lines = profile.lines().map(|line| match line {
-        own if own.starts_with("operator") => format!("operator = {out:?}"),
-        other => other.to_owned(),
-    });
-    std::fs::write(&theirs, lines.collect::<Vec<_>>().join("\n")).unwrap();
-    theirs
-}
-
 /// Lists the servers as that operator.
 fn ask_as_made_in(cluster: &Joined, home: &Path) -> Output {
-    let theirs = operator_made_in(cluster, home);
+    let theirs = cluster.operator_made_in(home).unwrap();
     let program = place::program().unwrap();
     place::output(&program, &["server", "ls", "--cluster", &theirs]).unwrap()
 }

@@ -1,6 +1,5 @@
 //! Closes things in each way after a backup, and asks through S3 after its restore. `restored.rs` runs the cluster.
 
-use super::metadata::operator_made_in;
 use super::{SOON, content};
 use crate::support::{self, Refusal, make_bucket, refusal};
 use aws_sdk_s3::Client;
@@ -153,7 +152,9 @@ impl Closings {
         create.send().await.unwrap();
         let put = owner.put_object().bucket(LOCKED).key("a").send().await;
 
-        let operator = operator_made_in(cluster, &cluster.folder("metadata-0"));
+        let operator = cluster
+            .operator_made_in(&cluster.folder("metadata-0"))
+            .unwrap();
         wait_until("the operator is admitted", SOON, || is_operator(&operator));
         Self {
             owner: owner_key,

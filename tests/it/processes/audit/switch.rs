@@ -1,7 +1,6 @@
 //! The audit as a setting of the cluster.
 
 use super::{has, report, verify};
-use crate::processes::metadata::operator_made_in;
 use serde_json::Value;
 use strongroom_tests::{Joined, place};
 
@@ -17,7 +16,9 @@ pub(super) fn two_operators_turn_it_off(cluster: &Joined) {
     assert_eq!(waiting["settings"]["audit"]["value"], true);
     assert_eq!(waiting["requests"][0]["setting"], "audit");
 
-    let theirs = operator_made_in(cluster, &cluster.folder("metadata-0"));
+    let theirs = cluster
+        .operator_made_in(&cluster.folder("metadata-0"))
+        .unwrap();
     let second = [&off[..], &["--cluster", &theirs]].concat();
     place::run(&place::program().unwrap(), &second).unwrap();
     assert_eq!(shown()["settings"]["audit"]["value"], false);
