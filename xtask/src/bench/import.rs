@@ -2,19 +2,18 @@
 //!
 //! Each upload gets a new cluster of processes. The import also verifies a list of SHA-256 sums, and s5cmd does not.
 
+use super::delivery::{Delivery, SMALL_BYTES};
 use super::programs::Given;
 use super::servers::{Audit, Server};
 use crate::python::Python;
-use crate::run;
 use crate::workspace::Workspace;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use strongroom_tests::Content;
 
-const SMALL_BYTES: u64 = 10 << 10;
+const BUCKET: &str = "s3://bench";
 const LARGE_BYTES: u64 = 256 << 20;
 
 #[derive(clap::Args)]
@@ -34,9 +33,6 @@ pub(crate) struct Options {
     programs: Given,
 }
 
-/// Files with their list of checksums. They are removed with it.
-struct Delivery(PathBuf);
-
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     let program = options.programs.build()?.strongroom;
     let s5cmd = Python::ready(workspace)?.path_of("s5cmd");
@@ -54,7 +50,8 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     {
         let delivery = Delivery::write(&folder, names, 0)?;
         let server = Server::deployed(&program, 0, Audit::Off)?;
-        let (seconds, memory) = measure(delivery.import(&program).arg("--dry-run"), &server)?;
+        let (seconds, memory) =
+            measure(delivery.import(&program, BUCKET).arg("--dry-run"), &server)?;
         eprintln!("a dry run of {names} files: {seconds:.1} s, {memory} MB");
     }
     Ok(())
@@ -64,21 +61,24 @@ fn compare(program: &Path, s5cmd: &Path, delivery: &Delivery, rounds: u16) -> Re
     let mut ratios = Vec::new();
     for _ in 0..rounds {
         let server = Server::deployed(program, 0, Audit::Off)?;
-        let (own, memory) = measure(&mut delivery.import(program), &server)?;
-        let (again, _) = measure(&mut delivery.import(program), &server)?;
+        let (own, memory) = measure(&mut delivery.import(program, BUCKET), &server)?;
+        let own_work = server.processor_seconds()?;
+        let (again, _) = measure(&mut delivery.import(program, BUCKET), &server)?;
         drop(server);
         let server = Server::deployed(program, 0, Audit::Off)?;
-        measure(Command::new(s5cmd).args(["mb", "s3://bench"]), &server)?;
+        measure(Command::new(s5cmd).args(["mb", BUCKET]), &server)?;
         let mut copy = Command::new(s5cmd);
         let (other, _) = measure(
             copy.arg("cp")
-                .arg(delivery.0.join("files/*"))
+                .arg(delivery.files().join("*"))
                 .arg("s3://bench/"),
             &server,
         )?;
         eprintln!(
             "  import {own:.1} s with {memory} MB, and {again:.1} s when it is repeated; s5cmd {other:.1} s"
         );
+        let other_work = server.processor_seconds()?;
+        eprintln!("  processor time of all servers: {own_work:.1} s; for s5cmd {other_work:.1} s");
         ratios.push(other / own);
     }
     ratios.sort_by(f64::total_cmp);
@@ -88,14 +88,7 @@ fn compare(program: &Path, s5cmd: &Path, delivery: &Delivery, rounds: u16) -> Re
 
 /// Its seconds, and the most memory of its first process in MB.
 fn measure(client: &mut Command, server: &Server) -> Result<(f64, u64)> {
-    let endpoint = server.endpoint("http").context("the gateway has no http")?;
-    client.env_clear().stdout(Stdio::null()).envs([
-        ("AWS_ENDPOINT_URL", endpoint),
-        ("S3_ENDPOINT_URL", endpoint),
-        ("AWS_REGION", "us-east-1"),
-        ("AWS_ACCESS_KEY_ID", &server.access_key),
-        ("AWS_SECRET_ACCESS_KEY", &server.secret_key),
-    ]);
+    server.give_key(client)?.stdout(Stdio::null());
     let (began, mut child, mut peak) = (Instant::now(), client.spawn()?, 0);
     let status = loop {
         if let Some(status) = child.try_wait()? {
@@ -121,42 +114,4 @@ fn peak_kib(process: u32) -> Option<u64> {
         .next()?
         .parse()
         .ok()
-}
-
-impl Delivery {
-    fn write(folder: &Path, files: u64, length: u64) -> Result<Self> {
-        drop(Self(folder.to_owned()));
-        let delivery = Self(folder.to_owned());
-        for number in 0..files {
-            let inner = folder.join(format!("files/{:04}", number / 1000));
-            fs::create_dir_all(&inner)?;
-            fs::write(
-                inner.join(format!("sample-{number:08}.bin")),
-                Content::new(number, length).all(),
-            )?;
-        }
-        let list = "find files -type f -exec sha256sum {} + > sums && sync";
-        run::run_quietly(Command::new("sh").args(["-c", list]).current_dir(folder))?;
-        Ok(delivery)
-    }
-
-    fn import(&self, program: &Path) -> Command {
-        let mut import = Command::new(program);
-        import.args([
-            "dataset",
-            "import",
-            "files",
-            "s3://bench",
-            "--checksums",
-            "sums",
-        ]);
-        import.current_dir(&self.0);
-        import
-    }
-}
-
-impl Drop for Delivery {
-    fn drop(&mut self) {
-        let _missing = fs::remove_dir_all(&self.0);
-    }
 }

@@ -24,6 +24,7 @@
 //! repair.rs     healing, alone and beside readers
 //! objects.rs    millions of small objects, beside SeaweedFS and MinIO
 //! import.rs     `dataset import` beside s5cmd
+//! transfer.rs   exports, differences, the lag of a mirror     delivery.rs  their files
 //! training/     what a training job gets
 //! workload.rs   the requests that guide the optimiser of a release
 //! ```
@@ -32,6 +33,7 @@ mod audit;
 mod beside;
 mod chart;
 mod compare;
+mod delivery;
 mod disk;
 mod document;
 mod epochs;
@@ -56,6 +58,7 @@ mod seaweedfs;
 mod servers;
 mod table;
 mod training;
+mod transfer;
 mod turns;
 pub(crate) mod workload;
 
@@ -96,6 +99,8 @@ pub(crate) enum Bench {
     Objects(objects::Options),
     /// Import small and large files beside s5cmd, and measure the memory for a million names
     Import(import::Options),
+    /// Carry a version and a difference of 1 % between two clusters, and measure the lag of a mirror
+    Transfer(transfer::Options),
     /// Lose a server of a cluster of processes, and measure healing and the reads beside it
     Repair(repair::Options),
     /// Simulate 1 000 disks around the real metadata service: rebuilds, growth, an idle hour, five years of failures
@@ -145,6 +150,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Hop { options } => example("hop", &options),
         Bench::Metadata { options } => program("metadata", &options),
         Bench::Objects(options) => objects::run(&Workspace::read()?, &options),
+        Bench::Transfer(options) => transfer::run(&Workspace::read()?, &options),
         Bench::Import(options) => import::run(&Workspace::read()?, &options),
         Bench::Repair(options) => repair::run(&options),
         Bench::Fleet { options } => {

@@ -212,6 +212,26 @@ impl Server {
         }
     }
 
+    /// Makes the endpoint and the access key all of a client's environment.
+    pub(super) fn give_key<'c>(&self, client: &'c mut Command) -> Result<&'c mut Command> {
+        let endpoint = self.endpoint("http").context("the gateway has no http")?;
+        Ok(client.env_clear().envs([
+            ("AWS_ENDPOINT_URL", endpoint),
+            ("S3_ENDPOINT_URL", endpoint),
+            ("AWS_REGION", "us-east-1"),
+            ("AWS_ACCESS_KEY_ID", &self.access_key),
+            ("AWS_SECRET_ACCESS_KEY", &self.secret_key),
+        ]))
+    }
+
+    /// Of all servers of a cluster of processes, since their start.
+    pub(super) fn processor_seconds(&self) -> Result<f64> {
+        match &self.behind {
+            Behind::Processes(cluster) => cluster.processor_seconds(),
+            _ => bail!("{} is no cluster of processes", self.name),
+        }
+    }
+
     /// The server's processes, if this process has started them.
     pub(crate) fn processes(&self) -> Vec<u32> {
         match &self.behind {
