@@ -3,12 +3,14 @@
 //! ```text
 //! minio.rs       the exported files --> accounts
 //! translate.rs   one of their policies --> one that decides alike here
+//! plan.rs        accounts, and those of the cluster --> changes
 //! ```
 //!
 //! No policy allows more than at MinIO: a user who would miss a Deny is left out. No policy is replaced, and nothing changes
 //! for a user who has an access key. So an import can be repeated.
 
 mod minio;
+mod plan;
 mod translate;
 
 use super::super::{write_json, write_line};
@@ -16,10 +18,10 @@ use crate::command::output::display::printable;
 use crate::role::DEFAULT_TENANT;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
+use plan::{Plan, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use types::wire::AccountService;
-use types::wire::policies::{PolicyChange, PolicyHolder};
 
 /// Documents by their names.
 type Policies = BTreeMap<String, String>;
@@ -37,11 +39,6 @@ struct Group {
     members: BTreeSet<String>,
 }
 
-enum Step {
-    AddUser(String),
-    Change(PolicyChange),
-}
-
 pub(super) async fn run(
     servers: &RemoteMetadata,
     json: bool,
@@ -49,7 +46,7 @@ pub(super) async fn run(
     is_dry: bool,
 ) -> Result<()> {
     let mut accounts = minio::read(folder)?;
-    let steps = plan(servers, &mut accounts).await?;
+    let Plan { steps, only_here } = Plan::of(servers, &mut accounts).await?;
     let changes = steps.len();
     for step in steps.into_iter().filter(|_| !is_dry) {
         let done = match step {
@@ -67,10 +64,14 @@ pub(super) async fn run(
         let (users, groups) = (Vec::from_iter(users.keys()), Vec::from_iter(groups.keys()));
         return write_json(&serde_json::json!({
             "users": users, "groups": groups, "changes": changes, "dry_run": is_dry, "left_behind": left_behind,
+            "only_here": only_here,
         }));
     }
     for line in left_behind {
         write_line(&format!("left behind: {}", printable(&line)))?;
+    }
+    for line in only_here {
+        write_line(&format!("only here: {line}"))?;
     }
     let counts = format!("users: {}, groups: {}", users.len(), groups.len());
     write_line(&match is_dry {
@@ -78,97 +79,6 @@ pub(super) async fn run(
         false => format!(
             "{counts}, changes made: {changes}; make access keys with `strongroom key add USER`"
         ),
-    })
-}
-
-/// Leaves out the accounts that do not go with those of the cluster, and returns what the others lack.
-async fn plan(servers: &RemoteMetadata, accounts: &mut Accounts) -> Result<Vec<Step>> {
-    const TAKEN: &str = "the cluster has one of this name, which is in use or has other policies";
-    let (users, groups) = (servers.users().await?, servers.groups().await?);
-    let users: BTreeMap<_, _> = users.into_iter().map(|it| (it.name, it.tenant)).collect();
-    let in_use: BTreeSet<_> = servers
-        .keys(None)
-        .await?
-        .into_iter()
-        .map(|key| key.user)
-        .collect();
-    let mut steps = Vec::new();
-    for name in Vec::from_iter(accounts.groups.keys().cloned()) {
-        let (holder, wanted) = (
-            PolicyHolder::Group(name.clone()),
-            &accounts.groups[&name].policies,
-        );
-        let Some(here) = groups.iter().find(|group| group.name == name) else {
-            steps.push(Step::Change(PolicyChange::AddGroup {
-                name,
-                tenant: DEFAULT_TENANT,
-            }));
-            steps.extend(additions(&holder, wanted.clone()));
-            continue;
-        };
-        let is_used = here.members.iter().any(|member| in_use.contains(member));
-        match lacking(servers, &holder, wanted).await? {
-            Some(lacking) if here.tenant == DEFAULT_TENANT && (lacking.is_empty() || !is_used) => {
-                steps.extend(additions(&holder, lacking));
-            }
-            _ => accounts.leave_group(&name, TAKEN),
-        }
-    }
-    for name in Vec::from_iter(accounts.users.keys().cloned()) {
-        let (holder, wanted) = (PolicyHolder::User(name.clone()), &accounts.users[&name]);
-        let has_joined = |group: &str| {
-            groups
-                .iter()
-                .any(|it| it.name == group && it.members.contains(&name))
-        };
-        let own_groups = accounts
-            .groups
-            .iter()
-            .filter(|(group, it)| it.members.contains(&name) && !has_joined(group));
-        let joins = own_groups.map(|(group, _)| PolicyChange::SetMember {
-            group: group.clone(),
-            user: name.clone(),
-            member: true,
-        });
-        let joins: Vec<_> = joins.map(Step::Change).collect();
-        let Some(tenant) = users.get(&name) else {
-            steps.push(Step::AddUser(name));
-            steps.extend(additions(&holder, wanted.clone()).chain(joins));
-            continue;
-        };
-        match lacking(servers, &holder, wanted).await? {
-            Some(lacking)
-                if *tenant == DEFAULT_TENANT
-                    && (lacking.is_empty() && joins.is_empty() || !in_use.contains(&name)) =>
-            {
-                steps.extend(additions(&holder, lacking).chain(joins));
-            }
-            _ => accounts.leave_user(&name, TAKEN),
-        }
-    }
-    Ok(steps)
-}
-
-/// The wanted policies that a holder does not have. `None`: it has others.
-async fn lacking(
-    servers: &RemoteMetadata,
-    holder: &PolicyHolder,
-    wanted: &Policies,
-) -> Result<Option<Policies>> {
-    let (held, mut lacking) = (servers.policies(holder.clone()).await?, wanted.clone());
-    let are_wanted = held
-        .into_iter()
-        .all(|it| lacking.remove(&it.name) == Some(it.document));
-    Ok(are_wanted.then_some(lacking))
-}
-
-fn additions(holder: &PolicyHolder, policies: Policies) -> impl Iterator<Item = Step> {
-    policies.into_iter().map(|(name, document)| {
-        Step::Change(PolicyChange::SetPolicy {
-            holder: holder.clone(),
-            name,
-            document: Some(document),
-        })
     })
 }
 
@@ -188,7 +98,7 @@ impl Accounts {
             .into_iter()
             .flat_map(|group| group.members)
         {
-            self.leave_user(&member, &format!("a member of the group {name}"));
+            self.leave_user(&member, &format!("its group {name} is left behind"));
         }
     }
 }

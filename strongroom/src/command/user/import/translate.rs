@@ -1,8 +1,25 @@
 //! Turns a policy of MinIO into one that decides S3 requests alike here. Where that is impossible, it allows less.
 
-use serde_json::{Value, json};
+use policy::{Decision, NoKeys, Policy, PolicyKind, Principal, Request};
+use serde_json::{Map, Value, json};
 
 const S3: &str = "arn:aws:s3:::";
+/// An action, and the one by which MinIO decides its requests.
+const DECIDED_BY: [(&str, &str); 7] = [
+    ("s3:GetObject", "s3:GetObjectVersion"),
+    ("s3:GetObjectVersion", "s3:GetObject"),
+    ("s3:ListBucketVersions", "s3:ListBucket"),
+    ("s3:DeleteObjectVersion", "s3:DeleteObject"),
+    ("s3:GetObjectVersionTagging", "s3:GetObjectTagging"),
+    ("s3:PutObjectVersionTagging", "s3:PutObjectTagging"),
+    ("s3:DeleteObjectVersionTagging", "s3:DeleteObjectTagging"),
+];
+/// At MinIO, an Allow of these has an effect of its own.
+const SELF_SUFFICIENT: [&str; 3] = [
+    "s3:GetObject",
+    "s3:GetObjectVersion",
+    "s3:ListBucketVersions",
+];
 
 /// `None`: no statement remains. `left_behind` hears of each part that is dropped.
 ///
@@ -21,8 +38,10 @@ pub(super) fn translate(
             Err(why) => return Err(format!("statement {number}: {why}")),
         }
     }
-    let document = (!statements.is_empty()).then(|| checked(&statements));
-    document.transpose()
+    let document = (!statements.is_empty()).then(|| document(&statements));
+    document
+        .map(|document| parse(&document).map(|_| document))
+        .transpose()
 }
 
 fn statement_here(
@@ -31,42 +50,88 @@ fn statement_here(
 ) -> Result<Option<Value>, String> {
     // The id of a user of MinIO is its name.
     let text = statement.to_string().replace("aws:userid", "aws:username");
-    let mut statement: serde_json::Map<_, _> =
-        serde_json::from_str(&text).map_err(|_| "it is no statement")?;
+    let mut fields: Map<_, _> = serde_json::from_str(&text).map_err(|_| "it is no statement")?;
     // Names need not be unique there.
-    statement.remove("Sid");
-    if let Some(actions) = statement.get_mut("Action") {
-        let names = each(actions)
-            .iter()
-            .map(|it| it.as_str().unwrap_or_default());
-        // Here, `*` would also allow managing users.
-        let names = names.map(|name| if name == "*" { "s3:*" } else { name });
-        let (known, mut unknown): (Vec<_>, Vec<_>) = names.partition(|name| is_s3_action(name));
-        if !unknown.is_empty() {
-            unknown.sort_unstable();
-            left_behind(format!(
-                "actions that do not exist here: {}",
-                unknown.join(", ")
-            ));
-        }
-        if known.is_empty() {
-            return Ok(None);
-        }
-        *actions = json!(known);
-    } else if !statement.contains_key("Resource") {
-        return Err("it names neither actions nor resources".to_owned());
+    fields.remove("Sid");
+    let actions = fields.get_mut("Action").ok_or("it has no Action")?;
+    *actions = json!(actions_here(
+        actions,
+        statement["Effect"] == "Allow",
+        left_behind
+    ));
+    if each(actions).is_empty() {
+        return Ok(None);
     }
     for key in ["Resource", "NotResource"] {
-        if let Some(resources) = statement.get_mut(key) {
-            *resources = each(resources)
-                .iter()
-                .flat_map(|it| resources_here(it.as_str().unwrap_or_default()))
-                .collect();
+        if let Some(resources) = fields.get_mut(key) {
+            *resources = texts(resources).flat_map(resources_here).collect();
         }
     }
-    let mut statement = Value::Object(statement);
+    let operators = fields
+        .get("Condition")
+        .and_then(Value::as_object)
+        .into_iter()
+        .flat_map(Map::values);
+    let mut keys = operators.filter_map(Value::as_object).flat_map(Map::keys);
+    if let Some(key) = keys.find(|key| !policy::is_condition_key(key)) {
+        return Err(format!("there is no condition key {key} here"));
+    }
+    let mut statement = Value::Object(fields);
     sort_lists(&mut statement);
-    checked(std::slice::from_ref(&statement)).map(|_| Some(statement))
+    match parse(&document(std::slice::from_ref(&statement))) {
+        Ok(_) => Ok(Some(statement)),
+        Err(why) => Err(why.trim_start_matches("statement 1, ").to_owned()),
+    }
+}
+
+fn actions_here<'a>(
+    actions: &'a Value,
+    allows: bool,
+    left_behind: &mut dyn FnMut(String),
+) -> Vec<&'a str> {
+    // Here, `*` would also allow managing users.
+    let patterns = texts(actions).map(|pattern| if pattern == "*" { "s3:*" } else { pattern });
+    let (mut kept, mut dropped): (Vec<_>, Vec<_>) =
+        patterns.partition(|it| it.starts_with("s3:") && allowing(it).is_some());
+    let mut added = Vec::new();
+    for (action, decider) in DECIDED_BY {
+        if kept.iter().any(|pattern| covers(pattern, decider)) {
+            added.extend((!kept.iter().any(|pattern| covers(pattern, action))).then_some(action));
+        } else if allows && !SELF_SUFFICIENT.contains(&action) {
+            dropped.extend(kept.extract_if(.., |pattern| covers(pattern, action)));
+        }
+    }
+    if !dropped.is_empty() {
+        dropped.sort_unstable();
+        left_behind(format!(
+            "actions that mean nothing here, or more than at MinIO: {}",
+            dropped.join(", ")
+        ));
+    }
+    [kept, added].concat()
+}
+
+/// `None`: the pattern names no action.
+fn allowing(pattern: &str) -> Option<Policy> {
+    parse(&document(&[
+        json!({ "Effect": "Allow", "Action": pattern, "Resource": "*" }),
+    ]))
+    .ok()
+}
+
+fn covers(pattern: &str, action: &str) -> bool {
+    let principal = Principal::User {
+        account: "000000000000",
+        name: "any",
+        id: "any",
+    };
+    let request = Request {
+        principal,
+        action,
+        resource: "arn:aws:s3:::any",
+        context: &NoKeys,
+    };
+    allowing(pattern).is_some_and(|policy| policy.decide(&request) == Decision::Allow)
 }
 
 /// At MinIO, `corpus/*` is also the bucket.
@@ -83,11 +148,6 @@ fn resources_here(resource: &str) -> Vec<String> {
         .collect()
 }
 
-fn is_s3_action(name: &str) -> bool {
-    name.starts_with("s3:")
-        && checked(&[json!({ "Effect": "Deny", "Action": name, "Resource": "*" })]).is_ok()
-}
-
 /// MinIO writes lists in another order each time, and a repeated import must find the same document.
 fn sort_lists(value: &mut Value) {
     match value {
@@ -100,11 +160,16 @@ fn sort_lists(value: &mut Value) {
     }
 }
 
-fn checked(statements: &[Value]) -> Result<String, String> {
-    let document = json!({ "Version": "2012-10-17", "Statement": statements }).to_string();
-    gateway::check_user_policy(&document)
-        .map(|()| document)
-        .map_err(|error| error.to_string())
+fn document(statements: &[Value]) -> String {
+    json!({ "Version": "2012-10-17", "Statement": statements }).to_string()
+}
+
+fn parse(document: &str) -> Result<Policy, String> {
+    Policy::parse_new(document, PolicyKind::User).map_err(|error| error.to_string())
+}
+
+fn texts(value: &Value) -> impl Iterator<Item = &str> {
+    each(value).iter().map(|it| it.as_str().unwrap_or_default())
 }
 
 /// A policy may have one value in place of a list.
@@ -141,12 +206,34 @@ mod tests {
         );
         assert_eq!(
             left,
-            ["actions that do not exist here: admin:*, s3:ListenNotification"]
+            [
+                "actions that mean nothing here, or more than at MinIO: admin:*, s3:ListenNotification"
+            ]
         );
         let (statement, left) = translated(
             &json!({ "Effect": "Allow", "NotAction": "s3:PutObject", "NotResource": "arn:aws:s3:::a" }),
         );
         assert_eq!((statement, left.len()), (Ok(None), 1));
+    }
+
+    #[test]
+    fn versions_go_with_their_objects() {
+        let actions = |effect, action| {
+            let statement =
+                translated(&json!({ "Effect": effect, "Action": action, "Resource": "*" }));
+            statement.0.unwrap().map(|mut it| it["Action"].take())
+        };
+        let both = json!([
+            "s3:*Object",
+            "s3:DeleteObjectVersion",
+            "s3:GetObjectVersion"
+        ]);
+        assert_eq!(actions("Deny", "s3:*Object"), Some(both));
+        assert_eq!(actions("Allow", "s3:Delete*Version"), None);
+        assert_eq!(
+            actions("Deny", "s3:Delete*Version"),
+            Some(json!(["s3:Delete*Version"]))
+        );
     }
 
     #[test]
