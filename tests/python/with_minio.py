@@ -196,7 +196,9 @@ def test_a_bucket_is_carried_over_with_an_operators_consent(minio, run, tmp_path
     assert "operator's consent" in run(copy, code=1)
     assert history(s3) == ([], [])
     run(consent)
-    assert "left behind: the bucket's policy: " in run(copy)
+    said = run(copy)
+    assert "left behind: the bucket's policy: " in said
+    assert re.search(r"3 files, .*: 50 sent .*, 0 unchanged, 47 of the sent are old", said), said
     assert history(s3) == history(minio)
     assert s3.get_bucket_lifecycle_configuration(Bucket="records")["Rules"] == [rule]
     assert s3.get_bucket_tagging(Bucket="records")["TagSet"] == TAGS
@@ -208,6 +210,21 @@ def test_a_bucket_is_carried_over_with_an_operators_consent(minio, run, tmp_path
     assert "1 sent (1 B)" in run(copy + " --delete --tag v1")
     assert history(s3) == history(minio)
     assert "0 sent" in run(copy.replace(" --carry-over", ""))
+
+    default = {
+        "ObjectLockEnabled": "Enabled",
+        "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 9}},
+    }
+    s3.put_object_lock_configuration(Bucket="records", ObjectLockConfiguration=default)
+    put(Key="short", Body=b"7", ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=until)
+    minio.delete_object(Bucket="records", Key="a ä+", VersionId=first["VersionId"])
+    minio.put_bucket_policy(
+        Bucket="records", Policy=public.replace('"*"', '{"AWS": "arn:aws:iam:::user/ada"}')
+    )
+    said = run(copy)
+    assert "keeps 1 more than the source has" in said and "only to anonymous requests" in said
+    kept = s3.head_object(Bucket="records", Key="short")["ObjectLockRetainUntilDate"]
+    assert abs(kept - until) < datetime.timedelta(seconds=1)
 
     run(consent.replace("30d", "0d", 1))
     put(Key="late", Body=b"6")
@@ -225,14 +242,16 @@ USER_POLICIES = {
         statement("Allow", ["s3:ListBucket", "s3:ListenBucketNotification"], "team/*"),
     ],
     "not-vault": [statement("Deny", ["s3:*"], "vault/*")],
+    "keeper": [statement("Deny", ["s3:DeleteObject", "s3:PutObjectTagging"], "team/ada/*")],
+    "purger": [statement("Allow", ["s3:DeleteObjectVersion"], "*")],
     "odd": [statement("Deny", ["s3:*"], "vault/*", Condition=BY_GROUP)],
 }
 ACCOUNTS = """
 for user in ada bob cyd dee eve fay; do mc admin user add old $user $user-secret; done
-for policy in home not-vault odd; do mc admin policy create old $policy $policy.json; done
+for policy in home not-vault keeper purger odd; do mc admin policy create old $policy $policy.json; done
 mc admin policy attach old home --user ada
-mc admin policy attach old consoleAdmin --user bob
-mc admin policy attach old readonly --user cyd
+mc admin policy attach old consoleAdmin keeper --user bob
+mc admin policy attach old readonly purger --user cyd
 mc admin group add old staff bob cyd
 mc admin policy attach old not-vault --group staff
 mc admin group add old interns dee
@@ -245,32 +264,34 @@ strongroom key add fay
 """
 
 
-def allowed(address, key, secret):
-    s3 = boto3.client(
-        "s3", endpoint_url=address, aws_access_key_id=key, aws_secret_access_key=secret
-    )
-    found = set()
+def allowed(owner, key, secret):
+    keys = {"aws_access_key_id": key, "aws_secret_access_key": secret}
+    s3, found = boto3.client("s3", endpoint_url=owner.meta.endpoint_url, **keys), set()
     for bucket in ("team", "vault"):
-        requests = [("list_objects_v2", {})] + [
-            (call, {"Key": key})
-            for call in ("get_object", "put_object")
-            for key in ("ada/a", "bob/a")
-        ]
+        requests = [("list_objects_v2", {}), ("list_object_versions", {})]
+        for key in ("ada/a", "bob/a"):
+            version = {
+                "Key": key,
+                "VersionId": owner.put_object(Bucket=bucket, Key=key)["VersionId"],
+            }
+            requests += [("get_object", {"Key": key}), ("get_object", version)]
+            requests += [("put_object", {"Key": key}), ("get_object_tagging", version)]
+            requests += [("put_object_tagging", version | {"Tagging": {"TagSet": TAGS}})]
+            requests += [("delete_object", version), ("delete_object", {"Key": key})]
         for call, further in requests:
             try:
                 getattr(s3, call)(Bucket=bucket, **further)
-                found.add((call, bucket, *further.values()))
+                found.add((call, bucket, further.get("Key"), "VersionId" in further))
             except ClientError as error:
                 assert error.response["Error"]["Code"] == "AccessDenied"
     return found
 
 
 def test_users_may_do_here_what_they_may_there(minio, run, tmp_path):
-    for store in (minio, make_client("http")):
+    s3 = make_client("http")
+    for store in (minio, s3):
         for bucket in ("team", "vault"):
-            store.create_bucket(Bucket=bucket)
-            for key in ("ada/a", "bob/a"):
-                store.put_object(Bucket=bucket, Key=key)
+            store.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
     for name, statements in USER_POLICIES.items():
         (tmp_path / f"{name}.json").write_text(json.dumps(POLICY | {"Statement": statements}))
     run(ACCOUNTS)
@@ -282,15 +303,17 @@ def test_users_may_do_here_what_they_may_there(minio, run, tmp_path):
     left = {line.split(": ")[1] for line in said.splitlines() if line.startswith("left behind")}
     assert left == {
         *("user dee", "user eve", "user fay", "group interns"),
-        *("of the policy home", "of the policy consoleAdmin"),
+        *("of the policy home", "of the policy consoleAdmin", "of the policy purger"),
         "service accounts, and the policies that limit them",
     }
     assert run("strongroom user policy ls fay --json").strip() == "[]"
 
-    for user, count in (("ada", 3), ("bob", 5), ("cyd", 2)):
+    for user, count in (("ada", 5), ("bob", 13), ("cyd", 4)):
         made = json.loads(run(f"strongroom key add {user} --json 2>/dev/null"))
-        there = allowed(minio.meta.endpoint_url, user, f"{user}-secret")
-        assert allowed(endpoint("http"), made["id"], made["secret"]) == there
+        there = allowed(minio, user, f"{user}-secret")
+        assert allowed(s3, made["id"], made["secret"]) == there
         assert len(there) == count
+    run("mc admin group rm old staff cyd")
     again = run(f"rm -r iam-assets old-iam-info.zip\n{export}\n{unpack}\n{bring}")
     assert "users: 3, groups: 1, changes made: 0" in again
+    assert "only here: user cyd stays in the group staff" in again

@@ -40,6 +40,7 @@ use round::{Import, Round};
 use serde_json::json;
 use std::path::PathBuf;
 use target::Target;
+use transfer::Totals;
 use types::wire::usage::LimitChange;
 
 /// A source that changes during a round gets another one, up to this many.
@@ -291,22 +292,24 @@ fn until_unchanged(
     import: &Import<'_>,
     carry_over: Option<&CarryOver<'_>>,
 ) -> Result<(Round, Findings)> {
-    let (mut rounds, mut sent_before) = (1, (0, 0));
+    let (mut rounds, mut before) = (1, Totals::default());
     loop {
         let findings = Findings::new()?;
-        if let Some(carry_over) = carry_over {
-            let history = carry_over.copy_history(&findings)?;
-            sent_before = (
-                sent_before.0 + history.sent_files,
-                sent_before.1 + history.sent_bytes,
-            );
-        }
+        let history = carry_over
+            .map(|it| it.copy_history(&findings))
+            .transpose()?
+            .unwrap_or_default();
         let mut round = import.run_round(&findings)?;
         let totals = &mut round.totals;
-        (totals.sent_files, totals.sent_bytes) = (
-            totals.sent_files + sent_before.0,
-            totals.sent_bytes + sent_before.1,
-        );
+        // The round finds the current versions that were just sent.
+        totals.unchanged_files = totals
+            .unchanged_files
+            .saturating_sub(history.sent_files.saturating_sub(history.old_versions));
+        for earlier in [&before, &history] {
+            totals.sent_files += earlier.sent_files;
+            totals.sent_bytes += earlier.sent_bytes;
+            totals.old_versions += earlier.old_versions;
+        }
         if import.source.digest()? == round.source_digest {
             return Ok((round, findings));
         }
@@ -319,7 +322,7 @@ fn until_unchanged(
             return Ok((round, findings));
         }
         eprintln!("the source has changed meanwhile; comparing it again");
-        (rounds, sent_before) = (rounds + 1, (totals.sent_files, totals.sent_bytes));
+        (rounds, before) = (rounds + 1, round.totals);
     }
 }
 
@@ -377,6 +380,7 @@ fn print_summary(
             "bytes": round.bytes,
             "sent_files": totals.sent_files,
             "sent_bytes": totals.sent_bytes,
+            "old_versions": totals.old_versions,
             "replaced_files": totals.replaced_files,
             "unchanged_files": totals.unchanged_files,
             "retagged_files": totals.retagged_files,
@@ -396,6 +400,7 @@ fn print_summary(
         round.files, totals.sent_files, totals.unchanged_files
     );
     for (count, what) in [
+        (totals.old_versions, "of the sent are old versions"),
         (totals.replaced_files, "in place of other objects"),
         (totals.retagged_files, "with other tags"),
         (round.leftover_count, "only in the bucket"),

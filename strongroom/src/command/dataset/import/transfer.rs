@@ -40,6 +40,8 @@ pub(super) struct Totals {
     pub(super) sent_bytes: u64,
     /// Those of the sent files whose key had an object.
     pub(super) replaced_files: u64,
+    /// Those of the sent files that are not current at the source.
+    pub(super) old_versions: u64,
     pub(super) unchanged_files: u64,
     pub(super) retagged_files: u64,
 }
@@ -198,7 +200,7 @@ impl<'a> Transfer<'a> {
             }
             return Ok(None);
         }
-        let mut headers = self.headers(file, piece.headers)?;
+        let mut headers = self.headers(file, &piece)?;
         headers.extend(self.original(file));
         headers.push((
             "x-amz-checksum-sha256".to_owned(),
@@ -220,8 +222,7 @@ impl<'a> Transfer<'a> {
         let first = self
             .read(&mut reader, part_bytes)?
             .expect("a file has a first piece");
-        let mut upload =
-            PartUpload::begin(self.target, &file.name, self.headers(file, first.headers)?)?;
+        let mut upload = PartUpload::begin(self.target, &file.name, self.headers(file, &first)?)?;
         let rest = std::iter::from_fn(|| self.read(&mut reader, part_bytes).transpose());
         let parts = [Ok(first.bytes)]
             .into_iter()
@@ -261,11 +262,12 @@ impl<'a> Transfer<'a> {
         self.note(&file.name, sha256, outcome)
     }
 
-    fn headers(
-        &self,
-        file: &SourceFile,
-        mut headers: Vec<(String, String)>,
-    ) -> Result<Vec<(String, String)>> {
+    fn headers(&self, file: &SourceFile, first: &Piece) -> Result<Vec<(String, String)>> {
+        let mut headers = first.headers.clone();
+        // The bucket's default retention would count from now, and could never be shortened.
+        if self.target.carries_over {
+            headers.extend_from_slice(&first.retention);
+        }
         if let Some(bucket) = self.source.bucket() {
             let tags = bucket.tags(file)?;
             if !tags.is_empty() {

@@ -15,6 +15,8 @@ use reqwest::Method;
 use reqwest::header::HeaderMap;
 use serde::Deserialize;
 use std::ops::Range;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 /// What an object keeps beside `x-amz-meta-*`.
 const CONTENT_HEADERS: [&str; 7] = [
@@ -30,6 +32,7 @@ const CONTENT_HEADERS: [&str; 7] = [
 pub(in crate::command::dataset) struct SourceBucket {
     pub(in crate::command::dataset) client: S3Client,
     pub(in crate::command::dataset) location: Location,
+    pub(in crate::command::dataset) is_minio: bool,
     left_behind: LeftBehind,
 }
 
@@ -66,9 +69,10 @@ impl SourceBucket {
         let location = url
             .parse::<Location>()
             .map_err(|why| anyhow!("{url}: {why}"))?;
-        let source = Self {
+        let mut source = Self {
             client: S3Client::new(endpoint)?,
             location: location.into_folder(),
+            is_minio: false,
             left_behind: LeftBehind::default(),
         };
         // Later requests wait for a store that is away. A wrong address is reported at once.
@@ -79,8 +83,14 @@ impl SourceBucket {
         ];
         let listed = source
             .client
-            .request(&Method::GET, &source.location.bucket, &query);
-        listed.with_context(|| format!("listing {}", source.describe()))?;
+            .prepare(Method::GET, &source.location.bucket)
+            .query(&query)
+            .send();
+        let listed = listed.with_context(|| format!("listing {}", source.describe()))?;
+        source.is_minio = listed
+            .headers
+            .get("server")
+            .is_some_and(|it| it.as_bytes().starts_with(b"MinIO"));
         Ok(source)
     }
 
@@ -189,6 +199,7 @@ impl SourceBucket {
             md5.filter(|md5| md5.len() == 16 && encryption.is_none_or(|method| method == "AES256"));
         Ok(Piece {
             headers: kept_headers(&answer.headers),
+            retention: retention(&answer.headers).unwrap_or_default(),
             bytes: answer.body,
             md5,
         })
@@ -243,6 +254,22 @@ pub(in crate::command::dataset) fn of_object(error: anyhow::Error, what: &str) -
         }
         _ => error,
     }
+}
+
+/// The headers of a retention that will not have ended before the copy is made.
+fn retention(headers: &HeaderMap) -> Option<Vec<(String, String)>> {
+    let pair = |name: &str| {
+        Some((
+            name.to_owned(),
+            headers.get(name)?.to_str().ok()?.to_owned(),
+        ))
+    };
+    let (mode, until) = (
+        pair("x-amz-object-lock-mode")?,
+        pair("x-amz-object-lock-retain-until-date")?,
+    );
+    let left = OffsetDateTime::parse(&until.1, &Rfc3339).ok()? - OffsetDateTime::now_utc();
+    (left > time::Duration::minutes(10)).then(|| vec![mode, until])
 }
 
 fn kept_headers(headers: &HeaderMap) -> Vec<(String, String)> {

@@ -97,6 +97,7 @@ impl Folder {
         Ok(Piece {
             bytes: bytes.into(),
             headers: Vec::new(),
+            retention: Vec::new(),
             md5: None,
         })
     }

@@ -76,6 +76,8 @@ pub(super) struct Piece {
     pub(super) bytes: Bytes,
     /// Its content headers and metadata, as a PUT sends them.
     pub(super) headers: Vec<(String, String)>,
+    /// The same for its retention.
+    pub(super) retention: Vec<(String, String)>,
     /// The MD5 of the whole file, if its store knows that.
     md5: Option<Vec<u8>>,
 }

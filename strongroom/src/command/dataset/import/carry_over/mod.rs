@@ -32,6 +32,8 @@ pub(super) struct CarryOver<'a> {
     settings: Option<Settings<'a>>,
     /// Old versions that the bucket lacks, although it has a later one of their key.
     passed_over: AtomicU64,
+    /// Old versions that the present pass has sent.
+    sent_old: AtomicU64,
 }
 
 impl<'a> CarryOver<'a> {
@@ -57,6 +59,7 @@ impl<'a> CarryOver<'a> {
             source,
             settings,
             passed_over: AtomicU64::new(0),
+            sent_old: AtomicU64::new(0),
         })
     }
 
@@ -87,11 +90,15 @@ impl<'a> CarryOver<'a> {
             Ok(())
         })
         .with_context(|| format!("copying the versions of {}", self.source.location))?;
-        Ok(transfer.finish()?.0)
+        Ok(Totals {
+            old_versions: self.sent_old.swap(0, Relaxed),
+            ..transfer.finish()?.0
+        })
     }
 
     /// Copies the remaining settings, and says what was left behind.
     pub(super) fn finish(self) -> Result<Vec<String>> {
+        let surplus = self.surplus_versions()?;
         let mut left = self
             .settings
             .map(Settings::finish)
@@ -102,7 +109,28 @@ impl<'a> CarryOver<'a> {
             (count > 0)
                 .then(|| format!("old versions whose key has a later one here already: {count}")),
         );
+        left.extend((surplus > 0).then(|| {
+            format!("deletions of versions; the bucket keeps {surplus} more than the source has")
+        }));
         Ok(left)
+    }
+
+    /// An import deletes no version for good.
+    fn surplus_versions(&self) -> Result<u64> {
+        if !self.settings.as_ref().is_some_and(|it| it.has_versions) {
+            return Ok(0);
+        }
+        let count = |client, bucket| -> Result<u64> {
+            let of_key = |history: History| {
+                history.versions.iter().filter(|it| !it.is_marker()).count() as u64
+            };
+            Histories::of(client, bucket, "")
+                .map(|history| history.map(of_key))
+                .sum()
+        };
+        let (source, target) = (self.source, &self.import.target);
+        let ours = count(target.client, &target.location.bucket)? + self.passed_over.load(Relaxed);
+        Ok(ours.saturating_sub(count(&source.client, &source.location.bucket)?))
     }
 
     fn stored(&self, key: &str) -> Result<History> {
@@ -141,6 +169,8 @@ impl<'a> CarryOver<'a> {
                 }
                 None => {}
             }
+            self.sent_old
+                .fetch_add((!version.is_latest && !version.is_marker()).into(), Relaxed);
             has_object = !version.is_marker();
         }
         Ok(())

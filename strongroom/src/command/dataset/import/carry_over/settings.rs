@@ -20,6 +20,14 @@ pub(super) struct Settings<'a> {
     is_suspended: bool,
 }
 
+enum Copied {
+    /// Also if neither bucket has the setting.
+    Yes,
+    /// The bucket has it already.
+    Kept,
+    WouldGrantMore,
+}
+
 impl<'a> Settings<'a> {
     /// Makes the bucket able to keep versions and locks, if the source has them.
     pub(super) fn begin(
@@ -68,9 +76,12 @@ impl<'a> Settings<'a> {
         } in LATE
         {
             match self.copy(parameter, sign) {
-                Ok(true) => {}
-                Ok(false) => left.push(format!(
+                Ok(Copied::Yes) => {}
+                Ok(Copied::Kept) => left.push(format!(
                     "later changes to {what}, if any; the bucket keeps what it has"
+                )),
+                Ok(Copied::WouldGrantMore) => left.push(format!(
+                    "{what}: it names users, and MinIO applies it only to anonymous requests"
                 )),
                 Err(error) if refusal(&error).is_some() => left.push(format!("{what}: {error}")),
                 Err(error) => return Err(error.context(format!("copying {what}"))),
@@ -79,15 +90,17 @@ impl<'a> Settings<'a> {
         Ok(left)
     }
 
-    /// `false`: both buckets have the setting.
-    fn copy(&self, parameter: &str, sign: &str) -> Result<bool> {
+    fn copy(&self, parameter: &str, sign: &str) -> Result<Copied> {
         let (from, to) = (&self.source.location.bucket, &self.target.location.bucket);
         let theirs = get_if_set(&self.source.client, from, &[(parameter, "")])?;
-        let Some(mut document) = theirs.filter(|it| it.contains(sign)) else {
-            return Ok(true);
-        };
         if self.has(parameter, sign)? {
-            return Ok(false);
+            return Ok(Copied::Kept);
+        }
+        let Some(mut document) = theirs.filter(|it| it.contains(sign)) else {
+            return Ok(Copied::Yes);
+        };
+        if parameter == "policy" && self.source.is_minio && document.contains("arn:aws:iam:") {
+            return Ok(Copied::WouldGrantMore);
         }
         for end in ['"', '/'] {
             document = document.replace(
@@ -95,7 +108,7 @@ impl<'a> Settings<'a> {
                 &format!("arn:aws:s3:::{to}{end}"),
             );
         }
-        self.set(parameter, document).map(|()| true)
+        self.set(parameter, document).map(|()| Copied::Yes)
     }
 
     fn has(&self, parameter: &str, sign: &str) -> Result<bool> {
