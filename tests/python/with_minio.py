@@ -248,7 +248,7 @@ USER_POLICIES = {
 }
 ACCOUNTS = """
 for user in ada bob cyd dee eve fay; do mc admin user add old $user $user-secret; done
-for policy in home not-vault keeper purger odd; do mc admin policy create old $policy $policy.json; done
+for file in *.json; do mc admin policy create old ${file%.json} $file; done
 mc admin policy attach old home --user ada
 mc admin policy attach old consoleAdmin keeper --user bob
 mc admin policy attach old readonly purger --user cyd

@@ -22,10 +22,10 @@ pub(crate) struct Options {
     /// How many objects of 10 KiB the version has
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(100..))]
     objects: u64,
-    /// How many such objects are written in a second, while the mirror follows
+    /// How many such objects are written in a second at most, while the mirror follows
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(10..))]
     writes: u64,
-    /// For how long
+    /// How long that takes at least
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     #[command(flatten)]
