@@ -255,13 +255,13 @@ async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result
     }
 }
 
-/// Where a bucket's versions were sent, and what other sites lack of it.
 fn version_json(version: &Dataset) -> Value {
     let mut value = json!(version);
     value["identity"] = version.shown_identity().to_string().into();
     value
 }
 
+/// Where a bucket's versions were sent, and what other sites lack of it.
 fn transfers_json(transfers: &BucketTransfers) -> Value {
     let exports = transfers.exports.iter().map(|it| {
         json!({ "number": it.number, "site": it.site, "version": it.version, "exported": it.exported, "confirmed": it.confirmed })

@@ -21,8 +21,10 @@ export const icon = (level) =>
     svg('path', { d: SHAPES[level], 'fill-rule': 'evenodd' }),
   )
 
+export const quiet = (text) => h('p', { class: 'quiet' }, text)
+
 export const heading = (text, detail) =>
-  h('div', { class: 'heading' }, h('h1', { tabindex: -1 }, text), detail && h('p', { class: 'quiet' }, detail))
+  h('div', { class: 'heading' }, h('h1', { tabindex: -1 }, text), detail && quiet(detail))
 
 export const section = (title, ...content) => h('section', {}, h('h2', {}, title), content)
 

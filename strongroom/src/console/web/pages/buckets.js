@@ -4,7 +4,7 @@ import { read } from '../cluster.js'
 import { h } from '../dom.js'
 import { bytes, count, date, duration, percent, plural } from '../format.js'
 import { quotaShare } from '../health.js'
-import { command, details, heading, meter, problem, section, share, table } from '../ui.js'
+import { command, details, heading, meter, problem, quiet, section, share, table } from '../ui.js'
 import { version } from './version.js'
 
 const labelOf = (thing) => thing.label_name ?? thing.label_text
@@ -165,7 +165,7 @@ function described({ bucket, usage, quota, quota_text, key, lifecycle, datasets,
       'Data set versions',
       datasets
         ? table(`versions-${bucket.id}`, { columns: versionColumns(bucket.name), rows: datasets, what: 'versions' })
-        : h('p', { class: 'quiet' }, 'Not known: the gateway does not list them.'),
+        : quiet('Not known: the gateway does not list them.'),
     ),
     transfers?.exports.length > 0 &&
       section(

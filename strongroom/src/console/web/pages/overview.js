@@ -6,7 +6,7 @@ import { h } from '../dom.js'
 import { bytes, count, date, duration, latency, percent, plural, relative } from '../format.js'
 import { backlog, certificates, diskLevel, isServing, lastBackup, lossText } from '../health.js'
 import { history } from '../metrics.js'
-import { command, fact, icon, meter, problem, section } from '../ui.js'
+import { command, fact, icon, meter, problem, quiet, section } from '../ui.js'
 import { diskMap, racksOf } from './disks.js'
 import { latestEvents } from './events.js'
 import { healing, repair } from './work.js'
@@ -91,7 +91,7 @@ function needs(findings, { status, slots }) {
     shown.length
       ? h('ul', { class: 'findings' }, shown.map(finding(status.value, slots.value)))
       : h('p', { class: 'nothing' }, icon('good'), ' Nothing. The cluster looks after itself.'),
-    more > 0 && h('p', { class: 'quiet' }, `And ${count(more)} more; the pages of disks and servers have them all.`),
+    more > 0 && quiet(`And ${count(more)} more; the pages of disks and servers have them all.`),
   )
 }
 
@@ -221,7 +221,6 @@ export function overview(state) {
         }),
       ),
     ),
-    points.length > 1 &&
-      h('p', { class: 'quiet' }, `Since the console was opened, ${duration((Date.now() - points[0].at) / 1000)} ago.`),
+    points.length > 1 && quiet(`Since the console was opened, ${duration((Date.now() - points[0].at) / 1000)} ago.`),
   ]
 }

@@ -3,7 +3,7 @@
 import { h } from '../dom.js'
 import { bytes, count, date, duration, plural, relative } from '../format.js'
 import { certificates, serverName } from '../health.js'
-import { heading, problem, section, state, table } from '../ui.js'
+import { heading, problem, quiet, section, state, table } from '../ui.js'
 
 function metadata(members, level) {
   if (!members.value) return problem(members, 'The metadata servers are not known')
@@ -34,7 +34,7 @@ function metadata(members, level) {
   return [
     problem(members, 'The metadata servers'),
     table('members', { columns, rows: members.value, what: 'metadata servers' }),
-    level.value && h('p', { class: 'quiet' }, `The cluster is at feature level ${level.value.level}.`),
+    level.value && quiet(`The cluster is at feature level ${level.value.level}.`),
   ]
 }
 

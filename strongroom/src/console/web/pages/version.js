@@ -3,9 +3,7 @@
 import { read } from '../cluster.js'
 import { h } from '../dom.js'
 import { date } from '../format.js'
-import { details, heading, problem, section } from '../ui.js'
-
-const quiet = (text) => h('p', { class: 'quiet' }, text)
+import { details, heading, problem, quiet, section } from '../ui.js'
 
 export function version(bucket, name) {
   const top = [h('p', {}, h('a', { href: `#/buckets/${encodeURIComponent(bucket)}` }, `← ${bucket}`)), heading(name)]

@@ -5,7 +5,7 @@ import { h } from '../dom.js'
 import { bytes, count, date, duration, plural, relative } from '../format.js'
 import { backlog, lastBackup, lossText } from '../health.js'
 import { history } from '../metrics.js'
-import { command, heading, problem, section, share, state, table } from '../ui.js'
+import { command, heading, problem, quiet, section, share, state, table } from '../ui.js'
 
 /** The present speed of all repairs: where gateways do not know it, the metrics of the storage servers tell it. */
 function repairSpeed({ upkeep }) {
@@ -47,7 +47,7 @@ function repairs(status) {
   if (!health)
     return section(
       'Repairs',
-      problem(status, 'Repairs') || h('p', { class: 'quiet' }, 'Not known while the metadata servers do not answer.'),
+      problem(status, 'Repairs') || quiet('Not known while the metadata servers do not answer.'),
     )
   const columns = [
     {
