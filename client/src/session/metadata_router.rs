@@ -40,6 +40,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// What a server answers to a call that is not for the caller's role. Callers get it as `NotApproved`.
 pub const ROLE_REFUSED: &str = "your certificate's role does not allow this call";
+/// The same, from a server of version 0.1.0.
+const EARLIER_ROLE_REFUSED: &str = "this is not for your role";
 
 /// The metadata service of servers that are reached over the wire.
 pub type RemoteMetadata = RemoteServices<MetadataRouter>;
@@ -187,7 +189,7 @@ fn interpret(call: &Call, channel: &Channel, status: StatusCode, answer: Bytes) 
             }
             _ => Ok(answer.into()),
         }),
-        403 if answer == ROLE_REFUSED => {
+        403 if answer == ROLE_REFUSED || answer == EARLIER_ROLE_REFUSED => {
             Ok(Err(MetadataError::NotApproved(ROLE_REFUSED.to_owned())))
         }
         404 => Ok(Err(MetadataError::NoSuchCall)),
