@@ -16,6 +16,7 @@ use std::iter;
 use std::time::Duration;
 use types::wire::AdminService;
 use types::wire::admin::{DiskSlots, ServerInfo, ServerRole};
+use types::wire::metadata::MetadataError;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, HostAddress, NodeId};
 
@@ -161,7 +162,12 @@ impl Cluster {
             }
         };
         match members {
-            Err(_) => status.refused = Some("the metadata servers do not answer".to_owned()),
+            Err(error) => {
+                // Servers from before 0.1.0 answer that they do not know the call.
+                if error.root_cause().downcast_ref() != Some(&MetadataError::NoSuchCall) {
+                    status.refused = Some("the metadata servers do not answer".to_owned());
+                }
+            }
             Ok(members) => {
                 let asked = |member: &&Member| member.removed || self.server_of(member).is_ok();
                 for member in members.iter().filter(asked) {
