@@ -300,7 +300,7 @@ impl Stall {
             match line.read(&mut piece) {
                 Ok(0) => break,
                 Ok(read) => got.extend_from_slice(&piece[..read]),
-                Err(error) if is_timeout(&error) => {}
+                Err(error) if is_still_open(&error) => {}
                 // An error also means that the server has closed the connection.
                 Err(_) => break,
             }
@@ -321,10 +321,12 @@ impl Stall {
     }
 }
 
-fn is_timeout(error: &io::Error) -> bool {
+/// Whether a read has only timed out, or was interrupted. The kernel never restarts a read with a timeout after a
+/// signal, and the `SIGCHLD` of another test's child can reach any thread: `signal(7)`.
+fn is_still_open(error: &io::Error) -> bool {
     matches!(
         error.kind(),
-        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut | io::ErrorKind::Interrupted
     )
 }
 
@@ -368,10 +370,8 @@ fn read_nothing(
         stream
             .set_read_timeout(patience)
             .map_err(|e| e.to_string())?;
-        let mut piece = vec![0; 1 << 20];
-        while let Ok(read @ 1..) = stream.read(&mut piece) {
-            got += read as u64;
-        }
+        got += io::copy(&mut stream, &mut io::sink())
+            .map_err(|error| format!("who paused got no end: {error}"))?;
         let _ = stream.shutdown(Shutdown::Both);
         match got > BIG {
             true => Ok(()),
