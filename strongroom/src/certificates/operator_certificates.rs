@@ -20,7 +20,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use types::NodeId;
@@ -107,8 +107,7 @@ impl MadeCertificates {
     }
 
     async fn report_new(&mut self, servers: &RemoteMetadata) {
-        let made = fs::read_dir(&self.folder).into_iter().flatten().flatten();
-        let mut files: Vec<PathBuf> = made.map(|file| file.path()).collect();
+        let mut files = finished_files(&self.folder);
         files.push(self.operator.clone());
         for file in files {
             let Ok(certificate) = CertificateDer::from_pem_file(&file) else {
@@ -138,5 +137,33 @@ impl MadeCertificates {
                 tracing::debug!(%error, "a certificate is reported again at the next start");
             }
         }
+    }
+}
+
+/// A certificate that is still being written has a temporary name. If it were reported and removed, its maker would fail.
+fn finished_files(folder: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(folder).into_iter().flatten().flatten();
+    files
+        .map(|file| file.path())
+        .filter(|file| file.extension().is_some_and(|it| it == "pem"))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A certificate is left alone until it has its final name.
+    /// Method: a folder of that name makes the last step of a write fail, so its temporary file stays.
+    #[test]
+    fn a_certificate_that_is_being_written_is_left_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let [finished, begun] = ["a.pem", "b.pem"].map(|name| folder.path().join(name));
+        files::write(&finished, b"a", FileAccess::Public).unwrap();
+        fs::create_dir(&begun).unwrap();
+        files::write(&begun, b"b", FileAccess::Public).unwrap_err();
+        fs::remove_dir(&begun).unwrap();
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+        assert_eq!(finished_files(folder.path()), [finished]);
     }
 }
