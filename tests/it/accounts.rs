@@ -68,10 +68,13 @@ async fn listed(client: &Client) -> Result<Vec<String>, Refusal> {
 /// Asks until the answer is as expected. It must be for a request that is sent a second from now, however long that takes.
 async fn within_a_second(client: &Client, works: bool) {
     let changed = Instant::now();
+    let mut was_reset = false;
     loop {
         let sent = changed.elapsed();
         match listed(client).await {
             Ok(_) if works => return,
+            // The gateway resets a connection whose last request had that key. The client may notice only now.
+            Err(cut) if !works && cut.status.is_none() && !was_reset => was_reset = true,
             Err(refused) if !works => {
                 assert!(refused.is(403, "InvalidAccessKeyId"), "{refused:?}");
                 return;
