@@ -25,6 +25,7 @@ mod many;
 mod migration;
 mod monitoring;
 mod npm;
+mod panics;
 mod programs;
 mod python;
 mod python_lint;

@@ -1,5 +1,6 @@
 //! Runs other programs: prints each command first, and counts the results of tests.
 
+use crate::panics::Panics;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -135,21 +136,33 @@ pub(crate) enum Output {
 /// The same, with a choice of when the output is shown.
 pub(crate) fn count(command: &mut Command, output: Output) -> (Counts, Result<()>) {
     print_command(command);
-    match piped(command, output) {
-        Ok((counts, true)) if counts.passed == 0 => (
-            counts,
-            Err(anyhow::anyhow!("{} ran no test", command_line(command))),
-        ),
-        Ok((counts, true)) => (counts, Ok(())),
-        Ok((counts, false)) => (
-            counts,
-            Err(anyhow::anyhow!("{} failed", command_line(command))),
-        ),
-        Err(error) => (Counts::default(), Err(error)),
-    }
+    let (seen, has_passed) = match piped(command, output) {
+        Ok(ended) => ended,
+        Err(error) => return (Counts::default(), Err(error)),
+    };
+    let mut counts = Counts::default();
+    seen.iter().for_each(|stream| counts.add(stream.counts));
+    let command = command_line(command);
+    let outcome = if !has_passed {
+        let panics = seen.map(|stream| stream.panics.quoted()).concat();
+        Err(anyhow::anyhow!("{command} failed{panics}"))
+    } else if counts.passed == 0 {
+        Err(anyhow::anyhow!("{command} ran no test"))
+    } else {
+        Ok(())
+    };
+    (counts, outcome)
 }
 
-fn piped(command: &mut Command, output: Output) -> Result<(Counts, bool)> {
+/// What tests have said on one stream.
+#[derive(Default)]
+struct Seen {
+    counts: Counts,
+    panics: Panics,
+}
+
+/// Returns what was seen on both streams, and whether the command has succeeded.
+fn piped(command: &mut Command, output: Output) -> Result<([Seen; 2], bool)> {
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command
         .spawn()
@@ -160,34 +173,35 @@ fn piped(command: &mut Command, output: Output) -> Result<(Counts, bool)> {
     };
     if let Output::AtTheEnd = output {
         let errors = thread::spawn(move || kept(stderr));
-        let (mut counts, printed) = kept(stdout);
+        let (seen, printed) = kept(stdout);
         let (more, errors) = errors.join().unwrap_or_default();
-        counts.add(more);
         std::io::stdout().write_all(&[printed, errors].concat())?;
-        return Ok((counts, child.wait()?.success()));
+        return Ok(([seen, more], child.wait()?.success()));
     }
     let errors = thread::spawn(move || tee(stderr, std::io::stderr()));
-    let mut counts = tee(stdout, std::io::stdout());
-    counts.add(errors.join().unwrap_or_default());
-    Ok((counts, child.wait()?.success()))
+    let seen = tee(stdout, std::io::stdout());
+    let more = errors.join().unwrap_or_default();
+    Ok(([seen, more], child.wait()?.success()))
 }
 
-fn kept(from: impl Read) -> (Counts, Vec<u8>) {
+fn kept(from: impl Read) -> (Seen, Vec<u8>) {
     let mut lines = Vec::new();
     (tee(from, &mut lines), lines)
 }
 
-fn tee(from: impl Read, mut to: impl Write) -> Counts {
-    let mut counts = Counts::default();
+fn tee(from: impl Read, mut to: impl Write) -> Seen {
+    let mut seen = Seen::default();
     for line in BufReader::new(from).split(b'\n').map_while(Result::ok) {
-        counts.add(Counts::in_line(&String::from_utf8_lossy(&line)));
+        let text = without_colour(&String::from_utf8_lossy(&line));
+        seen.counts.add(Counts::in_line(&text));
+        seen.panics.read(&text);
         // A closed terminal must not stop the tests.
         let _ = to
             .write_all(&line)
             .and_then(|()| to.write_all(b"\n"))
             .and_then(|()| to.flush());
     }
-    counts
+    seen
 }
 
 pub(crate) fn print_command(command: &Command) {
@@ -241,11 +255,10 @@ impl Counts {
 
     /// Reads the summary lines of cargo test, nextest and pytest. Other lines count nothing.
     fn in_line(line: &str) -> Self {
-        let line = without_colour(line);
         let summary = line.starts_with("test result: ")
             || (line.trim_start().starts_with("Summary [") && line.contains(" run: "))
             || (line.starts_with("==") && line.contains(" in "))
-            || is_quiet_pytest(&line);
+            || is_quiet_pytest(line);
         if !summary {
             return Self::default();
         }
@@ -298,6 +311,15 @@ mod tests {
         assert!(none.is_err());
     }
 
+    /// The error of failed tests says why they have panicked.
+    #[test]
+    fn a_failure_quotes_its_panics() {
+        let script = "printf 'thread %s panicked at a.rs:1:2:\\ntoo %s\\n' \"'a'\" slow; exit 1";
+        let (_, outcome) = run_counted(Command::new("sh").args(["-c", script]));
+        let error = outcome.unwrap_err().to_string();
+        assert!(error.ends_with("a.rs:1:2:\n    too slow"), "{error}");
+    }
+
     /// The summaries of all three runners are counted, and nothing else.
     #[test]
     fn summaries_are_counted() {
@@ -328,7 +350,8 @@ mod tests {
             ("test sizes::five ... ok", 0, 0),
             ("it read 5 passed exams", 0, 0),
         ] {
-            assert_eq!(Counts::in_line(line), Counts { passed, failed }, "{line}");
+            let counts = Counts::in_line(&without_colour(line));
+            assert_eq!(counts, Counts { passed, failed }, "{line}");
         }
     }
 }
