@@ -310,18 +310,9 @@ async fn certificates_are_renewed() {
 fn two_operators_add_time() {
     let cluster = Joined::start("joined-time", 1, 1, 1).unwrap();
     let program = place::program().unwrap();
-    let home = cluster.folder("metadata-0");
-    let [data, out, theirs] =
-        ["", "operator-2.pem", "profile-2.toml"].map(|name| home.join(name).display().to_string());
-    let make = ["certificate", "--role", "operator", "--node", "2"];
-    let make = [&make[..], &["--data", &data, "--out", &out]].concat();
-    place::run(&program, &make).unwrap();
-    let profile = std::fs::read_to_string(home.join("profile.toml")).unwrap();
-    let lines = profile.lines().map(|line| match line {
-        own if own.starts_with("operator") => format!("operator = {out:?}"),
-        other => other.to_owned(),
-    });
-    std::fs::write(&theirs, lines.collect::<Vec<_>>().join("\n")).unwrap();
+    let theirs = cluster
+        .operator_made_in(&cluster.folder("metadata-0"))
+        .unwrap();
 
     let add = ["metadata", "time", "add", "3d", "--reason", "moved"];
     let mut text = String::new();
@@ -352,7 +343,7 @@ fn two_operators_add_time() {
     assert!(added.status.success(), "{added:?}");
     let status = cluster.command(&["metadata", "time", "status"]).unwrap();
     let text = String::from_utf8(status.stdout).unwrap();
-    assert!(text.contains("added by operator 2"), "{text}");
+    assert!(text.contains("added by operator 9"), "{text}");
 }
 
 /// If the cluster requires it, an access key with a label is created only after two operators have approved it.
