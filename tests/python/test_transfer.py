@@ -198,6 +198,7 @@ def test_a_second_site_and_the_way_back(halls):
     a.s3.put_object(Bucket="live", Key="c", Body=b"3")
     a.both("strongroom site approve hall-b live --replicate")
     assert a.json("strongroom dataset transfers s3://live")["replications"][0]["lag_bytes"] == 3
+    wait_until(lambda: "metadata_replication_lag_bytes 3\n" in a.run("strongroom metrics"))
     replicate(a, b, "live")
     assert (b.state("live"), b.state("live--v3")) == (a.state("live"), a.state("live--v3"))
     assert "hall-b lacks 0 B and 0 s" in a.run("strongroom status")
