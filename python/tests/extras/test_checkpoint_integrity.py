@@ -17,7 +17,8 @@ from fake import Store
 from thread_ranks import Group, Shards, ShardsPlanner, load_only, on_ranks, use_threads
 from torch.distributed.checkpoint.filesystem import SerializationFormat
 
-from strongroom import checkpoint
+from strongroom import Lines, Mixture, checkpoint
+from strongroom import Shards as TarShards
 from strongroom.checkpoint import Reader, Writer, latest
 from strongroom.torch import DataLoader, StreamingDataset
 
@@ -51,6 +52,30 @@ def test_a_checkpoint_of_the_first_version_resumes(store: Store) -> None:
     rest = [17, 9, 5, 0, 3, 6, 15, 18, 13, 8, 19, 14]
     assert [each for batch in loader for each in batch.tolist()] == rest
     assert loader.dataset.epoch == 2
+
+
+def test_a_checkpoint_of_release_f8b42e9d_resumes(store: Store) -> None:
+    """Method: its loader had read two batches of a mixture of the samples in `golden/index`."""
+    golden = Path(__file__).parents[1] / "golden"
+    for folder, bucket, prefix in (
+        (golden / "index", "corpus", ""),
+        (golden / "checkpoint-f8b42e9d", "bucket", "run/step-2000/"),
+    ):
+        for file in filter(Path.is_file, folder.rglob("*")):
+            store.put(bucket, f"{prefix}{file.relative_to(folder)}", file.read_bytes())
+    assert latest(RUN) == f"{RUN}/step-2000"
+    mixture = Mixture([(TarShards("corpus"), 1), (Lines("corpus"), 2)], length=12)
+    dataset = StreamingDataset(mixture, 2, lambda each: each.get("__key__") or f"line {each['n']}")
+    loader = DataLoader(dataset)
+    found = load("step-2000", weights=torch.zeros(4, 2), step=None, data=loader)
+    assert torch.equal(found["weights"], WEIGHTS) and found["step"] == 2000
+    # What the loader that was saved went on to return.
+    assert list(loader) == [
+        ["patient-b", "line 1"],
+        ["line 1", "./patient-a"],
+        ["line 0", "line 0"],
+        ["patient-b", "line 1"],
+    ]
 
 
 def test_pytorch_alone_loads_a_downloaded_checkpoint(store: Store, tmp_path: Path) -> None:
