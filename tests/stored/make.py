@@ -1,0 +1,543 @@
+"""Makes the stored cluster of a release: `make.py PROGRAM NAME` writes `clusters/NAME.tar.xz`.
+
+It fills a new cluster with what the program's feature level can store, and records how the program
+answers requests for all of it. Those answers are `expected.json` in the archive.
+"""
+
+import argparse
+import configparser
+import datetime
+import json
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+from stored_cluster import (
+    DISKS,
+    MADE_AT,
+    MADE_IN,
+    METADATA,
+    S3,
+    Cluster,
+    content,
+    digest,
+    eventually,
+    isolated,
+)
+
+CODED = 5_000
+"""A length above the 4 KiB up to which the metadata holds an object's bytes."""
+LARGEST_ARCHIVE = 1_600_000
+TAGS = "kind=text&language=de"
+SECOND_OPERATOR = ("--cluster", "kept/profile-2.toml")
+
+
+class Contents:
+    """What the cluster is filled with: the requests that read it, and further facts."""
+
+    def __init__(self, cluster: Cluster):
+        self.cluster = cluster
+        self.level = cluster.json("metadata", "level")["level"]
+        self.facts = {"level": self.level, "keys": cluster.keys}
+        self._reads = []
+
+    @property
+    def s3(self):
+        return self.cluster.client("ada")
+
+    def add_key(self, name: str, user: str, *options: str):
+        self.keep_key(name, self.cluster.run("key", "add", user, *options))
+
+    def keep_key(self, name: str, credentials: str):
+        parser = configparser.ConfigParser()
+        parser.read_string(credentials)
+        self.cluster.keys[name] = dict(parser[parser.sections()[0]])
+
+    def put(self, bucket: str, key: str, length: int, user="ada", **options) -> bytes:
+        """Writes an object, or a version, that must be read."""
+        body = content(f"{bucket}/{key}", length)
+        put = self.cluster.client(user).put_object(Bucket=bucket, Key=key, Body=body, **options)
+        again = {name: value for name, value in options.items() if name.startswith("SSECustomer")}
+        if "VersionId" in put:
+            again["VersionId"] = put["VersionId"]
+        self.has(bucket, key, body, user, **again)
+        return body
+
+    def has(self, bucket: str, key: str, body: bytes, user="ada", **options):
+        name = {"Bucket": bucket, "Key": key, "ChecksumMode": "ENABLED"}
+        self.read("get_object", user, must={"Body": digest(body)}, **name, **options)
+
+    def refuses(self, code: str, operation: str, user="ada", **arguments):
+        self.read(operation, user, must={"Error": code}, **arguments)
+
+    def read(self, operation: str, user="ada", service="s3", must=None, **arguments):
+        """Notes a request. `must` is the part of its response that is known beforehand."""
+        request = {"user": user, "service": service, "operation": operation}
+        self._reads.append((request | {"arguments": arguments}, must or {}))
+
+    def answers(self) -> list[dict]:
+        """Sends the requests that were noted since the last call."""
+        answers = []
+        for request, must in self._reads:
+            response = self.cluster.ask(**request)
+            assert response.get("Error") == must.get("Error"), (request, response)
+            assert must.items() <= response.items(), (request, response)
+            answers.append({"request": request, "response": response})
+        self._reads.clear()
+        return answers
+
+    def keep(self, file: str, *command, **options):
+        """Keeps the output of a command."""
+        (MADE_IN / "kept" / file).write_text(self.cluster.run(*command, **options))
+
+    def both_operators(self, *command) -> str:
+        self.cluster.run(*command)
+        return self.cluster.run(*command, *SECOND_OPERATOR)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", type=Path, help="the program of the release")
+    parser.add_argument("name", help="the name of the archive: the release's commit")
+    arguments = parser.parse_args()
+    archive = Path(__file__).resolve().parent / "clusters" / f"{arguments.name}.tar.xz"
+    if archive.exists():
+        parser.error(f"{archive} exists, and a stored cluster is never made again")
+    if MADE_IN.exists():
+        parser.error(f"{MADE_IN} exists. A failed run leaves it for inspection; remove it")
+    MADE_IN.mkdir()
+    with (
+        tempfile.TemporaryDirectory() as scratch,
+        isolated(arguments.program, MADE_IN, Path(scratch), MADE_AT) as cluster,
+    ):
+        facts = fill(install(cluster))
+        cluster.stop()
+    (MADE_IN / "expected.json").write_text(json.dumps(facts, indent=1))
+    pack(archive)
+    shutil.rmtree(MADE_IN)
+    print(f"{archive}: level {facts['level']}, {archive.stat().st_size} bytes")
+
+
+def install(cluster: Cluster) -> Contents:
+    """Makes the cluster as docs/operating/install.md does."""
+
+    def join(role: str, name: str, *options: str):
+        token = cluster.scratch / f"{name}.token"
+        cluster.run("token", "create", "--role", role, "--out", token)
+        cluster.run("join", "--token", f"@{token}", "--data", MADE_IN / name, *options)
+
+    def addresses(number: int) -> list[str]:
+        return ["--listen", f"127.0.0.1:901{number}", "--admin", f"127.0.0.1:902{number}"]
+
+    (MADE_IN / "kept").mkdir()
+    # A destruction waits for this delay, which added time does not shorten.
+    cluster.variables["STRONGROOM_RECLAIM_AFTER_SECONDS"] = "2"
+    cluster.run("init", "--data", MADE_IN / METADATA[0], *addresses(1), "--profile", "2+1")
+    configure(METADATA[0], "log_file_mib = 1")
+    cluster.start(METADATA[0])
+    contents = eventually(lambda: Contents(cluster))
+    for number, name in enumerate(METADATA[1:], 2):
+        join("metadata", name, *addresses(number))
+        configure(name, "log_file_mib = 1")
+        if contents.level >= 8 and number == 2:
+            configure(name, 'row_engine = "lsm"')
+        cluster.start(name)
+        cluster.run("metadata", "add", number)
+    if contents.level >= 7:
+        cluster.stop()
+        for name in METADATA:
+            configure(name, "audit = true")
+        cluster.start(*METADATA)
+        cluster.until_it_works("server", "ls")
+
+    disks = ",".join(str(MADE_IN / "storage" / disk) for disk in DISKS)
+    join("storage", "storage", *addresses(4), "--disks", disks)
+    cluster.run("storage", "--config", "storage/storage.toml", "--admit-disks")
+    cluster.start("storage")
+    cluster.run("group", "create")
+    join("gateway", "gateway", "--s3", S3, "--admin", "127.0.0.1:9025")
+    if contents.level >= 7:
+        configure("gateway", "s3_behind_tls = true")
+    cluster.start("gateway")
+
+    # Older programs answer commands about users and buckets only at a gateway.
+    profile = cluster.profile.read_text().replace(":9021", ":9025")
+    cluster.profile.write_text(profile)
+    holder = ["--role", "operator", "--node", 2]
+    cluster.run("certificate", *holder, "--data", METADATA[0], "--out", "kept/operator-2.pem")
+    second = profile.replace(f"{METADATA[0]}/operator.pem", "kept/operator-2.pem")
+    (MADE_IN / SECOND_OPERATOR[1]).write_text(second)
+    cluster.until_it_works("status")
+    return contents
+
+
+def configure(server: str, line: str):
+    file = MADE_IN / server / f"{server.split('-')[0]}.toml"
+    file.write_text(f"{line}\n{file.read_text()}")
+
+
+def fill(contents: Contents) -> dict:
+    """Fills the cluster, and returns the facts of `expected.json`."""
+    # A destruction seals all earlier rows again and purges the log. So it comes early.
+    for level, step in (
+        (6, users),
+        (6, objects),
+        (7, data_sets),
+        (7, destruction),
+        (6, uploads),
+        (6, labels_and_quotas),
+        (7, versions),
+        (7, locks),
+        (7, encryption),
+        (7, settings),
+        (7, policies),
+        (8, transfers),
+    ):
+        if contents.level >= level:
+            print(step.__name__)
+            step(contents)
+    contents.s3.create_bucket(Bucket="later")
+    contents.read("list_buckets")
+    contents.facts["answers"] = contents.answers()
+    backup(contents)
+    after_the_backup(contents)
+    if contents.level >= 7:
+        contents.keep("audit-report.json", "audit", "report", "--object", "plain/coded", "--json")
+        contents.keep("audit.json", "audit", "verify", "--json")
+    return contents.facts
+
+
+def users(contents: Contents):
+    cluster = contents.cluster
+    for user in ("ada", "bob", "eve"):
+        cluster.run("user", "add", user)
+        contents.add_key(user, user)
+    contents.add_key("leaver", "eve")
+    for name, verb in (("disabled", "disable"), ("removed", "rm")):
+        contents.add_key(name, "ada")
+        cluster.run("key", verb, cluster.keys[name]["aws_access_key_id"])
+        contents.refuses("InvalidAccessKeyId", "list_buckets", name)
+
+
+def objects(contents: Contents):
+    s3 = contents.s3
+    s3.create_bucket(Bucket="plain")
+    contents.put("plain", "empty", 0)
+    contents.put("plain", "inline", 100, ContentType="text/plain", Metadata={"origin": "stored"})
+    contents.put("plain", "folder/größe 1+1", 4096, CacheControl="no-cache")
+    for algorithm in ("CRC32", "SHA1", "SHA256"):
+        contents.put("plain", f"checksum/{algorithm}", CODED, ChecksumAlgorithm=algorithm)
+    # More than one segment of 64 KiB.
+    coded = contents.put("plain", "coded", 70_000)
+    contents.has("plain", "coded", coded[65_000:66_000], Range="bytes=65000-65999")
+    s3.copy_object(Bucket="plain", Key="copy", CopySource="plain/coded")
+    contents.has("plain", "copy", coded)
+    # A key that is being replaced: the objects above are sealed under the old one.
+    contents.cluster.run("bucket", "rotate-key", "plain")
+    for key in ("replaced", "deleted"):
+        s3.put_object(Bucket="plain", Key=key, Body=content("before", CODED))
+    contents.put("plain", "replaced", CODED)
+    s3.delete_object(Bucket="plain", Key="deleted")
+    contents.refuses("NoSuchKey", "get_object", Bucket="plain", Key="deleted")
+    contents.refuses("AccessDenied", "get_object", "eve", Bucket="plain", Key="inline")
+    contents.read("list_objects_v2", Bucket="plain")
+    contents.read("list_objects_v2", Bucket="plain", Delimiter="/")
+
+
+def uploads(contents: Contents):
+    """Every part but the last has 5 MiB, which is too much to store. So the finished upload has one
+    part, and the test gives the unfinished upload its first part.
+    """
+    s3 = contents.s3
+    s3.create_bucket(Bucket="uploads")
+
+    def begin(key: str, number: int) -> tuple[dict, dict]:
+        name = {"Bucket": "uploads", "Key": key}
+        name["UploadId"] = s3.create_multipart_upload(**name)["UploadId"]
+        part = s3.upload_part(**name, PartNumber=number, Body=content(key, CODED))
+        return name, {"PartNumber": number, "ETag": part["ETag"]}
+
+    name, part = begin("finished", 1)
+    s3.complete_multipart_upload(**name, MultipartUpload={"Parts": [part]})
+    contents.has("uploads", "finished", content("finished", CODED))
+    contents.has("uploads", "finished", content("finished", CODED), PartNumber=1)
+    name, part = begin("unfinished", 2)
+    contents.read("list_parts", **name)
+    contents.read("list_multipart_uploads", Bucket="uploads")
+    contents.facts["upload"] = {"name": name, "part": part, "length": CODED}
+
+
+def labels_and_quotas(contents: Contents):
+    contents.add_key("cleared", "ada", "--label", "level 2 compartments 3")
+    contents.cluster.client("cleared").create_bucket(Bucket="secret")
+    contents.put("secret", "coded", CODED, "cleared")
+    contents.refuses("NoSuchBucket", "get_object", Bucket="secret", Key="coded")
+    contents.s3.create_bucket(Bucket="limited")
+    contents.cluster.run("bucket", "quota", "limited", "--objects", 1)
+    contents.put("limited", "only", 10)
+    contents.refuses("QuotaExceeded", "put_object", Bucket="limited", Key="more", Body="more")
+
+
+def data_sets(contents: Contents):
+    cluster, s3 = contents.cluster, contents.s3
+    s3.create_bucket(Bucket="corpus")
+    first = {key: content(f"first {key}", CODED) for key in ("stays", "replaced", "deleted")}
+    for key, body in first.items():
+        s3.put_object(Bucket="corpus", Key=key, Body=body, Tagging=TAGS)
+        contents.has("corpus--v1", key, body)
+    card = []
+    if contents.level >= 8:
+        s3.put_object(Bucket="corpus", Key="erased", Body=content("erased", CODED))
+        (cluster.scratch / "card.md").write_text("# Corpus\n\nLicence: CC0\n")
+        card = ["--card", cluster.scratch / "card.md"]
+    cluster.run("dataset", "tag", "s3://corpus", "v1", *card, user="ada")
+    s3.delete_object(Bucket="corpus", Key="deleted")
+    contents.has("corpus--v2", "replaced", contents.put("corpus", "replaced", 200))
+    if contents.level >= 8:
+        s3.delete_object(Bucket="corpus", Key="erased")
+    cluster.run("dataset", "tag", "s3://corpus", "v2", user="ada")
+    cluster.run("dataset", "fork", "s3://corpus", "v2", "s3://fork", user="ada")
+    contents.has("fork", "stays", first["stays"])
+    contents.read("get_object_tagging", Bucket="corpus--v1", Key="deleted")
+    for bucket in ("corpus", "corpus--v1", "corpus--v2", "fork"):
+        contents.read("list_objects_v2", Bucket=bucket)
+    contents.keep("manifest.jsonl", "dataset", "manifest", "s3://corpus", "v2", user="ada")
+
+
+def destruction(contents: Contents):
+    cluster = contents.cluster
+    contents.s3.create_bucket(Bucket="doomed")
+    contents.s3.put_object(Bucket="doomed", Key="coded", Body=content("doomed", CODED))
+    contents.refuses("NoSuchBucket", "get_object", Bucket="doomed", Key="coded")
+    named = ["--bucket", "doomed"]
+    if contents.level >= 8:
+        named += ["--erase", "corpus/erased"]
+        contents.refuses("ObjectErased", "get_object", Bucket="corpus--v1", Key="erased")
+    begin = ["destroy", "begin", "--reason", "order 17", "--after", "0m", *named, "--json"]
+    number = json.loads(contents.both_operators(*begin))["number"]
+
+    def skip_the_hours_of_waiting():
+        proposal = cluster.json("metadata", "time", "add", "7h", "--reason", "waiting")
+        cluster.run("metadata", "time", "approve", proposal["number"], "7h", *SECOND_OPERATOR)
+        # Longer than the reclaim delay, which begins again with each addition.
+        time.sleep(12)
+        status = cluster.run("destroy", "status")
+        assert "done" in status.split(), status
+
+    eventually(skip_the_hours_of_waiting)
+    contents.keep("receipt.json", "destroy", "receipt", number)
+    contents.facts["destruction"] = number
+
+
+def versions(contents: Contents):
+    s3 = contents.s3
+    s3.create_bucket(Bucket="versions")
+    s3.put_object(Bucket="versions", Key="many", Body=b"before versioning")
+    contents.has("versions", "many", b"before versioning", VersionId="null")
+    s3.put_bucket_versioning(Bucket="versions", VersioningConfiguration={"Status": "Enabled"})
+    contents.put("versions", "many", CODED)
+    contents.has("versions", "many", contents.put("versions", "many", 50, Tagging=TAGS))
+    contents.put("versions", "hidden", 50)
+    s3.delete_object(Bucket="versions", Key="hidden")
+    contents.refuses("NoSuchKey", "get_object", Bucket="versions", Key="hidden")
+    contents.read("get_object_tagging", Bucket="versions", Key="many")
+    contents.read("get_bucket_versioning", Bucket="versions")
+    contents.read("list_object_versions", Bucket="versions")
+
+
+def locks(contents: Contents):
+    s3 = contents.s3
+    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    until = {"ObjectLockRetainUntilDate": MADE_AT + datetime.timedelta(days=1000)}
+    contents.put("locked", "compliance", 60, ObjectLockMode="COMPLIANCE", **until)
+    contents.put("locked", "governance", 60, ObjectLockMode="GOVERNANCE", **until)
+    contents.put("locked", "held", 60, ObjectLockLegalHoldStatus="ON")
+    rule = {"DefaultRetention": {"Mode": "GOVERNANCE", "Years": 2}}
+    configuration = {"ObjectLockEnabled": "Enabled", "Rule": rule}
+    s3.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=configuration)
+    contents.put("locked", "by default", 60)
+    contents.read("get_object_lock_configuration", Bucket="locked")
+    for version in s3.list_object_versions(Bucket="locked")["Versions"]:
+        name = {"Key": version["Key"], "VersionId": version["VersionId"]}
+        contents.refuses("AccessDenied", "delete_object", Bucket="locked", **name)
+
+
+def encryption(contents: Contents):
+    cluster, s3 = contents.cluster, contents.s3
+    s3.create_bucket(Bucket="encrypted")
+    for name in ("payroll", "closed"):
+        cluster.run("kms-key", "add", name)
+    named = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "payroll"}
+    own = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+    for kind, length in (("inline", 70), ("coded", CODED)):
+        contents.put("encrypted", f"named/{kind}", length, **named)
+        contents.put("encrypted", f"own/{kind}", length, **own)
+    wrong = own | {"SSECustomerKey": "x" * 32}
+    contents.refuses("AccessDenied", "get_object", Bucket="encrypted", Key="own/coded", **wrong)
+    closed = {"Bucket": "encrypted", "Key": "closed"}
+    s3.put_object(**closed, Body=b"closed", **named | {"SSEKMSKeyId": "closed"})
+    cluster.run("kms-key", "disable", "closed")
+    contents.refuses("KMS.DisabledException", "get_object", **closed)
+    default = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "payroll"}
+    rules = {"Rules": [{"ApplyServerSideEncryptionByDefault": default}]}
+    s3.put_bucket_encryption(Bucket="encrypted", ServerSideEncryptionConfiguration=rules)
+    contents.read("get_bucket_encryption", Bucket="encrypted")
+
+
+def settings(contents: Contents):
+    s3, bucket = contents.s3, {"Bucket": "versions"}
+    s3.put_bucket_tagging(**bucket, Tagging={"TagSet": [{"Key": "team", "Value": "speech"}]})
+    cors = {"AllowedMethods": ["GET"], "AllowedOrigins": ["https://example.org"]}
+    s3.put_bucket_cors(**bucket, CORSConfiguration={"CORSRules": [cors]})
+    rule = {"ID": "old", "Status": "Enabled", "Filter": {"Prefix": "scratch/"}}
+    rules = {"Rules": [rule | {"Expiration": {"Days": 30}}]}
+    s3.put_bucket_lifecycle_configuration(**bucket, LifecycleConfiguration=rules)
+    for setting in ("tagging", "cors", "lifecycle_configuration"):
+        contents.read(f"get_bucket_{setting}", **bucket)
+
+
+def policies(contents: Contents):
+    """Each way to grant access opens one object to `bob`."""
+    cluster, s3 = contents.cluster, contents.s3
+
+    def policy(action: str, **further) -> str:
+        statement = {"Effect": "Allow", "Action": action} | further
+        return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+
+    def reading(key: str, **further) -> str:
+        return policy("s3:GetObject", Resource=f"arn:aws:s3:::shared/{key}", **further)
+
+    def set_policy(holder: str, document: str, *options: str):
+        file = cluster.scratch / "policy.json"
+        file.write_text(document)
+        cluster.run("user", "policy", "set", holder, "stored", file, *options)
+
+    s3.create_bucket(Bucket="shared")
+    for key in ("user", "group", "bucket", "managed"):
+        contents.has("shared", key, contents.put("shared", key, 30), "bob")
+    contents.put("shared", "private", 30)
+    contents.refuses("AccessDenied", "get_object", "bob", Bucket="shared", Key="private")
+    bob = {"AWS": "arn:aws:iam:::user/bob"}
+    s3.put_bucket_policy(Bucket="shared", Policy=reading("bucket", Principal=bob))
+    contents.read("get_bucket_policy", Bucket="shared")
+    set_policy("bob", reading("user"))
+    cluster.run("user", "group", "add", "readers")
+    cluster.run("user", "group", "join", "readers", "bob")
+    set_policy("readers", reading("group"), "--group")
+
+    set_policy("ada", policy("iam:*", Resource="*"))
+    eventually(lambda: must_work(cluster.ask("ada", "iam", "list_users", {})))
+    iam = cluster.client("ada", "iam")
+    managed = iam.create_policy(PolicyName="managed", PolicyDocument=reading("managed"))
+    iam.attach_user_policy(UserName="bob", PolicyArn=managed["Policy"]["Arn"])
+    trust = policy("sts:AssumeRole", Principal=bob)
+    iam.create_role(RoleName="trainer", AssumeRolePolicyDocument=trust)
+    iam.put_role_policy(RoleName="trainer", PolicyName="stored", PolicyDocument=reading("private"))
+    contents.read("list_users", service="iam")
+    contents.read("get_role", service="iam", RoleName="trainer")
+    contents.read("get_role_policy", service="iam", RoleName="trainer", PolicyName="stored")
+    last = {"Bucket": "shared", "Key": "managed"}
+    eventually(lambda: must_work(cluster.ask("bob", "s3", "get_object", last)))
+
+
+def transfers(contents: Contents):
+    """Another site, which is not stored, sends two versions and receives one. The media of its
+    second version, and its receipt, are left for the test.
+    """
+    cluster, other = contents.cluster, contents.cluster.scratch / "other"
+    addresses = ["--s3", "127.0.0.1:9100", "--s3-tls", "127.0.0.1:0", "--admin", "127.0.0.1:0"]
+    cluster.spawn("other", "dev", "--trial", "--disks", "3", "--data", str(other), *addresses)
+    cluster.wait_for("other")
+    contents.keep_key("other", (other / "credentials").read_text())
+
+    def there(*command, operator="profile.toml") -> str:
+        place = {
+            "STRONGROOM_CLUSTER": other / operator,
+            "AWS_ENDPOINT_URL": "http://127.0.0.1:9100",
+        }
+        return cluster.run(*command, user="other", **place)
+
+    file = cluster.scratch / "site.json"
+    file.write_text(there("site", "show"))
+    contents.both_operators("site", "add", "other", file, "--label", "0=0")
+    file.write_text(cluster.run("site", "show"))
+    for operator in ("profile.toml", "profile-2.toml"):
+        there("site", "add", "stored", file, "--label", "0=0", operator=operator)
+
+    s3, sent = cluster.client("other", address="127.0.0.1:9100"), {}
+    s3.create_bucket(Bucket="mirror")
+    first, second, own = cluster.scratch / "first", MADE_IN / "kept/media", cluster.scratch / "own"
+    for version, medium, since in (("v1", first, []), ("v2", second, ["--since", "v1"])):
+        medium.mkdir()
+        s3.put_object(Bucket="mirror", Key=version, Body=content(version, CODED))
+        sent[version] = digest(content(version, CODED))
+        there("dataset", "tag", "s3://mirror", version)
+        there("dataset", "export", "s3://mirror", version, medium, "--to", "stored", *since)
+    receipt = ["--receipt", cluster.scratch / "receipt.json"]
+    cluster.run("dataset", "import", first, "s3://mirror", *receipt, user="ada")
+    contents.has("mirror--v1", "v1", content("v1", CODED))
+    contents.facts["media"] = sent
+
+    own.mkdir()
+    cluster.run("dataset", "export", "s3://corpus", "v2", own, "--to", "other", user="ada")
+    there("dataset", "import", own, "s3://corpus", "--receipt", "kept/transfer-receipt.json")
+    cluster.stop("other")
+    del cluster.keys["other"]
+
+
+def backup(contents: Contents):
+    cluster, keys = contents.cluster, MADE_IN / "kept/keys"
+    keys.mkdir()
+    for file in ("ca.pem", "root.key", "slot", "metadata.toml"):
+        shutil.copy(MADE_IN / METADATA[0] / file, keys)
+    if contents.level >= 8:
+        cluster.run("recovery", "new-key", "--out", "kept/recovery.key")
+        cluster.run("recovery", "confirm", "--recovery-key", "kept/recovery.key")
+    written = json.loads(cluster.until_it_works("metadata", "backup", "stored", "--json"))
+    shutil.copytree(written["folder"], MADE_IN / "kept/backup")
+
+
+def after_the_backup(contents: Contents):
+    """An object that a restore loses, and a withdrawal of access that it keeps."""
+    tables = list(MADE_IN.glob("storage/groups-*.table"))
+    before = [table.read_bytes() for table in tables]
+    contents.put("later", "coded", CODED)
+    contents.cluster.run("key", "disable", contents.cluster.keys["leaver"]["aws_access_key_id"])
+
+    def is_noted():
+        assert [table.read_bytes() for table in tables] != before
+
+    if contents.level >= 7:
+        # The storage server writes the access list within ten seconds.
+        time.sleep(11)
+        eventually(is_noted)
+    contents.facts["later"] = contents.answers()
+
+
+def must_work(response: dict):
+    assert "Error" not in response, response
+
+
+def pack(archive: Path):
+    # `kept` has a backup, and the test has the third server build its rows again.
+    for folder in [*MADE_IN.glob("metadata-*/backups"), MADE_IN / METADATA[2] / "sled"]:
+        shutil.rmtree(folder)
+    private = [str(Path(__file__).resolve().parents[2]), str(Path.home()) + "/"]
+    # A short name would occur by chance.
+    private += [name for name in [socket.gethostname()] if len(name) > 5 and name != "localhost"]
+    for file in filter(Path.is_file, MADE_IN.rglob("*")):
+        stored = file.read_bytes()
+        assert not any(text.encode() in stored for text in private), f"{file} names this machine"
+    sparse = ["--sparse", "--hole-detection=raw"]
+    neutral = ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", f"--mtime={MADE_AT}"]
+    command = ["tar", "--create", "--xz", *sparse, *neutral, "--directory", MADE_IN, "."]
+    packed = subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout
+    assert len(packed) <= LARGEST_ARCHIVE, f"the archive has {len(packed)} bytes"
+    archive.write_bytes(packed)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,224 @@
+"""This build opens and restores the clusters that released builds have stored."""
+
+import datetime
+import json
+import os
+import re
+import shutil
+import subprocess
+from operator import itemgetter
+from pathlib import Path
+
+import pytest
+from stored_cluster import (
+    DISKS,
+    MADE_AT,
+    MADE_IN,
+    METADATA,
+    SERVERS,
+    Cluster,
+    content,
+    digest,
+    eventually,
+    isolated,
+)
+
+ARCHIVES = sorted((Path(__file__).parent / "clusters").glob("*.tar.xz"))
+assert ARCHIVES, "there is no stored cluster"
+MIB = 1 << 20
+
+
+@pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name.split(".")[0])
+def stored(request, tmp_path) -> tuple[Cluster, dict]:
+    """A stopped cluster on the day after it was stored, and its `expected.json`."""
+    folder = tmp_path / "cluster"
+    folder.mkdir()
+    subprocess.run(["tar", "--extract", "--file", request.param, "--directory", folder], check=True)
+    for file in folder.glob("*/*.toml"):
+        file.write_text(file.read_text().replace(str(MADE_IN), str(folder)))
+    expected = json.loads((folder / "expected.json").read_text())
+    program, now = Path(os.environ["STRONGROOM_BIN"]), MADE_AT + datetime.timedelta(days=1)
+    with isolated(program, folder, tmp_path, now) as cluster:
+        cluster.keys = expected["keys"]
+        yield cluster, expected
+    # Opened volumes reserve much space. The servers' logs stay.
+    shutil.rmtree(folder)
+
+
+def test_a_stored_cluster_is_read_raised_and_written(stored):
+    """Method: one metadata server is stored without its rows. It applies the stored snapshot and
+    log, and must get the rows that the release has left on the others.
+    """
+    cluster, expected = stored
+    answers = expected["answers"] + expected["later"]
+    assert not (cluster.folder / METADATA[2] / "sled").exists()
+    start(cluster, *SERVERS)
+    assert cluster.json("metadata", "level")["level"] == expected["level"]
+    rows_are_equal(cluster)
+    is_answered(cluster, answers)
+    cluster.run("check", "--deep")
+    evidence_holds(cluster, expected)
+
+    raise_level(cluster)
+    is_answered(cluster, answers)
+    written = write(cluster, expected)
+    if "media" in expected:
+        written += finish_transfers(cluster, expected)
+    cluster.stop()
+
+    start(cluster, *SERVERS)
+    rows_are_equal(cluster)
+    is_answered(cluster, unchanged(answers) + written)
+    evidence_holds(cluster, expected)
+    if expected["level"] >= 7:
+        trails_are_whole(cluster)
+
+
+def test_stored_parity_replaces_a_disk(stored):
+    cluster, expected = stored
+    shutil.rmtree(cluster.folder / "storage" / DISKS[0])
+    cluster.start(*SERVERS)
+    reads = [it for it in expected["answers"] if "Body" in it["response"]]
+    eventually(lambda: is_answered(cluster, reads[:1]))
+    is_answered(cluster, reads)
+
+
+def test_a_stored_backup_is_restored(stored):
+    """Method: all metadata servers are lost. Each kind of kept key opens the backup in a rehearsal,
+    and the newest kind in the restore.
+    """
+    cluster, expected = stored
+    for name in METADATA:
+        shutil.rmtree(cluster.folder / name)
+    kept = [["--keys", "kept/keys"]]
+    if expected["level"] >= 8:
+        kept.append(["--recovery-key", "kept/recovery.key"])
+    for keys in kept:
+        cluster.run("metadata", "rehearse", "--backup", "kept/backup", *keys)
+
+    has_access_list = expected["level"] >= 7
+    restored = cluster.folder / "metadata-restored"
+    printed = cluster.run(
+        *["metadata", "restore", "--backup", "kept/backup", *kept[-1], "--data", restored],
+        *["--listen", "127.0.0.1:9031", "--admin", "127.0.0.1:9032"],
+        *["--group-table", *cluster.folder.glob("storage/groups-*.table")],
+        *([] if has_access_list else ["--let-all-in"]),
+    )
+    address = re.search(r"\w+=127\.0\.0\.1:9031", printed)[0]
+    for role in ("storage", "gateway"):
+        cluster.run("metadata", "point", address, "--config", f"{role}/{role}.toml")
+    cluster.profile = restored / "profile.toml"
+    start(cluster, restored.name, "storage", "gateway")
+
+    is_answered(cluster, expected["answers"])
+    assert cluster.client("ada").list_objects_v2(Bucket="later")["KeyCount"] == 0
+    refusal = cluster.ask("leaver", "s3", "list_buckets", {}).get("Error")
+    assert refusal == ("InvalidAccessKeyId" if has_access_list else None)
+    evidence_holds(cluster, expected)
+    cluster.run("metadata", "release")
+    raise_level(cluster)
+    written = write(cluster, expected)
+    is_answered(cluster, unchanged(expected["answers"]) + written)
+
+
+def start(cluster: Cluster, *servers: str):
+    cluster.start(*servers)
+    cluster.until_it_works("status")
+
+
+def raise_level(cluster: Cluster):
+    levels = cluster.json("metadata", "level")
+    highest = max(levels["known"].values())
+    if levels["level"] < highest:
+        cluster.run("metadata", "raise")
+    assert cluster.json("metadata", "level")["level"] == highest
+
+
+def rows_are_equal(cluster: Cluster):
+    assert cluster.run("metadata", "audit", "--json").count("Equal") == len(METADATA)
+
+
+def is_answered(cluster: Cluster, answers: list[dict]):
+    assert answers
+    for answer in answers:
+        response = cluster.ask(**answer["request"])
+        wanted = answer["response"]
+        assert response.get("Error") == wanted.get("Error"), answer["request"]
+        assert without_new_fields(response, wanted) == wanted, answer["request"]
+
+
+def without_new_fields(found, wanted):
+    """A later build may add fields to a response. It may not change or drop any."""
+    if isinstance(found, dict) and isinstance(wanted, dict):
+        return {key: without_new_fields(found[key], wanted[key]) for key in wanted if key in found}
+    if isinstance(found, list) and isinstance(wanted, list) and len(found) == len(wanted):
+        return [without_new_fields(*pair) for pair in zip(found, wanted, strict=True)]
+    return found
+
+
+def unchanged(answers: list[dict]) -> list[dict]:
+    """The answers that still hold when the unfinished upload is finished."""
+    changed = ("list_parts", "list_multipart_uploads")
+    return [it for it in answers if it["request"]["operation"] not in changed]
+
+
+def reading(bucket: str, key: str, body: str) -> dict:
+    """The answer that an object with this digest must give."""
+    request = {"user": "ada", "service": "s3", "operation": "get_object"}
+    request["arguments"] = {"Bucket": bucket, "Key": key}
+    return {"request": request, "response": {"Body": body}}
+
+
+def write(cluster: Cluster, expected: dict) -> list[dict]:
+    """Writes beside the stored objects, and finishes the stored upload. Returns what to read."""
+    s3, upload = cluster.client("ada"), expected["upload"]
+    first = content("first part", 5 * MIB)
+    part = s3.upload_part(**upload["name"], PartNumber=1, Body=first)
+    parts = [{"PartNumber": 1, "ETag": part["ETag"]}, upload["part"]]
+    s3.complete_multipart_upload(**upload["name"], MultipartUpload={"Parts": parts})
+    bodies = {"unfinished": first + content("unfinished", upload["length"])}
+    # A cluster of level 6 has no versions until its level is raised.
+    s3.put_bucket_versioning(Bucket="uploads", VersioningConfiguration={"Status": "Enabled"})
+    for key, length in (("new inline", 100), ("new coded", 100_000)):
+        bodies[key] = content(key, length)
+        assert s3.put_object(Bucket="uploads", Key=key, Body=bodies[key])["VersionId"] != "null"
+    s3.copy_object(Bucket="uploads", Key="new copy", CopySource="plain/coded")
+    bodies["new copy"] = content("plain/coded", 70_000)
+    return [reading("uploads", key, digest(body)) for key, body in bodies.items()]
+
+
+def finish_transfers(cluster: Cluster, expected: dict) -> list[dict]:
+    """Imports the stored media with the stored site key, and enters the other site's receipt."""
+    cluster.run("dataset", "check", "kept/media")
+    cluster.run("dataset", "import", "kept/media", "s3://mirror", user="ada")
+    cluster.run("dataset", "confirm", "s3://corpus", "kept/transfer-receipt.json", user="ada")
+    return [reading("mirror--v2", key, body) for key, body in expected["media"].items()]
+
+
+def evidence_holds(cluster: Cluster, expected: dict):
+    """The stored manifest and receipt verify, and so do those that this build prints instead."""
+    if expected["level"] < 7:
+        return
+    kept, authority = cluster.folder / "kept", ["--ca", "kept/keys/ca.pem"]
+    manifest = cluster.run("dataset", "manifest", "s3://corpus", "v2", user="ada")
+    (kept / "new-manifest.jsonl").write_text(manifest)
+    for file in ("manifest.jsonl", "new-manifest.jsonl"):
+        against = ["--against", "s3://corpus--v2"]
+        cluster.run("dataset", "verify", kept / file, *authority, *against, user="ada")
+    receipt = cluster.run("destroy", "receipt", expected["destruction"])
+    (kept / "new-receipt.json").write_text(receipt)
+    for file in ("receipt.json", "new-receipt.json"):
+        said = cluster.run("destroy", "verify", kept / file, *authority)
+        assert "order 17" in said and "bucket doomed" in said, said
+
+
+def trails_are_whole(cluster: Cluster):
+    """The trails continue the stored checkpoints, and a report has the stored rows."""
+    cluster.run("audit", "verify", "--earlier", "kept/audit.json")
+    stored = json.loads((cluster.folder / "kept/audit-report.json").read_text())
+    assert stored
+    # Releases differ in how they derive the other columns, such as the bytes of a copy.
+    recorded = itemgetter("time", "request", "user", "access_key", "operation", "version", "result")
+    for options in ([], ["--full"]):
+        rows = cluster.json("audit", "report", "--object", "plain/coded", *options)
+        assert list(map(recorded, rows[: len(stored)])) == list(map(recorded, stored))
