@@ -2,8 +2,9 @@
 //! again when its list of packages changes.
 
 use crate::run;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -30,7 +31,14 @@ pub(crate) fn environment(target: &Path, name: &str, packages: &[&str]) -> Resul
         .args(["--channel", "conda-forge", "--override-channels"])
         .args(packages);
     run::print_command(&micromamba);
-    let done = micromamba.output().context("starting micromamba")?;
+    let done = match micromamba.output() {
+        Err(error) if error.kind() == ErrorKind::NotFound => bail!(
+            "`micromamba` is not on the PATH. It installs {} from conda-forge. Get it as \
+             https://mamba.readthedocs.io describes, and run the command again",
+            packages.join(", ")
+        ),
+        started => started.context("starting micromamba")?,
+    };
     ensure!(
         done.status.success(),
         "micromamba: {}",
