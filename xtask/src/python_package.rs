@@ -1,10 +1,12 @@
 //! Tests of the Python package in `python/`.
 //!
 //! Most need only botocore and run in `cargo xtask test`. Those in `python/tests/extras/` need PyTorch and more, which
-//! come from conda-forge, because PyPI has no small build of PyTorch for Linux. They run with `cargo xtask python`, on
-//! the installed package. `cargo xtask wheel` installs it in the ways that the manual names, and runs the manual.
+//! come from conda-forge, because PyPI has no small build of PyTorch for Linux. Their core runs in `cargo xtask test`
+//! too. All of them run with `cargo xtask python`, on the installed package. `cargo xtask wheel` installs it in the ways
+//! that the manual names, and runs the manual.
 
 use crate::python::Python;
+use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{build, conda, python, run};
 use anyhow::{Context, Result, ensure};
@@ -13,21 +15,42 @@ use std::process::Command;
 use std::{env, fs};
 use strongroom_tests::Cluster;
 
+const PYTHON: &str = "python=3.12";
+const PYTORCH: &str = "pytorch-cpu=2.13";
+const TORCHDATA: &str = "torchdata=0.11";
+const HYPOTHESIS: &str = "hypothesis=6.170";
+
+/// The files in `extras/` that guard the promises of checkpoints and of the loader.
+const CORE_TESTS: [&str; 7] = [
+    "test_checkpoint.py",
+    "test_checkpoint_integrity.py",
+    "test_checkpoint_property.py",
+    "test_erased_samples.py",
+    "test_loader.py",
+    "test_replicas.py",
+    "test_torch.py",
+];
+
+/// Everything that [`CORE_TESTS`] import.
+const CORE: [&str; 7] = [
+    PYTHON, PYTORCH, TORCHDATA, HYPOTHESIS, "botocore", "numpy", "pytest",
+];
+
 /// Everything that the tests in `extras/` and `examples/training/` import.
 const EXTRAS: [&str; 14] = [
-    "python=3.12",
+    PYTHON,
     "pip",
-    "pytorch-cpu=2.13",
+    PYTORCH,
     // Without a version, an old one without pins of botocore is chosen.
     "s3fs=2026.6",
     "pandas",
     "pyarrow",
     "datasets=5",
-    "torchdata=0.11",
+    TORCHDATA,
     "lightning=2.6",
     "accelerate=1.13",
     "transformers=5.17",
-    "hypothesis=6.170",
+    HYPOTHESIS,
     // For bsdtar.
     "libarchive=3.8",
     "pytest",
@@ -43,6 +66,26 @@ pub(crate) fn quick(workspace: &Workspace, python: &Python, cluster: &Cluster) -
         .arg(package.join("tests"))
         .env("PYTHONPATH", package.join("src"));
     tests
+}
+
+/// Installs what [`torch_core`] needs. It compiles nothing, so it can run beside the build.
+pub(crate) fn torch_environment(workspace: &Workspace) -> Result<Python> {
+    let environment = conda::environment(workspace.target(), "pytorch", &CORE)
+        .context("installing PyTorch for the tests of checkpoints and of the loader")?;
+    let tests = workspace.root().join("python/tests");
+    Ok(Python::existing(environment, tests))
+}
+
+/// The step of the suite that tests checkpoints and the loader, in the environment of [`torch_environment`]. The
+/// program must be built. The step shows its output at the end, so it can run beside others.
+pub(crate) fn torch_core(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
+    let mut cluster = Cluster::start("pytorch")?;
+    let mut tests = python.program_on("pytest", &cluster);
+    python::quietly(&mut tests)
+        .args(CORE_TESTS.map(|file| python.script("extras").join(file)))
+        .env("PYTHONPATH", workspace.root().join("python/src"));
+    let outcome = report.tests_beside("PyTorch", &mut tests);
+    outcome.and(cluster.stop().map(drop))
 }
 
 /// Installs the package as users do, with PyTorch.
