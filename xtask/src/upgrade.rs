@@ -1,72 +1,124 @@
-//! `cargo xtask upgrade`: runs servers of this build and of earlier ones as one cluster. Earlier programs are built
+//! Upgrades from earlier builds. [`stored`] opens clusters that releases have stored, and needs none of their programs.
+//! `cargo xtask upgrade` runs servers of this build and of earlier ones as one cluster, and builds the earlier programs
 //! from their commits.
 
-use crate::build;
+use crate::python::{self, Python};
 use crate::run::{cargo, run, run_counted};
+use crate::steps::Report;
 use crate::workspace::Workspace;
-use anyhow::{Context, Result};
+use crate::{build, features};
+use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Earlier builds. Each is upgraded to this build while it serves.
-const EARLIER: [&str; 3] = [
+const EARLIER: [&str; 4] = [
     // The last build that knows only feature level 1. Its formats differ most from this build's.
     "3cfde5608ae29609ed89ef9cb7d2f90031e687d4",
-    // The last build of level 6.
+    // Version 0.1.0, of level 6.
     "3aa9d76982082d6c27c36cf0c6b1776a6c94771a",
-    // The last build of level 7.
+    // Version 0.2.0, of level 7.
     "d67501b3671b096582ace1d35d7b5fec8356fc76",
+    // Version 0.3.0, of level 8.
+    "f8b42e9d16abeecbd82a0fd539b6629f07232e3e",
 ];
 
+/// The step of the suite that opens and restores the clusters in `tests/stored/`. The program must be built. The step
+/// mostly waits for servers, and shows its output at the end, so it can run beside others.
+pub(crate) fn stored(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
+    let mut tests = python.program("pytest");
+    python::quietly(&mut tests)
+        .arg(workspace.root().join("tests/stored"))
+        .env("STRONGROOM_BIN", strongroom_tests::program()?)
+        .env("PYTHONDONTWRITEBYTECODE", "1");
+    report.tests_beside("stored clusters", &mut tests)
+}
+
+/// Runs the rolling upgrades. The error names every earlier build from which one has failed.
 pub(crate) fn test() -> Result<()> {
     let workspace = Workspace::read()?;
-    let folder = workspace.target().join("earlier");
-    let programs = EARLIER.iter().map(|commit| program(&folder, commit));
-    let programs: Vec<PathBuf> = programs.collect::<Result<_>>()?;
+    // First, so that the earlier builds find its dependencies.
     build::program()?;
-    for program in programs {
-        let mut test = cargo("test");
-        test.args(["--workspace", "--test", "system", "--", "--nocapture"]);
-        test.arg("processes::upgrade::");
-        test.env("STRONGROOM_OLDER", program);
-        run_counted(&mut test).1?;
+    let mut failures = Vec::new();
+    for commit in EARLIER {
+        let outcome = program(&workspace, commit).and_then(|program| {
+            let mut test = cargo("test");
+            features::select(&mut test, &["strongroom-tests"])
+                .args(["--test", "system", "--", "--nocapture"])
+                .arg("processes::upgrade::")
+                .env("STRONGROOM_OLDER", program);
+            run_counted(&mut test).1
+        });
+        if let Err(error) = outcome {
+            failures.push(format!("from {commit}: {error:#}"));
+        }
     }
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
 
 /// Builds the program of an earlier commit, once.
-fn program(folder: &Path, commit: &str) -> Result<PathBuf> {
-    let own = folder.join(commit);
-    let program = own.join("strongroom");
+///
+/// It shares this build's compiled dependencies wherever versions and features are the same. For that it gets this
+/// build's profiles, configuration of cargo, and folder of intermediate files. Our own crates are not optimised, which
+/// also keeps their files apart from those of this build.
+fn program(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
+    let folder = workspace.target().join("earlier");
+    let program = folder.join(commit).join("strongroom");
     if program.exists() {
         return Ok(program);
     }
-    let source = own.join("source");
-    if !source.exists() {
-        unpack(commit, &own, &source)?;
+    let (source, target) = (folder.join("source"), folder.join("target"));
+    unpack(commit, &source)?;
+    let manifest = source.join("Cargo.toml");
+    let own = fs::read_to_string(workspace.root().join("Cargo.toml"))?;
+    let earlier = fs::read_to_string(&manifest)?;
+    fs::write(&manifest, with_profiles_of(&own, &earlier)?)?;
+
+    let mut build = cargo("build");
+    features::select(&mut build, &["strongroom"])
+        .args(["--bins", "--examples", "--manifest-path"])
+        .arg(&manifest)
+        .current_dir(workspace.root())
+        .env("CARGO_BUILD_BUILD_DIR", workspace.target())
+        .env("CARGO_TARGET_DIR", &target);
+    for member in workspace.members() {
+        for setting in ["opt-level=0", "debug=false"] {
+            build.arg("--config");
+            build.arg(format!("profile.dev.package.{}.{setting}", member.name));
+        }
     }
-    let target = folder.join("target");
-    run(cargo("build")
-        .args(["-p", "strongroom", "-p", "strongroom-features"])
-        .current_dir(&source)
-        .env("CARGO_TARGET_DIR", &target))?;
-    let unfinished = own.join("strongroom.new");
+    run(&mut build)?;
+    fs::create_dir_all(folder.join(commit))?;
+    let unfinished = program.with_extension("new");
     fs::copy(target.join("debug/strongroom"), &unfinished)?;
     fs::rename(&unfinished, &program)?;
     Ok(program)
 }
 
-/// Unpacks the files of an earlier commit from the git history.
-fn unpack(commit: &str, folder: &Path, source: &Path) -> Result<()> {
-    let (packed, unfinished) = (folder.join("source.tar"), folder.join("unfinished"));
-    fs::create_dir_all(&unfinished)?;
+/// The manifest `earlier` with the profiles of `own`. Profiles end both manifests.
+fn with_profiles_of(own: &str, earlier: &str) -> Result<String> {
+    let profiles = |manifest: &str| {
+        let start = manifest.find("\n[profile.");
+        start.context("a manifest has no profiles")
+    };
+    Ok([&earlier[..profiles(earlier)?], &own[profiles(own)?..]].concat())
+}
+
+/// Replaces the folder `source` by the files of an earlier commit from the git history.
+fn unpack(commit: &str, source: &Path) -> Result<()> {
+    if source.exists() {
+        fs::remove_dir_all(source).context("removing the sources of another commit")?;
+    }
+    fs::create_dir_all(source)?;
+    let packed = source.with_extension("tar");
     let mut archive = Command::new("git");
     archive.args(["archive", "--output"]).arg(&packed);
     run(archive.arg(commit)).context("it takes a clone with the whole history")?;
     let mut unpack = Command::new("tar");
-    run(unpack.arg("-xf").arg(&packed).arg("-C").arg(&unfinished))?;
-    fs::remove_file(&packed)?;
-    fs::rename(&unfinished, source)?;
-    Ok(())
+    // With the commit's dates, cargo would take the crates that it has compiled for another commit as fresh.
+    unpack.args(["--touch", "-xf"]).arg(&packed);
+    run(unpack.arg("-C").arg(source))?;
+    Ok(fs::remove_file(&packed)?)
 }
