@@ -31,6 +31,10 @@ const CORE_TESTS: [&str; 7] = [
     "test_torch.py",
 ];
 
+/// Leaves out further cases of the same promises that start new processes. Each process imports PyTorch for seconds.
+const CORE_CASES: &str = "not (sent_to_the_process_of_async_save or older_than_the_process_group \
+                          or (rank_that_is_killed and 0-http) or (workers_do_not_matter and spawn))";
+
 /// Everything that [`CORE_TESTS`] import.
 const CORE: [&str; 7] = [
     PYTHON, PYTORCH, TORCHDATA, HYPOTHESIS, "botocore", "numpy", "pytest",
@@ -83,6 +87,7 @@ pub(crate) fn torch_core(report: &Report, workspace: &Workspace, python: &Python
     let mut tests = python.program_on("pytest", &cluster);
     python::quietly(&mut tests)
         .args(CORE_TESTS.map(|file| python.script("extras").join(file)))
+        .args(["-k", CORE_CASES])
         .env("PYTHONPATH", workspace.root().join("python/src"));
     let outcome = report.tests_beside("PyTorch", &mut tests);
     outcome.and(cluster.stop().map(drop))
