@@ -38,11 +38,13 @@ def stored(request, tmp_path) -> tuple[Cluster, dict]:
         file.write_text(file.read_text().replace(str(MADE_IN), str(folder)))
     expected = json.loads((folder / "expected.json").read_text())
     program, now = Path(os.environ["STRONGROOM_BIN"]), MADE_AT + datetime.timedelta(days=1)
+    failures = request.session.testsfailed
     with isolated(program, folder, tmp_path, now) as cluster:
         cluster.keys = expected["keys"]
         yield cluster, expected
-    # Opened volumes reserve much space. The servers' logs stay.
-    shutil.rmtree(folder)
+    # The servers reserve much space, so only the cluster of a failed test stays.
+    if request.session.testsfailed == failures:
+        shutil.rmtree(folder)
 
 
 def test_a_stored_cluster_is_read_raised_and_written(stored):

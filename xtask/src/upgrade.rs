@@ -30,6 +30,9 @@ pub(crate) fn stored(report: &Report, workspace: &Workspace, python: &Python) ->
     let mut tests = python.program("pytest");
     python::quietly(&mut tests)
         .arg(workspace.root().join("tests/stored"))
+        // `/tmp` may be in memory, which does not support O_DIRECT.
+        .arg("--basetemp")
+        .arg(workspace.target().join("stored"))
         .env("STRONGROOM_BIN", strongroom_tests::program()?)
         .env("PYTHONDONTWRITEBYTECODE", "1");
     report.tests_beside("stored clusters", &mut tests)
