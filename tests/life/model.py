@@ -1,0 +1,261 @@
+"""What each name should show, and to whom. It knows the manual, and nothing of the code.
+
+Where the manual allows several outcomes, a step lists them in `Bucket.also`. The judge then reads
+which one it is, and from then on only that one is right.
+"""
+
+from collections.abc import Callable, Hashable, Iterator
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+# Few names, so that steps collide.
+BUCKETS = ("corpus", "team")
+KEYS = ("x", "y", "z")
+DATASETS = (1, 2, 3)
+# Higher numbers of data set versions are given by the cluster.
+AUTOMATIC = 4_000_000_000
+
+
+@dataclass(frozen=True)
+class Entry:
+    """What one write has stored."""
+
+    number: int
+    body: bytes = field(repr=False)
+    write: Hashable
+    # The writes of which it is a copy that the cluster has made.
+    originals: frozenset[Hashable] = frozenset()
+    # The further key that reading takes: none (""), "named" or "client".
+    key: str = ""
+
+    def descends_from(self, writes: set[Hashable]) -> bool:
+        return self.write in writes or not self.originals.isdisjoint(writes)
+
+    def copy(self, write: Hashable, key: str) -> "Entry":
+        return replace(self, write=write, originals=self.originals | {self.write}, key=key)
+
+
+class Name(NamedTuple):
+    """A current object, an object of a data set version, or a version of an object."""
+
+    key: str
+    dataset: int = 0
+    version_id: str = ""
+
+
+class Dataset(NamedTuple):
+    identity: str
+    # The step at which the writer's bucket was in this state.
+    moment: int
+
+
+class State(NamedTuple):
+    """What a bucket has offered to the other site."""
+
+    moment: int
+    objects: dict[str, Entry]
+
+
+@dataclass(eq=False)
+class Bucket:
+    site: str
+    name: str
+    # The step that made it. Its name can be used again.
+    made: int
+    level: int = 0
+    versioning: str = ""
+    has_lock: bool = False
+    is_shared: bool = False
+    names: dict[Name, Entry] = field(default_factory=dict)
+    # What else a name may show when it is read next. `None`: nothing.
+    also: dict[Name, set[Entry | None]] = field(default_factory=dict)
+    # Ids of each key's versions and delete markers, the newest last.
+    history: dict[str, list[str]] = field(default_factory=dict)
+    # A transfer or a repeated request may have added versions that `history` lacks.
+    has_unknown_versions: bool = False
+    held: set[Name] = field(default_factory=set)
+    datasets: dict[int, Dataset] = field(default_factory=dict)
+    past: dict[str, set[Entry]] = field(default_factory=dict)
+    etags: dict[tuple[str, str], bytes] = field(default_factory=dict)
+    # Erased objects of data set versions, of which a note stays. 0: it has arrived as a note.
+    notes: dict[Name, int] = field(default_factory=dict)
+    upload: tuple[str, str, str, Entry] | None = None
+
+    is_mirror: bool = False
+    shows_moment: int = 0
+    # Keys and contents that a mirror has shown, and must keep.
+    kept: set[tuple[str, int]] = field(default_factory=set)
+    approved_at_level: int | None = None
+    offered: list[State] = field(default_factory=list)
+    last_confirmed: State | None = None
+    # Contents that were written after the backup from which it was restored.
+    forgotten: set[int] = field(default_factory=set)
+
+    def __str__(self) -> str:
+        return f"{self.site}/{self.name}"
+
+    @property
+    def url(self) -> str:
+        return f"s3://{self.name}"
+
+    def view(self, dataset: int = 0) -> dict[str, Entry]:
+        return {
+            name.key: entry
+            for name, entry in sorted(self.names.items())
+            if name.dataset == dataset and not name.version_id
+        }
+
+    def numbers(self, dataset: int = 0) -> dict[str, int]:
+        return {key: entry.number for key, entry in self.view(dataset).items()}
+
+    def set(self, name: Name, entry: Entry | None) -> None:
+        if entry:
+            self.names[name] = entry
+            self.past.setdefault(name.key, set()).add(entry)
+        else:
+            self.names.pop(name, None)
+            self.held.discard(name)
+
+    def allow(self, name: Name, *outcomes: Entry | None) -> None:
+        self.also.setdefault(name, set()).update(outcomes)
+
+    def write(self, key: str, entry: Entry | None, version_id: str | None) -> None:
+        """An upload, or with `None` a deletion. Without an id, a new version stays unknown."""
+        self.set(Name(key), entry)
+        if self.versioning == "Suspended":
+            version_id = "null"
+        if self.versioning and version_id:
+            earlier = [it for it in self.history.get(key, []) if it != version_id]
+            self.history[key] = [*earlier, version_id]
+            self.set(Name(key, version_id=version_id), entry)
+        elif self.versioning:
+            self.has_unknown_versions = True
+
+    def remove_dataset(self, number: int) -> None:
+        self.kept -= set(self.numbers(number).items())
+        del self.datasets[number]
+        self.names = {name: it for name, it in self.names.items() if name.dataset != number}
+        self.notes = {name: it for name, it in self.notes.items() if name.dataset != number}
+
+    def s3_name(self, dataset: int) -> str:
+        return f"{self.name}--v{dataset}" if dataset else self.name
+
+    def describe(self, name: Name) -> str:
+        version = f" (version {name.version_id})" if name.version_id else ""
+        return f"{self.site}/{self.s3_name(name.dataset)}/{name.key}{version}"
+
+
+@dataclass
+class Destruction:
+    """What two operators have approved: `kind` is an option of `destroy begin`, or empty."""
+
+    kind: str
+    bucket: str = ""
+    made: int = 0
+    key: str = ""
+    member: str = ""
+    dataset: int = 0
+    number: int = 0
+    # What was under the name at the approval.
+    named: dict[Hashable, int] = field(default_factory=dict)
+    # Contents that an erasure may take wherever they are.
+    contents: set[int] = field(default_factory=set)
+    follows_request: bool = False
+    # "waiting", "deleting", or "deleted" while keys are replaced.
+    stage: str = "waiting"
+    # Of an erasure that is done: when, and whether the other site has decided about it.
+    ended: int = 0
+    is_answered: bool = False
+
+    @property
+    def is_erasure(self) -> bool:
+        return self.kind.startswith("erase")
+
+    def names(self, bucket: Bucket, name: Name) -> bool:
+        """Whether the operators have named this."""
+        if (bucket.name, bucket.made) != (self.bucket, self.made):
+            return False
+        if self.kind == "dataset":
+            return name.dataset == self.dataset
+        if self.kind == "object":
+            return name.key == self.key and not name.dataset
+        return self.kind == "bucket" or name.key == self.key
+
+    def may_remove(self, bucket: Bucket, name: Name, entry: Entry) -> bool:
+        if self.stage != "deleting" or name in bucket.held or self.member:
+            return False
+        return entry.number in self.contents if self.is_erasure else self.names(bucket, name)
+
+    def may_rewrite(self, entry: Entry) -> bool:
+        return self.stage == "deleting" and bool(self.member) and entry.number in self.contents
+
+
+@dataclass
+class Contents:
+    """All of a site that a backup has."""
+
+    buckets: dict[str, Bucket] = field(default_factory=dict)
+    destruction: Destruction | None = None
+    erasures: list[Destruction] = field(default_factory=list)
+
+    def entries(self) -> Iterator[tuple[Bucket, Name, Entry]]:
+        for bucket in self.buckets.values():
+            yield from ((bucket, name, entry) for name, entry in bucket.names.items())
+
+    def writes(self) -> set[Hashable]:
+        return {entry.write for _, _, entry in self.entries()}
+
+
+@dataclass
+class Backup:
+    contents: Contents
+    # "restorable", "doubtful" once a destruction deletes, "void" once that is done.
+    # "unknown": the manual promises nothing for it.
+    state: str
+    # What is deleted after it leaves the disks within seconds.
+    outlasts_shards: bool
+
+
+class Trouble(NamedTuple):
+    # A site tolerates one trouble of each sort.
+    sort: str
+    mend: Callable[[], object]
+    # "outage": the site need not serve. "full": it need not store.
+    effect: str = ""
+
+
+@dataclass
+class Hall(Contents):
+    """The model of one site."""
+
+    # By the step that made them, also those that were deleted since.
+    all_buckets: dict[int, Bucket] = field(default_factory=dict)
+    named_key_works: bool = True
+    reader_key_works: bool = True
+    is_denied: bool = False
+    # Until then, a change of access need not have reached the gateway.
+    access_settles: float = 0
+    readings: set[tuple[str, str]] = field(default_factory=set)
+    backups: dict[str, Backup] = field(default_factory=dict)
+    recovery_keys: int = 1
+    reclaims: bool = True
+    is_recoding: bool = False
+    # The one disk that is drained, or was removed afterwards.
+    drained: str = ""
+    is_draining: bool = False
+    folder_copies: set[str] = field(default_factory=set)
+    # What is broken on purpose, such as "node2/storage is down".
+    troubles: dict[str, Trouble] = field(default_factory=dict)
+    asked_about: set[str] = field(default_factory=set)
+    # Since the last repair, `status` has not yet said "good".
+    is_recovering: bool = False
+    # What has happened here. It explains findings, and decides nothing.
+    past: set[str] = field(default_factory=set)
+
+    @property
+    def is_serving(self) -> bool:
+        return all(trouble.effect != "outage" for trouble in self.troubles.values())
+
+    @property
+    def is_working(self) -> bool:
+        return not any(trouble.effect for trouble in self.troubles.values())

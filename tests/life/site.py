@@ -1,0 +1,208 @@
+"""One site: three machines that `strongroom deploy` has set up, and what people do there.
+
+A machine is a loopback address and a folder. Each disk, and each folder of a metadata server, is a
+file system of its own, so that it can be full or away.
+"""
+
+import json
+import os
+import re
+import shlex
+import subprocess
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from .findings import Inconclusive
+from .s3 import S3
+
+SERVICE = Path(__file__).with_name("service.sh")
+MACHINES = ("node1", "node2", "node3")
+DISKS = tuple(f"{machine}/disk{n}" for machine in MACHINES for n in (1, 2))
+# The steward has a key at each level. The reader has one at level 0.
+PEOPLE = {"steward0": ("steward", 0), "steward1": ("steward", 1), "reader": ("reader", 0)}
+VOLUME_MIB = 1024
+NAMED_KEY = "payroll"
+# How long anything may take that works. It is generous, because the machine may be busy.
+PATIENCE = 120
+SHORT_WAITS = {
+    "STRONGROOM_RECLAIM_AFTER_SECONDS": "2",
+    "STRONGROOM_HEAL_AFTER_SECONDS": "10",
+    "STRONGROOM_LOOK_THROUGH_SECONDS": "20",
+    "STRONGROOM_DRAIN_SECONDS": "0",
+}
+BUSY = re.compile("is unavailable|timed out|no metadata server leads|SlowDown|outcome is unknown")
+
+
+@dataclass
+class Answer:
+    """What a command has printed."""
+
+    code: int
+    out: str
+    errors: str
+
+    @property
+    def ok(self) -> bool:
+        return self.code == 0
+
+    @property
+    def text(self) -> str:
+        return (self.out + self.errors).strip()
+
+    def json(self) -> Any:
+        return json.loads(self.out)
+
+
+def until(is_true: Callable[[], Any], seconds: float = PATIENCE, pause: float = 0.5) -> Any:
+    """The first true result, or the last one after that time."""
+    deadline = time.monotonic() + seconds
+    while not (result := is_true()) and time.monotonic() < deadline:
+        time.sleep(pause)
+    return result
+
+
+def shell(*words: str | Path) -> None:
+    subprocess.run([str(word) for word in words], check=True)
+
+
+def mount(folder: Path, mib: int) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    shell("mount", "-t", "tmpfs", "-o", f"size={mib}m,mode=700", "life", folder)
+
+
+class Site:
+    """Its folder is in the current one. `record` gets each command for the transcript."""
+
+    def __init__(self, name: str, program: Path, record: Callable[[str], None]):
+        self.name, self.program, self.record = name, program, record
+        self.folder = Path(name).absolute()
+        # Three metadata servers cost much processor time, so a step adds the other two.
+        self.metadata = MACHINES[:1]
+        self.url = f"https://{self.address('node1')}:9443"
+        self.ca = f"{name}/operator/ca.pem"
+        self.clients: dict[str, S3] = {}
+
+    @property
+    def servers(self) -> list[str]:
+        metadata = [f"{machine}/metadata" for machine in self.metadata]
+        return [*metadata, *(f"{machine}/storage" for machine in MACHINES), "node1/gateway"]
+
+    def address(self, machine: str) -> str:
+        return f"127.0.{'ab'.index(self.name) + 1}.{machine[-1]}"
+
+    def mount_volumes(self) -> None:
+        for volume in (*DISKS, *(f"{machine}/metadata" for machine in MACHINES)):
+            mount(self.folder / volume, VOLUME_MIB)
+
+    def describe(self) -> None:
+        """Writes the file of `strongroom deploy`."""
+        lines = ['profile = "2+1"', "[settings]", "audit = true", "[commands]", 'shell = "sh -c"']
+        lines += ['user = ""', f'program = "{self.program}"']
+        lines += [f'data = "{self.folder}/{{server}}/{{role}}"']
+        for verb in ("start", "restart", "stop"):
+            lines += [f'{verb} = "sh {SERVICE} {verb} {self.folder}/{{server}} {{role}}"']
+        for machine in MACHINES:
+            roles = [it.split("/")[1] for it in self.servers if it.startswith(machine)]
+            disks = [str(self.folder / disk) for disk in DISKS if disk.startswith(machine)]
+            lines += [f"[servers.{machine}]", f"roles = {json.dumps(roles)}"]
+            lines += [f'{key} = "{self.address(machine)}"' for key in ("host", "listen")]
+            lines += [f"disks = {json.dumps(disks)}"]
+        (self.folder / "cluster.toml").write_text("\n".join(lines) + "\n")
+
+    def service(self, verb: str, *servers: str) -> None:
+        self.record(f"{self.name}: {verb} {' '.join(servers)}")
+        running = []
+        for server in servers:
+            machine, role = server.split("/")
+            words = ["sh", str(SERVICE), verb, str(self.folder / machine), role]
+            running.append(subprocess.Popen(words, env=self.environment()))
+        for process in running:
+            process.wait()
+
+    def environment(self, operator: int = 1, level: int = 0) -> dict[str, str]:
+        profile = "profile.toml" if operator == 1 else "second.toml"
+        return SHORT_WAITS | {
+            "PATH": os.environ["PATH"],
+            "LIFE_PROGRAM": str(self.program),
+            "STRONGROOM_CLUSTER": str(self.folder / "operator" / profile),
+            "STRONGROOM_BACKUPS": str(self.folder / "backups"),
+            "STRONGROOM_LOG_FILE_MIB": "4",
+            # Every read must reach the disks.
+            "STRONGROOM_READ_CACHE_MIB": "0",
+            "AWS_SHARED_CREDENTIALS_FILE": str(self.folder.parent / "credentials"),
+            "AWS_PROFILE": f"{self.name}-steward{level}",
+            "AWS_ENDPOINT_URL": self.url,
+            "AWS_CA_BUNDLE": self.ca,
+        }
+
+    def begin(self, line: str, operator: int = 1, level: int = 0) -> subprocess.Popen[str]:
+        return subprocess.Popen(
+            [str(self.program), *shlex.split(line)],
+            env=self.environment(operator, level),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
+
+    def ask(self, line: str, operator: int = 1, level: int = 0) -> Answer:
+        """Runs a command once, and leaves it out of the transcript."""
+        process = self.begin(line, operator, level)
+        try:
+            out, errors = process.communicate(timeout=3 * PATIENCE)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            out, errors = process.communicate()[0], "the command does not end"
+        return Answer(process.returncode, out, errors)
+
+    def run(self, line: str, operator: int = 1, level: int = 0) -> Answer:
+        """Runs a command, and again while the cluster is busy or elects a leader."""
+        deadline, tries = time.monotonic() + PATIENCE, 0
+        who = self.name + ("" if operator == 1 else ", second operator")
+        who += f", key of level {level}" if level else ""
+        while True:
+            answer, tries = self.ask(line, operator, level), tries + 1
+            self.record(f"{who}: strongroom {line}")
+            said = [f"exit code {answer.code}"] * (not answer.ok) + answer.text.splitlines()
+            for text in said[:12]:
+                self.record(f"    {text[:240]}")
+            if answer.ok or not BUSY.search(answer.text) or time.monotonic() > deadline:
+                break
+            time.sleep(1)
+        if tries > 1 and not answer.ok and not BUSY.search(answer.text):
+            raise Inconclusive(f"an earlier try of `{line}` may have had its effect")
+        return answer
+
+    def both(self, line: str) -> Answer:
+        """Two operators run a command."""
+        first = self.run(line)
+        return self.run(line, operator=2) if first.ok else first
+
+    def add_second_operator(self, number: int) -> Answer:
+        certificate = f"--role operator --node {number} --out {self.name}/operator/second.pem"
+        (self.folder / "operator/second.pem").unlink(missing_ok=True)
+        answer = self.run(f"certificate {certificate} --data {self.name}/node1/metadata")
+        profile = (self.folder / "operator/profile.toml").read_text()
+        second = profile.replace("operator.pem", "second.pem")
+        (self.folder / "operator/second.toml").write_text(second)
+        return answer
+
+    def s3(self, person: str) -> S3:
+        if person not in self.clients:
+            self.clients[person] = S3(self.url, self.ca, f"{self.name}-{person}")
+        return self.clients[person]
+
+    def status(self) -> dict[str, Any]:
+        """What `status` says, or nothing if it has no answer."""
+        answer = self.ask("status --json")
+        return answer.json() if answer.out.startswith("{") else {}
+
+    def disk_id(self, disk: str) -> str | None:
+        """The newest disk of the cluster in that folder."""
+        answer = self.ask("disk ls --json")
+        disks = answer.json() if answer.out.startswith("[") else []
+        found = [it for it in disks if it.get("folder") == str(self.folder / disk)]
+        return max(found, key=lambda it: it["disk"])["disk_text"] if found else None

@@ -1,0 +1,63 @@
+"""What users do, and what happens to them. Each file has the steps of one subject."""
+
+from typing import NamedTuple
+
+from ..life import Life
+from . import access, backups, datasets, destruction, faults, objects, transfers, upkeep
+from .table import STEPS, Refused, Step
+
+__all__ = ["KINDS", "STEPS", "Refused", "Step", "last_step", "backups", "datasets", "objects"]
+
+
+class Kind(NamedTuple):
+    # How often it is turned on, relative to the others.
+    weight: int
+    # The kinds that come with it.
+    needs: tuple[str, ...] = ()
+
+
+# What a seed can turn on. The steps of "objects" are always offered.
+KINDS = {
+    "versions": Kind(2),
+    "locks": Kind(1, ("versions",)),
+    "shards": Kind(3),
+    "keys": Kind(2),
+    "access": Kind(1),
+    "labels": Kind(1, ("access",)),
+    "datasets": Kind(3),
+    "import": Kind(2),
+    "replication": Kind(3, ("transfers",)),
+    "media": Kind(3, ("transfers", "datasets")),
+    "failover": Kind(3, ("transfers", "replication")),
+    "erasure": Kind(6),
+    "destruction": Kind(2),
+    "backups": Kind(2),
+    "undo": Kind(2, ("backups",)),
+    "servers": Kind(2),
+    "replicas": Kind(2, ("servers",)),
+    "restarts": Kind(2),
+    "disks": Kind(2),
+    "folders": Kind(2),
+    "volumes": Kind(1),
+    "recoding": Kind(2),
+    "drains": Kind(1),
+}
+# These are taken at the end of a life, in this order, for as long as one can be.
+ENDING = (
+    faults.mend,
+    destruction.end_waiting_time,
+    destruction.finish_destruction,
+    upkeep.await_recoding,
+    upkeep.finish_drain,
+)
+
+
+def last_step(life: Life) -> None:
+    """Once all work has ended, the sites are good and have kept their records."""
+    for name, hall in life.halls.items():
+        upkeep.check(life, name)
+        if hall.readings:
+            access.read_audit(life, name)
+        for bucket in hall.buckets.values():
+            if bucket.is_mirror:
+                transfers.check_kept(life, bucket)

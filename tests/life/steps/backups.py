@@ -1,0 +1,168 @@
+"""Backups of the metadata, rehearsals and restores."""
+
+import copy
+import time
+from collections.abc import Iterator
+
+from ..findings import Promise
+from ..judge import BucketReader
+from ..life import Life
+from ..model import Backup, Contents, Hall
+from ..site import NAMED_KEY, Answer
+from .access import share
+from .faults import empty
+from .table import Refused, each, step
+from .transfers import add_other_site, introduce, other
+
+# Storage servers note a change of access within ten seconds.
+NOTED_SECONDS = 11
+
+
+def with_folder(life: Life) -> Iterator[str]:
+    return (it for it in life.working() if "backups is away" not in life.halls[it].troubles)
+
+
+def unsaved(life: Life) -> Iterator[str]:
+    for name in with_folder(life):
+        hall = life.halls[name]
+        useful = [it for it in hall.backups.values() if it.state == "restorable"]
+        if not useful and any(hall.entries()):
+            yield name
+
+
+@step("backups", 5, unsaved)
+def back_up(life: Life, name: str) -> None:
+    hall = life.halls[name]
+    backup = f"day{len(hall.backups) + 1}"
+    life.must(name, life.sites[name].run(f"metadata backup {backup}"), "a backup")
+    contents = copy.deepcopy(Contents(hall.buckets, hall.destruction, hall.erasures))
+    is_destroying = hall.destruction and hall.destruction.stage != "waiting"
+    state = "unknown" if is_destroying else "restorable"
+    hall.backups[backup] = Backup(contents, state, outlasts_shards=hall.reclaims)
+
+
+@step("undo", 20, lambda life: [it for it in life.working() if life.halls[it].reclaims])
+def delay_reclaim(life: Life, name: str) -> None:
+    """What is deleted stays on the disks from now on, so that a restore brings it back."""
+    answer = life.sites[name].run("settings set reclaim_after_seconds 86400")
+    life.must(name, answer, "a longer reclaim delay")
+    life.halls[name].reclaims = False
+
+
+def backups(life: Life) -> Iterator[tuple[str, str]]:
+    for name in with_folder(life):
+        yield from each([name], life.halls[name].backups)
+
+
+def keys_and(life: Life, name: str, backup: str) -> str:
+    key = f"{name}/recovery-{life.halls[name].recovery_keys - 1}.key"
+    return f"--backup {name}/backups/{backup} --recovery-key {key}"
+
+
+@step("backups", 1, backups)
+def rehearse(life: Life, name: str, backup: str) -> Answer:
+    site, state = life.sites[name], life.halls[name].backups[backup].state
+    # It stands for the scheduled backup, which lets the newest key open the earlier ones.
+    life.must(name, site.run(f"metadata backup step{life.moment}"), "a backup")
+    answer = site.run(f"metadata rehearse {keys_and(life, name, backup)}")
+    if answer.ok and state == "void":
+        detail = f"{backup} at {name} is from before a destruction"
+        life.report(Promise.CLOSED, "new keys open no earlier backup", detail)
+    if state == "restorable":
+        life.must(name, answer, "a rehearsal")
+    return answer
+
+
+def restorable(life: Life) -> Iterator[tuple[str, str]]:
+    for name, backup in backups(life):
+        hall = life.halls[name]
+        is_connected = len(list(life.working())) == len(life.halls)
+        if hall.backups[backup].state == "restorable" and not hall.troubles and is_connected:
+            # The model does not follow disks back to the backup.
+            # A restore takes long, so it waits until there is something to undo.
+            has_changed = hall.writes() != hall.backups[backup].contents.writes()
+            yield from [(name, backup)] * (has_changed and not hall.drained)
+
+
+@step("backups", 5, restorable)
+def restore(life: Life, name: str, backup: str) -> None:
+    """All metadata servers are lost. The rehearsal has passed, so all of the backup must read."""
+    site, hall = life.sites[name], life.halls[name]
+    life.await_good(name)
+    time.sleep(NOTED_SECONDS)
+    rehearse(life, name, backup)
+    servers = [it for it in site.servers if "metadata" in it]
+    site.service("kill", *servers)
+    for server in servers:
+        empty(site.folder / server)
+    line = f"deploy restore {name}/cluster.toml {keys_and(life, name, backup)} --minutes 1"
+    life.must(name, site.run(f"{line} --dry-run"), "the dry run of a restore")
+    answer = site.run(line)
+
+    saved = copy.deepcopy(hall.backups[backup].contents)
+    deleted = saved.writes() - hall.writes()
+    if hall.backups[backup].outlasts_shards:
+        life.deleted_since_backup |= {(name, write) for write in deleted}
+        # The states that replication keeps, and uploads, have shards that the model lacks.
+        buckets = saved.buckets.values()
+        if deleted or any(it.offered or it.is_mirror or it.upload for it in buckets):
+            hall.past.add("objects were deleted after the backup")
+    go_back(hall, saved)
+    listed = life.must(name, site.run("bucket ls --json"), "`bucket ls`").json()
+    levels = [row["bucket"] for row in listed]
+    for bucket in hall.buckets.values():
+        # A label that was changed twice may come back higher. The judge notices a lower one.
+        shown = (it["label"]["level"] for it in levels if it["name"] == bucket.name)
+        bucket.level = max([bucket.level, *shown])
+    check_closed(life, name)
+    life.judge()
+    if not answer.ok:
+        life.end(Promise.TRUE, "a restore does what its dry run said", answer.text[-500:], name)
+    life.must(name, site.run("metadata release"), "`metadata release`")
+    life.must(name, site.add_second_operator(100 + life.moment), "a second operator")
+    add_other_site(life, name)
+    if other(name) in life.halls:
+        # The site key is that of the backup.
+        introduce(life, name)
+
+
+def go_back(hall: Hall, saved: Contents) -> None:
+    """Contents are as in the backup. What was closed since stays closed."""
+    for bucket in saved.buckets.values():
+        latest = hall.all_buckets[bucket.made]
+        had = {entry.number for entry in bucket.names.values()}
+        bucket.forgotten = {entry.number for entry in latest.names.values()} - had
+        bucket.level, bucket.is_shared = max(bucket.level, latest.level), latest.is_shared
+        bucket.held |= latest.held & set(bucket.names)
+        bucket.approved_at_level, bucket.offered = None, latest.offered
+        bucket.last_confirmed, bucket.upload = None, None
+        hall.all_buckets[bucket.made] = bucket
+    hall.buckets, hall.destruction, hall.erasures = saved.buckets, saved.destruction, saved.erasures
+    hall.readings.clear()
+    hall.folder_copies.clear()
+    hall.past.add("restored")
+    # What is not in the backup now leaves the disks.
+    for backup in hall.backups.values():
+        if not backup.contents.writes() <= saved.writes():
+            backup.state = "unknown"
+
+
+def check_closed(life: Life, name: str) -> None:
+    """Nobody has gained access. Then the owners repeat their changes, and release the buckets."""
+    hall, site = life.halls[name], life.sites[name]
+    for bucket in hall.buckets.values():
+        BucketReader(life, bucket).check_access(grants_work=False)
+        try:
+            share(life, bucket, bucket.is_shared)
+        except Refused:
+            life.end(Promise.ENDS, "what is allowed works", f"{bucket} takes no policy", name)
+    life.must(name, site.run("bucket release --all"), "`bucket release`")
+    # The reader's policies are as in the backup, and keys may be disabled for that.
+    lines = [
+        "user policy set reader no deny.json" if hall.is_denied else "user policy rm reader no"
+    ]
+    lines += [f"kms-key enable {NAMED_KEY}"] * hall.named_key_works
+    lines += [f"key enable {site.s3('reader').key_id}"] * hall.reader_key_works
+    for line in lines:
+        site.run(line)
+    life.settle_access(name, 3)

@@ -1,0 +1,305 @@
+"""Destruction and erasure. Added cluster time stands for the waiting times."""
+
+import re
+import shlex
+import time
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from .. import contents
+from ..findings import Promise
+from ..judge import BucketReader
+from ..life import Life
+from ..model import KEYS, Bucket, Destruction
+from ..site import PATIENCE, until
+from .table import Refused, accepted, each, step
+from .transfers import other, requests
+
+BEGIN = "destroy begin --reason order --after 1h"
+# A receipt with one of these words does not call its target destroyed.
+RESERVATIONS = re.compile("not found|not erased|not checked|outstanding member", re.I)
+
+
+def idle(life: Life) -> Iterator[Bucket]:
+    return (bucket for bucket in life.buckets() if not life.hall(bucket).destruction)
+
+
+def records(life: Life) -> Iterator[tuple[Bucket, str]]:
+    return ((it, key) for it in idle(life) for key in sorted({name.key for name in it.names}))
+
+
+@step("erasure", 5, lambda life: [it for it in records(life) if not it[0].is_mirror])
+def erase(life: Life, bucket: Bucket, key: str) -> None:
+    begin(life, bucket, Destruction("erase", key=key), f"--erase {bucket.name}/{key}")
+
+
+@step("erasure", 1, lambda life: [it for it in records(life) if it[0].is_mirror])
+def erase_at_mirror(life: Life, bucket: Bucket, key: str) -> None:
+    erase(life, bucket, key)
+
+
+def members(life: Life) -> Iterator[tuple[Bucket, str, str]]:
+    """One of the names is a slip."""
+    for bucket, key in records(life):
+        entries = [entry for name, entry in bucket.names.items() if name.key == key]
+        if all(b"<<member" in entry.body for entry in entries):
+            yield from each([bucket], [key], (*contents.MEMBERS, "2.jpeg"))
+
+
+@step("erasure", 16, members)
+def erase_member(life: Life, bucket: Bucket, key: str, member: str) -> None:
+    destruction = Destruction("erase-member", key=key, member=member)
+    begin(life, bucket, destruction, f"--erase-member {bucket.name}/{key} {member}")
+
+
+def targets(life: Life) -> Iterator[tuple[Bucket, str]]:
+    for bucket in idle(life):
+        if bucket.names:
+            yield from each(
+                [bucket], ("bucket", *bucket.view(), *(f"v{it}" for it in bucket.datasets))
+            )
+
+
+@step("destruction", 4, targets)
+def destroy(life: Life, bucket: Bucket, target: str) -> None:
+    if target == "bucket":
+        begin(life, bucket, Destruction("bucket"), f"--bucket {bucket.name}")
+    elif target in KEYS:
+        begin(life, bucket, Destruction("object", key=target), f"--object {bucket.name}/{target}")
+    else:
+        destruction = Destruction("dataset", dataset=int(target[1:]))
+        begin(life, bucket, destruction, f"--dataset {bucket.name}--{target}")
+
+
+def begin(life: Life, bucket: Bucket, destruction: Destruction, options: str) -> None:
+    site = life.sites[bucket.site]
+    destruction.bucket, destruction.made = bucket.name, bucket.made
+    named = [
+        (name, entry) for name, entry in bucket.names.items() if destruction.names(bucket, name)
+    ]
+    if not destruction.follows_request:
+        past = bucket.past.get(destruction.key, ()) if destruction.is_erasure else ()
+        destruction.contents = {entry.number for entry in past}
+    else:
+        named = [(name, entry) for name, entry in named if entry.number in destruction.contents]
+    destruction.named = {entry.write: entry.number for _, entry in named}
+
+    rehearsed = site.run(f"{BEGIN} {options} --dry-run --json")
+    answer = site.both(f"{BEGIN} {options} --json")
+    if rehearsed.ok != answer.ok:
+        detail = f"the dry run says {rehearsed.text}, and the real run {answer.text}"
+        life.report(Promise.TRUE, "a dry run tells what happens", detail)
+    destruction.number = accepted(answer).json()["number"]
+    life.hall(bucket).destruction = destruction
+    if destruction.kind in ("object", "bucket") and not bucket.has_unknown_versions:
+        counted = [
+            it
+            for it, _ in named
+            if not it.dataset and bool(it.version_id) == bool(bucket.versioning)
+        ]
+        if not bucket.is_mirror and rehearsed.json()[0]["versions"] < len(counted):
+            detail = f"{len(counted)} versions are deleted, and the dry run says {rehearsed.text}"
+            life.report(Promise.TRUE, "a dry run tells what happens", detail)
+
+
+def asked(life: Life) -> Iterator[Bucket]:
+    """Buckets whose counterpart has erased something."""
+    for bucket in idle(life):
+        if any(not it.is_answered for it in erasures_for(life, bucket)):
+            yield bucket
+
+
+def erasures_for(life: Life, bucket: Bucket) -> list[Destruction]:
+    hall = life.halls.get(other(bucket.site))
+    begun = [it for it in (*hall.erasures, hall.destruction) if it] if hall else []
+    return [
+        it for it in begun if it.is_erasure and it.stage == "deleted" and it.bucket == bucket.name
+    ]
+
+
+@step("erasure", 8, asked)
+def follow_request(life: Life, bucket: Bucket) -> None:
+    """The operators run the command that `site ls` prints."""
+    for command in requests(life, bucket)[:1]:
+        words = shlex.split(command)
+        option = next(at for at, word in enumerate(words) if word.startswith("--erase"))
+        key = re.search(r"/(\w+)", words[option + 1])[1]
+        member = words[option + 2] if words[option] == "--erase-member" else ""
+        followed = [it for it in erasures_for(life, bucket) if (it.key, it.member) == (key, member)]
+        destruction = Destruction(words[option][2:], key=key, member=member, follows_request=True)
+        destruction.contents = {number for it in followed for number in it.contents}
+        begin(life, bucket, destruction, shlex.join(words[option:]))
+        for erasure in followed:
+            erasure.is_answered = True
+        return
+    raise Refused
+
+
+@step("erasure", 1, asked)
+def decline_requests(life: Life, bucket: Bucket) -> None:
+    accepted(life.run(bucket, f"site decline {bucket.name}"))
+    for erasure in erasures_for(life, bucket):
+        erasure.is_answered = True
+
+
+def destroying(life: Life, *stages: str) -> list[str]:
+    halls = ((name, life.halls[name]) for name in life.working())
+    return [name for name, it in halls if it.destruction and it.destruction.stage in stages]
+
+
+@step("objects", 1, lambda life: destroying(life, "waiting"))
+def cancel_destruction(life: Life, name: str) -> None:
+    hall = life.halls[name]
+    answer = life.sites[name].run(f"destroy cancel {hall.destruction.number}")
+    life.must(name, answer, "`destroy cancel`")
+    hall.destruction = None
+
+
+@step("objects", 3, lambda life: destroying(life, "waiting"))
+def end_waiting_time(life: Life, name: str) -> None:
+    """Goes on until what was named is deleted. An obstacle is reported, and ends the order."""
+    hall, site = life.halls[name], life.sites[name]
+    destruction, failures = hall.destruction, Counter[str]()
+    destruction.stage = "deleting"
+    for backup in hall.backups.values():
+        backup.state = "doubtful" if backup.state == "restorable" else backup.state
+    add_time(life, name, "61m")
+
+    def has_ended() -> str | None:
+        stage, fields = stage_of(life, name)
+        if stage not in ("Waiting", "Deleting"):
+            return "deleted"
+        obstacle = fields.get("obstacle", "")
+        if "dataset redact" not in obstacle:
+            return obstacle or None
+        shard = re.search(
+            r"record ([\w-]+)/(\w+), [^\n]*dataset redact", site.ask("destroy status").out
+        )
+        if shard:
+            line = f"dataset redact s3://{shard[1]}/{shard[2]}"
+            is_rewritten = site.run(line, level=hall.buckets[shard[1]].level).ok
+            failures[shard[0]] += not is_rewritten
+        # One failure says little: the status may be from before the last rewrite.
+        return obstacle if max(failures.values(), default=0) > 2 else None
+
+    outcome = until(has_ended)
+    if not outcome:
+        life.end(Promise.ENDS, "a destruction ends", site.ask("destroy status").text, name)
+    if outcome != "deleted":
+        life.must(name, site.run(f"destroy cancel {destruction.number}"), "`destroy cancel`")
+    life.judge()
+    destruction.stage = "deleted"
+    for bucket in hall.buckets.values():
+        bucket.has_unknown_versions = True
+    if outcome != "deleted":
+        destruction.is_answered, hall.destruction = True, None
+        hall.erasures += [destruction] * destruction.is_erasure
+        raise Refused
+
+
+def untroubled(life: Life) -> list[str]:
+    """Every metadata server has to erase its key."""
+    return [name for name in destroying(life, "deleted") if not life.halls[name].troubles]
+
+
+@step("objects", 8, untroubled)
+def finish_destruction(life: Life, name: str) -> None:
+    hall, site = life.halls[name], life.sites[name]
+    destruction, next_addition = hall.destruction, 0.0
+    hall.folder_copies.clear()
+    if not hall.reclaims:
+        life.must(name, site.both("settings set reclaim_after_seconds 2"), "a shorter delay")
+        hall.reclaims = True
+
+    def is_done() -> bool:
+        nonlocal next_addition
+        stage, _ = stage_of(life, name)
+        # An old key lasts six hours from its replacement, whose time the status does not show.
+        if stage == "Replacing" and time.monotonic() > next_addition:
+            add_time(life, name, "7h")
+            next_addition = time.monotonic() + 8
+        if stage == "WaitingForRecoveryKey":
+            replace_recovery_key(life, name)
+        return stage == "Done"
+
+    if not until(is_done, 2 * PATIENCE, pause=1.5):
+        life.end(Promise.ENDS, "a destruction ends", site.ask("destroy status").text, name)
+    hall.destruction, destruction.ended = None, life.moment
+    hall.erasures += [destruction] * destruction.is_erasure
+    for backup in hall.backups.values():
+        backup.state = "void" if backup.state == "doubtful" else backup.state
+    receipt = life.must(name, site.run(f"destroy receipt {destruction.number}"), "a receipt")
+    Path("receipt.txt").write_text(receipt.out)
+    verified = site.run(f"destroy verify receipt.txt --ca {site.ca}")
+    check_receipt(life, name, destruction, life.must(name, verified, "`destroy verify`").out)
+
+
+def check_receipt(life: Life, site: str, destruction: Destruction, receipt: str) -> None:
+    """No name yields what was destroyed, but for the copies that the receipt lists."""
+    if RESERVATIONS.search(receipt):
+        return
+    hall, member = life.halls[site], destruction.member
+    listed = re.search(r"copies in buckets? (.*)", receipt)
+    survivors = re.findall(r"([\w-]+)#\d+", listed[1]) if listed else []
+    left = []
+    for bucket, name, entry in hall.entries():
+        is_named = destruction.names(bucket, name) and entry.write in destruction.named
+        is_copy = not entry.originals.isdisjoint(destruction.named) and not destruction.dataset
+        if is_named or (is_copy and bucket.name not in survivors):
+            left.append((bucket, name, entry.body, "it" if is_named else "a copy"))
+    for bucket in hall.buckets.values():
+        known = {entry.number for entry in bucket.view().values()}
+        for name, body in BucketReader(life, bucket).automatic_versions():
+            number = contents.number_in(body)
+            is_named = destruction.names(bucket, name) and number in destruction.named.values()
+            if is_named and number not in known:
+                left.append((bucket, name, body, "it"))
+    for bucket, name, body, what in left:
+        number = contents.number_in(body)
+        if member and member not in contents.MEMBERS:
+            detail = f"no shard under {bucket}/{name.key} has the member {member}"
+        elif member and contents.member_mark(number, member) not in body:
+            continue
+        else:
+            form = "; a hard link" * (b"original.jpg" in body) + "; joined tars" * is_joined(body)
+            detail = (
+                f"--{destruction.kind}: {bucket.describe(name)} yields {what}{form * bool(member)}"
+            )
+        return life.report(Promise.TRUE, "destroyed means unreadable", detail)
+
+
+def is_joined(body: bytes) -> bool:
+    return len(body) > len(contents.make(0, "shard"))
+
+
+def stage_of(life: Life, name: str) -> tuple[str, dict[str, Any]]:
+    answer, number = (
+        life.sites[name].ask("destroy status --json"),
+        life.halls[name].destruction.number,
+    )
+    stage = (
+        next(it["stage"] for it in answer.json() if it["number"] == number)
+        if answer.ok
+        else "Waiting"
+    )
+    return (stage, {}) if isinstance(stage, str) else next(iter(stage.items()))
+
+
+def add_time(life: Life, name: str, span: str) -> None:
+    site = life.sites[name]
+    asked = life.must(
+        name, site.run(f"metadata time add {span} --reason wait --json"), "adding time"
+    )
+    answer = site.run(f"metadata time approve {asked.json()['number']} {span}", operator=2)
+    life.must(name, answer, "adding time")
+
+
+@step("backups", 1, lambda life: life.working())
+def replace_recovery_key(life: Life, name: str) -> None:
+    hall, site = life.halls[name], life.sites[name]
+    file = f"{name}/recovery-{hall.recovery_keys}.key"
+    life.must(name, site.run(f"recovery new-key --out {file}"), "a new recovery key")
+    life.must(name, site.run(f"recovery confirm --recovery-key {file}"), "a new recovery key")
+    hall.recovery_keys += 1

@@ -1,0 +1,291 @@
+"""What breaks, and its repair. A site has at most one fault of each sort, which it must tolerate.
+
+Before a further fault, the operators wait until `status` says "good". So whatever fails afterwards
+also refutes that claim.
+"""
+
+import os
+import random
+import shutil
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from ..findings import Promise
+from ..life import Life
+from ..model import Trouble
+from ..site import DISKS, PATIENCE, VOLUME_MIB, mount, shell, until
+from .table import each, step
+
+# `status` notices a silent server after 20 seconds.
+STATUS_SECONDS = 35
+
+
+def may_break(life: Life, sort: str) -> Iterator[str]:
+    for name, hall in life.halls.items():
+        sorts = {trouble.sort for trouble in hall.troubles.values()}
+        if not sorts or (sort not in sorts and not hall.is_recovering and hall.is_working):
+            yield name
+
+
+def servers(life: Life, role: str) -> Iterator[tuple[str, str]]:
+    for name in may_break(life, role):
+        yield from each([name], [it for it in life.sites[name].servers if it.endswith(role)])
+
+
+def all_servers(life: Life) -> Iterator[tuple[str, str]]:
+    return (it for role in ("metadata", "storage", "gateway") for it in servers(life, role))
+
+
+def disks(life: Life) -> Iterator[tuple[str, str]]:
+    for name in may_break(life, "storage"):
+        yield from each([name], [it for it in DISKS if it != life.halls[name].drained])
+
+
+def break_(life: Life, name: str, what: str, sort: str, mend: Callable, effect: str = "") -> None:
+    """Announces a fault. `effect`: see `Trouble`."""
+    hall = life.halls[name]
+    if not hall.troubles:
+        life.await_good(name)
+    life.record(f"{name}: {what}")
+    hall.troubles[what] = Trouble(sort, mend, effect)
+
+
+def must_tolerate(life: Life, name: str) -> None:
+    if life.halls[name].is_working:
+        life.must(name, life.probe(name, PATIENCE / 2), "a write")
+
+
+@step(
+    "objects", 3, lambda life: [(n, *t.split()) for n, h in life.halls.items() for t in h.troubles]
+)
+def mend(life: Life, name: str, *words: str) -> None:
+    hall = life.halls[name]
+    hall.troubles.pop(" ".join(words)).mend()
+    hall.is_recovering = True
+    must_tolerate(life, name)
+
+
+@step("servers", 5, all_servers)
+def kill(life: Life, name: str, server: str) -> None:
+    site, role = life.sites[name], server.split("/")[1]
+    is_only = sum(it.endswith(role) for it in site.servers) == 1
+    break_(
+        life,
+        name,
+        f"{server} is down",
+        role,
+        lambda: site.service("start", server),
+        "outage" * is_only,
+    )
+    site.service("kill", server)
+    must_tolerate(life, name)
+
+
+@step("servers", 1, lambda life: [it for it in life.working() if not life.halls[it].troubles])
+def kill_all(life: Life, name: str) -> None:
+    site = life.sites[name]
+    site.service("kill", *site.servers)
+    site.service("start", *site.servers)
+    life.halls[name].is_recovering = True
+    must_tolerate(life, name)
+
+
+def replaceable(life: Life) -> Iterator[tuple[str, str]]:
+    """The first machine makes the operators' certificates."""
+    return (it for it in servers(life, "metadata") if it[1] != "node1/metadata")
+
+
+@step("replicas", 1, replaceable)
+def lose_metadata_server(life: Life, name: str, server: str) -> None:
+    site, hall = life.sites[name], life.halls[name]
+
+    def replace() -> None:
+        life.must(name, site.run(f"server revoke {server}"), "revoking a lost server")
+        deploy(life, name)
+
+    break_(life, name, f"{server} is lost", "metadata", replace)
+    site.service("kill", server)
+    empty(site.folder / server)
+    # Its audit trail is gone, and so is its identity.
+    hall.readings.clear()
+    hall.folder_copies.discard(server)
+    must_tolerate(life, name)
+
+
+def deploy(life: Life, name: str) -> None:
+    site, line = life.sites[name], f"deploy apply {name}/cluster.toml"
+    if life.halls[name].troubles:
+        # It joins the servers, and would then wait in vain for a whole cluster.
+        site.run(f"{line} --minutes 0")
+    else:
+        life.must(name, site.run(line), "`deploy apply`")
+
+
+@step("disks", 2, disks)
+def lose_disk(life: Life, name: str, disk: str) -> None:
+    site = life.sites[name]
+
+    def replace() -> None:
+        until(lambda: site.ask(f"disk replace {number}").ok, 20)
+        if site.disk_id(disk) == number:
+            life.must(name, site.run(f"disk replace {number}"), "`disk replace`")
+
+    break_(life, name, f"{disk} is lost", "storage", replace)
+    number = site.disk_id(disk)
+    life.halls[name].folder_copies.discard(disk)
+    empty(site.folder / disk)
+
+
+@step("disks", 2, disks)
+def damage_disk(life: Life, name: str, disk: str) -> None:
+    """Changes a byte here and there in its volumes. A scrub finds that."""
+    site = life.sites[name]
+
+    def scrub() -> None:
+        # It exits with 1 if it finds damage.
+        site.run(f"scrub start {site.disk_id(disk)} --wait")
+        site.run("check --deep --repair")
+
+    break_(life, name, f"{disk} is damaged", "storage", scrub)
+    dice = random.Random(life.moment)
+    for volume in (it for it in (site.folder / disk).rglob("*") if it.stat().st_size > 50_000):
+        with volume.open("r+b") as file:
+            for _ in range(4):
+                file.seek(dice.randrange(min(volume.stat().st_size, 1_000_000)))
+                file.write(b"\xa5")
+
+
+@step("folders", 2, disks)
+def unmount_disk(life: Life, name: str, disk: str) -> None:
+    hide(life, name, disk, "storage")
+
+
+@step(
+    "folders", 4, lambda life: [it for it in may_break(life, "backups") if life.halls[it].backups]
+)
+def unmount_backups(life: Life, name: str) -> None:
+    hide(life, name, "backups", "backups")
+    life.halls[name].past.add("the folder of backups was away")
+    # Long enough for the leader to look at it.
+    time.sleep(15)
+
+
+def hide(life: Life, name: str, folder: str, sort: str) -> None:
+    """Leaves an empty mount point."""
+    path = life.sites[name].folder / folder
+    break_(life, name, f"{folder} is away", sort, lambda: shell("umount", "--lazy", path))
+    mount(path, 16)
+
+
+def copyable(life: Life) -> Iterator[tuple[str, str]]:
+    """A folder is copied or put back while its server is stopped."""
+    for name, folder in (*disks(life), *replaceable(life)):
+        if not life.halls[name].troubles:
+            yield name, folder
+
+
+@step(
+    "folders", 3, lambda life: [it for it in copyable(life) if not life.halls[it[0]].folder_copies]
+)
+def copy_folder(life: Life, name: str, folder: str) -> None:
+    def copy(path: Path) -> None:
+        shutil.rmtree(f"{path}.older", ignore_errors=True)
+        shell("cp", "-a", path, f"{path}.older")
+
+    while_stopped(life, name, folder, copy)
+    life.halls[name].folder_copies.add(folder)
+
+
+@step(
+    "folders",
+    3,
+    lambda life: [it for it in copyable(life) if it[1] in life.halls[it[0]].folder_copies],
+)
+def revert_folder(life: Life, name: str, folder: str) -> None:
+    """As when a virtual machine is reset to a snapshot."""
+
+    def revert(path: Path) -> None:
+        empty(path)
+        shell("cp", "-a", f"{path}.older/.", path)
+
+    while_stopped(life, name, folder, revert)
+    hall = life.halls[name]
+    hall.folder_copies.clear()
+    if "metadata" in folder:
+        hall.readings.clear()
+        hall.past.add("a metadata server was started from an older folder")
+
+
+def while_stopped(life: Life, name: str, folder: str, change: Callable[[Path], None]) -> None:
+    site = life.sites[name]
+    server = folder if "metadata" in folder else f"{folder.split('/')[0]}/storage"
+    life.await_good(name)
+    site.service("stop", server)
+    life.record(f"{name}: {change.__name__} {folder}")
+    change(site.folder / folder)
+    site.service("start", server)
+    life.halls[name].is_recovering = True
+
+
+def volumes(life: Life) -> Iterator[tuple[str, str]]:
+    yield from disks(life)
+    yield from servers(life, "metadata")
+    calm = [name for name, hall in life.halls.items() if not hall.troubles]
+    yield from each(calm, ("all-disks", "all-metadata") * 2)
+
+
+@step("volumes", 4, volumes)
+def fill(life: Life, name: str, volume: str) -> None:
+    """Something else takes all free space."""
+    site = life.sites[name]
+    metadata = [it for it in site.servers if "metadata" in it]
+    folders = {"all-disks": DISKS, "all-metadata": metadata}.get(volume, [volume])
+    sort = "metadata" if "metadata" in volume else "storage"
+    effect = "outage" if list(folders) == metadata else "full" * (volume == "all-disks")
+
+    def resize(mib: int | None) -> None:
+        for folder in folders:
+            used = shutil.disk_usage(site.folder / folder).used
+            size = f"{mib}m" if mib else used + (3 << 20 if sort == "metadata" else 1 << 16)
+            shell("mount", "-o", f"remount,size={size}", site.folder / folder)
+
+    def free() -> None:
+        resize(VOLUME_MIB)
+        # A server that could not write may have ended, and systemd starts it again.
+        site.service("start", *(it for it in folders if it in site.servers))
+        if effect == "full":
+            until(lambda: life.probe(name, 0).ok)
+
+    break_(life, name, f"{volume} is full", sort, free, effect)
+    resize(None)
+    must_tolerate(life, name)
+
+
+def troubled(life: Life) -> list[str]:
+    return [name for name, it in life.halls.items() if set(it.troubles) - it.asked_about]
+
+
+@step("objects", 3, troubled)
+def ask_status(life: Life, name: str) -> None:
+    """While `status` says "good", a write works."""
+    site, hall = life.sites[name], life.halls[name]
+    hall.asked_about |= set(hall.troubles)
+
+    def is_true() -> bool:
+        is_good = site.status().get("verdict", {}).get("level") == "good"
+        return not is_good or life.probe(name, 0).ok
+
+    if not hall.is_working:
+        # A full volume is noticed a little later.
+        until(lambda: not life.probe(name, 0).ok, 15)
+    if not until(is_true, STATUS_SECONDS, pause=2):
+        causes = [what for what, it in hall.troubles.items() if it.effect]
+        troubles = ", ".join(causes or hall.troubles)
+        detail = f"{name} is good, and a write answers {life.probe(name, 0)}; {troubles}"
+        life.report(Promise.TRUE, "good means that a write works", detail)
+
+
+def empty(folder: Path) -> None:
+    for path in folder.iterdir():
+        shutil.rmtree(path) if path.is_dir() else os.unlink(path)

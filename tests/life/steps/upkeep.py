@@ -1,0 +1,182 @@
+"""The operator's work: recoding, drains, healing, maintenance and restarts."""
+
+from collections.abc import Iterator
+
+from ..findings import Promise
+from ..life import Life
+from ..model import Bucket, Trouble
+from ..site import DISKS, MACHINES, PATIENCE, until
+from .faults import break_, deploy, may_break, must_tolerate
+from .table import Refused, accepted, each, step
+
+
+def calm(life: Life) -> list[str]:
+    """Sites without a fault, or with a dead disk that holds nothing any more."""
+    halls = ((name, life.halls[name]) for name in life.working())
+    return [name for name, it in halls if all(t.sort == "healed" for t in it.troubles.values())]
+
+
+@step(
+    "recoding",
+    4,
+    lambda life: each([it for it in life.buckets() if it.names], ("2+1", "1+1", "4+2")),
+)
+def recode(life: Life, bucket: Bucket, profile: str) -> None:
+    accepted(life.run(bucket, f"recode start {bucket.name} --profile {profile}"))
+    life.hall(bucket).is_recoding = True
+    life.hall(bucket).past.add("objects were recoded")
+
+
+@step("recoding", 1, lambda life: [it for it in life.buckets() if life.hall(it).is_recoding])
+def stop_recoding(life: Life, bucket: Bucket) -> None:
+    accepted(life.run(bucket, f"recode stop {bucket.name}"))
+
+
+@step("recoding", 3, lambda life: [it for it in calm(life) if life.halls[it].is_recoding])
+def await_recoding(life: Life, name: str) -> None:
+    site = life.sites[name]
+
+    def has_ended() -> bool:
+        status = site.ask("recode status")
+        return status.ok and (" running " not in status.out or "wait" in status.out)
+
+    if not until(has_ended, 2 * PATIENCE, pause=1):
+        life.end(Promise.ENDS, "a recoding ends", site.ask("recode status").text, name)
+    life.halls[name].is_recoding = False
+
+
+@step(
+    "drains", 3, lambda life: each([it for it in calm(life) if not life.halls[it].drained], DISKS)
+)
+def drain(life: Life, name: str, disk: str) -> None:
+    site, hall = life.sites[name], life.halls[name]
+    accepted(site.run(f"disk drain {site.disk_id(disk)}"))
+    hall.drained, hall.is_draining = disk, True
+    hall.folder_copies.discard(disk)
+
+
+def draining(life: Life) -> list[str]:
+    return [name for name in calm(life) if life.halls[name].is_draining]
+
+
+@step("drains", 1, draining)
+def cancel_drain(life: Life, name: str) -> None:
+    site, hall = life.sites[name], life.halls[name]
+    accepted(site.run(f"disk drain {site.disk_id(hall.drained)} --cancel"))
+    hall.drained, hall.is_draining = "", False
+
+
+@step("drains", 2, draining)
+def finish_drain(life: Life, name: str) -> None:
+    site, hall = life.sites[name], life.halls[name]
+    line = f"disk remove {site.disk_id(hall.drained)}"
+    if not until(lambda: site.ask(line).ok, 2 * PATIENCE, pause=2):
+        status = site.run("rebalance status").text
+        if "wait" in status:
+            raise Refused
+        life.end(Promise.ENDS, "a drain ends", f"{site.run(line).text} {status}", name)
+    life.record(f"{name}: strongroom {line}")
+    hall.is_draining = False
+
+
+@step("drains", 1, lambda life: each(life.working(), ("rebalance start", "rebalance stop")))
+def rebalance(life: Life, name: str, command: str) -> None:
+    accepted(life.sites[name].run(command))
+
+
+def healing(life: Life) -> Iterator[tuple[str, str]]:
+    for name in life.working():
+        troubles = life.halls[name].troubles
+        lost = [it for it in DISKS if f"{it} is lost" in troubles]
+        if len(troubles) == 1 and all(it.sort == "storage" for it in troubles.values()):
+            yield from each([name], lost)
+
+
+@step("disks", 5, healing)
+def await_healing(life: Life, name: str, disk: str) -> None:
+    """The other disks rebuild a lost one, or the status says why they do not."""
+    site, hall = life.sites[name], life.halls[name]
+
+    def outcome() -> str:
+        status = site.ask("repair status").out
+        return next((it for it in (": rebuilt on", "waits") if it in status), "")
+
+    if not (ended := until(outcome, 2 * PATIENCE, pause=1)):
+        life.end(Promise.ENDS, "healing ends", site.ask("repair status").text, name)
+    site.run("repair status")
+    if ended == "waits":
+        raise Refused
+    lost = hall.troubles.pop(f"{disk} is lost")
+    hall.troubles[f"{disk} is healed"] = Trouble("healed", lost.mend)
+    hall.is_recovering = True
+
+
+@step("drains", 1, lambda life: set(may_break(life, "pause")) & set(life.working()))
+def pause_repair(life: Life, name: str) -> None:
+    site = life.sites[name]
+    break_(
+        life,
+        name,
+        "repair is paused",
+        "pause",
+        lambda: life.must(name, site.run("repair resume"), "resuming"),
+    )
+    life.must(name, site.run("repair pause"), "`repair pause`")
+
+
+@step(
+    "disks",
+    1,
+    lambda life: each(set(may_break(life, "maintenance")) & set(life.working()), MACHINES),
+)
+def begin_maintenance(life: Life, name: str, machine: str) -> None:
+    site, server = life.sites[name], f"--server {machine}/storage"
+    break_(
+        life,
+        name,
+        "a maintenance runs",
+        "maintenance",
+        lambda: site.run(f"maintenance end {server}"),
+    )
+    site.run(f"maintenance start {server} --for 2h")
+
+
+def replicated(life: Life, is_replicated: bool) -> list[str]:
+    return [name for name in calm(life) if (len(life.sites[name].metadata) > 1) == is_replicated]
+
+
+@step("replicas", 20, lambda life: {"a"} & set(replicated(life, False)))
+def add_metadata_servers(life: Life, name: str) -> None:
+    site = life.sites[name]
+    life.await_good(name)
+    site.metadata = MACHINES
+    site.describe()
+    deploy(life, name)
+
+
+@step("replicas", 1, lambda life: each(replicated(life, True), MACHINES))
+def hand_over(life: Life, name: str, machine: str) -> None:
+    accepted(life.sites[name].run(f"metadata transfer {machine}/metadata"))
+
+
+@step("restarts", 2, calm)
+def restart_in_turn(life: Life, name: str) -> None:
+    life.await_good(name)
+    answer = life.sites[name].run(f"upgrade {name}/cluster.toml --minutes 1")
+    if not answer.ok:
+        troubles = "".join(f"; {it}" for it in (*life.halls[name].troubles, *life.halls[name].past))
+        life.report(Promise.ENDS, "a good site can be upgraded", answer.text[-400:] + troubles)
+        raise Refused
+    must_tolerate(life, name)
+
+
+@step("disks", 1, calm)
+def check(life: Life, name: str) -> None:
+    """A good site lacks no shard."""
+    life.await_good(name)
+    site = life.sites[name]
+    if not life.halls[name].troubles and not until(lambda: site.ask("check --deep").ok, pause=3):
+        life.end(
+            Promise.TRUE, "good means that no shard is missing", site.run("check --deep").text, name
+        )
+    life.must(name, site.run("metadata audit"), "`metadata audit`")

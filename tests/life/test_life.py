@@ -1,0 +1,108 @@
+"""Every command has a step, the judge finds lies, and stories get shorter."""
+
+import ast
+import os
+import re
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from . import story
+from .findings import Promise, expected_failures
+from .runs import Runs
+from .steps import KINDS, STEPS
+
+HERE = Path(__file__).parent
+# Generated from `--help`, and compared with it by a test of the program.
+REFERENCE = HERE.parents[1] / "docs/reference/commands.md"
+
+
+def commands():
+    return {it.strip() for it in re.findall(r"(?m)^\| \*\*`([a-z0-9 -]+)", REFERENCE.read_text())}
+
+
+def commands_in_steps():
+    """Those with which a text in the code begins. One word counts only as an argument of a call."""
+    found, known = set(), commands()
+    for file in HERE.glob("**/*.py"):
+        nodes = list(ast.walk(ast.parse(file.read_text()))) if file != Path(__file__) else []
+        calls = [it for it in nodes if isinstance(it, ast.Call) and it.args]
+        lines = [it.args[0] for it in calls if getattr(it.func, "attr", "") in ("run", "ask")]
+        lines = {part for line in lines for part in ast.walk(line)}
+        for node in nodes:
+            if isinstance(node, ast.Constant) and isinstance(node.value, str):
+                matches = [it for it in known if f"{node.value} ".startswith(f"{it} ")]
+                found |= (
+                    {max(matches, key=len)}
+                    if matches
+                    and (" " in max(matches, key=len) or node in lines or " --" in node.value)
+                    else set()
+                )
+    return found
+
+
+def test_each_command_has_a_step_or_a_reason():
+    groups = tomllib.loads((HERE / "without_step.toml").read_text())["commands"]
+    explained = sorted(name for group in groups if group["reason"] for name in group["names"])
+    assert len(commands()) > 100
+    assert sorted(commands() - commands_in_steps()) == explained
+
+
+def test_each_step_can_be_turned_on():
+    assert {step.kind for step in STEPS.values()} == story.with_their_needs(KINDS)
+
+
+def test_each_expected_failure_has_a_story():
+    for failure in expected_failures():
+        steps = {line.split()[0] for line in failure.story.splitlines()}
+        assert steps and steps <= {"kinds", *STEPS}, failure.name
+
+
+def test_a_story_is_shortened_to_what_its_failure_needs():
+    lines, needed, tried = [f"step {it}" for it in range(30)], ["step 3", "step 17", "step 29"], []
+
+    def fails(part):
+        tried.append(part)
+        return set(needed) <= set(part)
+
+    assert story.shorten(lines, fails) == needed
+    # Each try is a life of its own.
+    assert len(tried) < 45
+
+
+# For each promise: a command that exits with this code and does nothing, and a story with it.
+LIES = {
+    Promise.KEPT: (
+        "dataset fork",
+        0,
+        ["tag a/corpus 1", "delete a/corpus x", "fork a/corpus 1 a/corpus"],
+    ),
+    Promise.TRUE: (
+        "dataset diff",
+        0,
+        ["tag a/corpus 1", "put a/corpus x large", "tag a/corpus 2", "diff a/corpus 1 2"],
+    ),
+    Promise.CLOSED: ("key disable", 0, ["toggle_sharing a/corpus", "toggle_reader_key a"]),
+    Promise.ENDS: ("metadata backup", 1, ["back_up a"]),
+}
+
+
+def test_the_judge_finds_a_lie_against_each_promise(tmp_path):
+    """Method: a script stands before the program, and answers some commands by itself."""
+    cases = "".join(f'"{command}") exit {code};;\n' for command, code, _ in LIES.values())
+    liar = tmp_path / "liar"
+    liar.write_text(
+        f'#!/bin/sh\ncase "$1 $2" in\n{cases}esac\nexec "{os.environ["STRONGROOM_BIN"]}" "$@"\n'
+    )
+    liar.chmod(0o755)
+    (tmp_path / "ground").mkdir()
+    runs = Runs(liar, tmp_path)
+
+    def broken(promise):
+        lines = ["make_bucket a corpus plain", "put a/corpus x small", *LIES[promise][2]]
+        outcome = runs.story(promise.name, "\n".join(lines))
+        assert (outcome.error, outcome.lines, outcome.has_failed) == ("", lines, True)
+        return [found.finding.promise for found in outcome.findings]
+
+    with ThreadPoolExecutor() as pool:
+        assert list(pool.map(broken, LIES)) == [[promise] for promise in LIES]
