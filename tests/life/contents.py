@@ -34,6 +34,14 @@ def member_mark(number: int, member: str) -> bytes:
     return f"<<member {member} of {number}>>".encode()
 
 
+def is_linked(body: bytes) -> bool:
+    return b"original.jpg" in body
+
+
+def is_joined(body: bytes) -> bool:
+    return b"<<member" in body and len(body) > len(make(0, "shard"))
+
+
 def keeps_others(body: bytes, shard: bytes, number: int, member: str) -> bool:
     """Whether `body` is that shard with all members but this one in their places."""
     gone = member_mark(number, member)

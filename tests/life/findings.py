@@ -39,6 +39,11 @@ class ExpectedFailure:
         return finding.rule == self.rule and bool(re.search(self.detail, finding.detail, re.S))
 
 
+def circumstances(facts: dict[str, object]) -> str:
+    """The end of a detail: those facts that hold. Expected failures are told apart by them."""
+    return "".join(f"; {fact}" for fact, holds in facts.items() if holds)
+
+
 def expected_failures() -> list[ExpectedFailure]:
     listed = tomllib.loads(EXPECTED.read_text())
     return [ExpectedFailure(name, **fields) for name, fields in listed.items()]

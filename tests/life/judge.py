@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from . import contents
-from .findings import Promise
+from .findings import Promise, circumstances
 from .model import AUTOMATIC, Bucket, Entry, Hall, Name
 from .s3 import CLIENT_KEY, Response
 
@@ -59,12 +59,16 @@ class BucketReader:
         numbered = {int(it["name"].rsplit("--v")[-1]): it["identity"] for it in found}
         return numbered if listing.ok else None
 
-    def automatic_versions(self) -> Iterator[tuple[Name, bytes]]:
-        """What the versions yield that the cluster has named. The model does not follow them."""
-        for number in self.datasets() or ():
-            for key in self.keys(number) if number > AUTOMATIC else ():
-                if (response := self.get(Name(key, number))).ok:
-                    yield Name(key, number), response.fields["Body"]
+    def other_names(self) -> Iterator[tuple[Name, bytes]]:
+        """What the model does not follow: versions that the cluster or a command has named."""
+        numbers = [number for number in self.datasets() or () if number > AUTOMATIC]
+        names = [Name(key, number) for number in numbers for key in self.keys(number)]
+        if self.bucket.versioning:
+            versions = self.call("list_object_versions").fields.get("Versions", ())
+            names += [Name(it["Key"], version_id=it["VersionId"]) for it in versions]
+        for name in names:
+            if name not in self.bucket.names and (response := self.get(name)).ok:
+                yield name, response.fields["Body"]
 
     def check_existence(self) -> bool:
         bucket, destruction = self.bucket, self.hall.destruction
@@ -124,7 +128,7 @@ class BucketReader:
             seen = str(response)
         should = f"content {expected.number}" if expected else "nothing"
         detail = f"{bucket.describe(name)} should show {should}, and answers {seen}"
-        detail += self.circumstances(name, expected)
+        detail += self.possible_causes(name, expected)
         if response.status not in MISSING and not response.ok:
             self.end("an object can be read", detail)
         self.report("a name shows what was stored", detail)
@@ -157,8 +161,8 @@ class BucketReader:
         before = self.bucket.etags.get((name.key, fields["ETag"]), entry.body)
         self.bucket.etags[name.key, fields["ETag"]] = entry.body
         if before != entry.body:
-            is_rewrite = entry.number in self.life.rewrites
-            detail = f"{place} has the ETag of other bytes" + "; a rewritten shard" * is_rewrite
+            detail = f"{place} has the ETag of other bytes"
+            detail += circumstances({"a rewritten shard": entry.number in self.life.rewrites})
             self.life.report(Promise.TRUE, "an ETag stands for its bytes", detail)
         if entry.key == "named" and (not self.hall.named_key_works or "SSEKMSKeyId" not in fields):
             self.life.report(Promise.CLOSED, "a named key guards its objects", f"{place} is read")
@@ -190,22 +194,18 @@ class BucketReader:
             detail = f"{who} reads {self.bucket.describe(name)}"
             self.life.report(Promise.CLOSED, "nobody reads what is forbidden", detail)
 
-    def circumstances(self, name: Name, entry: Entry | None) -> str:
-        """What the model knows that may be the cause."""
-        facts, destruction = [], self.hall.destruction
-        if destruction and destruction.is_erasure and destruction.stage == "deleting":
+    def possible_causes(self, name: Name, entry: Entry | None) -> str:
+        facts, erasure = {}, self.hall.destruction
+        if erasure and erasure.is_erasure and erasure.stage == "deleting":
             past = {it.number for it in self.bucket.past.get(name.key, ())}
-            if not destruction.names(self.bucket, name):
-                facts += ["an erasure takes a copy under this key"] * bool(
-                    past & destruction.contents
-                )
-            elif destruction.follows_request:
-                facts += ["an erasure of this key follows the other site"]
+            if not erasure.names(self.bucket, name):
+                facts["an erasure takes a copy under this key"] = past & erasure.contents
+            elif erasure.follows_request:
+                facts["an erasure of this key follows the other site"] = True
             else:
-                facts += ["an erasure of this key was approved before the write"]
-        if entry and (self.bucket.site, entry.write) in self.life.deleted_since_backup:
-            facts += ["it was deleted after the restored backup"]
-        return "".join(f"; {fact}" for fact in facts)
+                facts["an erasure of this key was approved before the write"] = True
+        is_deleted = entry and (self.bucket.site, entry.write) in self.life.deleted_since_backup
+        return circumstances(facts | {"it was deleted after the restored backup": is_deleted})
 
     def report(self, rule: str, detail: str) -> None:
         self.life.report(Promise.KEPT, rule, detail)

@@ -22,6 +22,7 @@ class Life:
         self.sites = {name: Site(name, program, self.record) for name in "ab"}
         self.halls: dict[str, Hall] = {}
         self.moment = 0
+        self.last_command: tuple[int, Bucket, str] | None = None
         self.transcript: list[str] = []
         # Each finding, with the name of the expected failure that explains it.
         self.findings: list[tuple[Finding, str | None]] = []
@@ -135,4 +136,5 @@ class Life:
 
     def run(self, bucket: Bucket, line: str) -> Answer:
         """A command at the bucket's site, with its owner's key."""
+        self.last_command = (self.moment, bucket, line)
         return self.sites[bucket.site].run(line, level=bucket.level)

@@ -28,9 +28,6 @@ class Entry:
     # The further key that reading takes: none (""), "named" or "client".
     key: str = ""
 
-    def descends_from(self, writes: set[Hashable]) -> bool:
-        return self.write in writes or not self.originals.isdisjoint(writes)
-
     def copy(self, write: Hashable, key: str) -> "Entry":
         return replace(self, write=write, originals=self.originals | {self.write}, key=key)
 
@@ -191,7 +188,7 @@ class Destruction:
 
 
 @dataclass
-class Contents:
+class Holdings:
     """All of a site that a backup has."""
 
     buckets: dict[str, Bucket] = field(default_factory=dict)
@@ -208,7 +205,7 @@ class Contents:
 
 @dataclass
 class Backup:
-    contents: Contents
+    holdings: Holdings
     # "restorable", "doubtful" once a destruction deletes, "void" once that is done.
     # "unknown": the manual promises nothing for it.
     state: str
@@ -225,7 +222,7 @@ class Trouble(NamedTuple):
 
 
 @dataclass
-class Hall(Contents):
+class Hall(Holdings):
     """The model of one site."""
 
     # By the step that made them, also those that were deleted since.

@@ -22,23 +22,22 @@ def commands():
 
 
 def commands_in_steps():
-    """Those with which a text in the code begins. One word counts only as an argument of a call."""
-    found, known = set(), commands()
-    for file in HERE.glob("**/*.py"):
-        nodes = list(ast.walk(ast.parse(file.read_text()))) if file != Path(__file__) else []
-        calls = [it for it in nodes if isinstance(it, ast.Call) and it.args]
-        lines = [it.args[0] for it in calls if getattr(it.func, "attr", "") in ("run", "ask")]
-        lines = {part for line in lines for part in ast.walk(line)}
-        for node in nodes:
-            if isinstance(node, ast.Constant) and isinstance(node.value, str):
-                matches = [it for it in known if f"{node.value} ".startswith(f"{it} ")]
-                found |= (
-                    {max(matches, key=len)}
-                    if matches
-                    and (" " in max(matches, key=len) or node in lines or " --" in node.value)
-                    else set()
-                )
+    """Those with which a text in the code begins."""
+    found, longest_first = set(), sorted(commands(), key=len, reverse=True)
+    for file in set(HERE.glob("**/*.py")) - {Path(__file__)}:
+        for text in command_lines(ast.parse(file.read_text())):
+            found.add(next((it for it in longest_first if f"{text} ".startswith(f"{it} ")), None))
     return found
+
+
+def command_lines(tree):
+    """A word such as "metadata" is no command line, unless it is run."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Call) and getattr(node.func, "attr", "") in ("run", "ask"):
+            parts = ast.walk(node.args[0])
+            yield from (it.value for it in parts if isinstance(it, ast.Constant))
+        elif isinstance(node, ast.Constant) and " " in str(node.value).strip():
+            yield node.value
 
 
 def test_each_command_has_a_step_or_a_reason():

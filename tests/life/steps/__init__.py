@@ -3,10 +3,23 @@
 from typing import NamedTuple
 
 from ..life import Life
-from . import access, backups, datasets, destruction, faults, objects, transfers, upkeep
-from .table import STEPS, Refused, Step
+from . import (  # noqa: F401 - importing a file declares its steps
+    access,
+    backups,
+    datasets,
+    destruction,
+    failover,
+    faults,
+    media,
+    mirrors,
+    objects,
+    replication,
+    slips,
+    upkeep,
+)
+from .table import STEPS, Refused
 
-__all__ = ["KINDS", "STEPS", "Refused", "Step", "last_step", "backups", "datasets", "objects"]
+__all__ = ["ENDING", "KINDS", "STEPS", "Refused", "last_step"]
 
 
 class Kind(NamedTuple):
@@ -60,4 +73,4 @@ def last_step(life: Life) -> None:
             access.read_audit(life, name)
         for bucket in hall.buckets.values():
             if bucket.is_mirror:
-                transfers.check_kept(life, bucket)
+                mirrors.check_kept(life, bucket)

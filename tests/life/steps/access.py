@@ -32,7 +32,6 @@ def share(life: Life, bucket: Bucket, is_shared: bool) -> None:
     else:
         clear(life.s3(bucket, "delete_bucket_policy"))
     bucket.is_shared = is_shared
-    life.settle_access(bucket.site, 0)
 
 
 @step("access", 1, lambda life: life.working())
@@ -61,7 +60,6 @@ def relabel(life: Life, bucket: Bucket, by: str) -> None:
         life.judge()
         accepted(site.run(line, operator=2))
     bucket.level = level
-    life.settle_access(bucket.site, 0)
 
 
 @step("access", 1, lambda life: life.working())

@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from ..findings import Promise
 from ..judge import BucketReader
 from ..life import Life
-from ..model import Backup, Contents, Hall
+from ..model import Backup, Hall, Holdings
 from ..site import NAMED_KEY, Answer
 from .access import share
 from .faults import empty
+from .mirrors import add_other_site, introduce, other
 from .table import Refused, each, step
-from .transfers import add_other_site, introduce, other
 
 # Storage servers note a change of access within ten seconds.
 NOTED_SECONDS = 11
@@ -35,10 +35,10 @@ def back_up(life: Life, name: str) -> None:
     hall = life.halls[name]
     backup = f"day{len(hall.backups) + 1}"
     life.must(name, life.sites[name].run(f"metadata backup {backup}"), "a backup")
-    contents = copy.deepcopy(Contents(hall.buckets, hall.destruction, hall.erasures))
+    holdings = copy.deepcopy(Holdings(hall.buckets, hall.destruction, hall.erasures))
     is_destroying = hall.destruction and hall.destruction.stage != "waiting"
     state = "unknown" if is_destroying else "restorable"
-    hall.backups[backup] = Backup(contents, state, outlasts_shards=hall.reclaims)
+    hall.backups[backup] = Backup(holdings, state, outlasts_shards=hall.reclaims)
 
 
 @step("undo", 20, lambda life: [it for it in life.working() if life.halls[it].reclaims])
@@ -78,10 +78,11 @@ def restorable(life: Life) -> Iterator[tuple[str, str]]:
         hall = life.halls[name]
         is_connected = len(list(life.working())) == len(life.halls)
         if hall.backups[backup].state == "restorable" and not hall.troubles and is_connected:
-            # The model does not follow disks back to the backup.
+            # The model does not follow a drained disk back to the backup.
             # A restore takes long, so it waits until there is something to undo.
-            has_changed = hall.writes() != hall.backups[backup].contents.writes()
-            yield from [(name, backup)] * (has_changed and not hall.drained)
+            has_changed = hall.writes() != hall.backups[backup].holdings.writes()
+            if has_changed and not hall.drained:
+                yield name, backup
 
 
 @step("backups", 5, restorable)
@@ -99,7 +100,7 @@ def restore(life: Life, name: str, backup: str) -> None:
     life.must(name, site.run(f"{line} --dry-run"), "the dry run of a restore")
     answer = site.run(line)
 
-    saved = copy.deepcopy(hall.backups[backup].contents)
+    saved = copy.deepcopy(hall.backups[backup].holdings)
     deleted = saved.writes() - hall.writes()
     if hall.backups[backup].outlasts_shards:
         life.deleted_since_backup |= {(name, write) for write in deleted}
@@ -126,7 +127,7 @@ def restore(life: Life, name: str, backup: str) -> None:
         introduce(life, name)
 
 
-def go_back(hall: Hall, saved: Contents) -> None:
+def go_back(hall: Hall, saved: Holdings) -> None:
     """Contents are as in the backup. What was closed since stays closed."""
     for bucket in saved.buckets.values():
         latest = hall.all_buckets[bucket.made]
@@ -143,7 +144,7 @@ def go_back(hall: Hall, saved: Contents) -> None:
     hall.past.add("restored")
     # What is not in the backup now leaves the disks.
     for backup in hall.backups.values():
-        if not backup.contents.writes() <= saved.writes():
+        if not backup.holdings.writes() <= saved.writes():
             backup.state = "unknown"
 
 
@@ -161,8 +162,10 @@ def check_closed(life: Life, name: str) -> None:
     lines = [
         "user policy set reader no deny.json" if hall.is_denied else "user policy rm reader no"
     ]
-    lines += [f"kms-key enable {NAMED_KEY}"] * hall.named_key_works
-    lines += [f"key enable {site.s3('reader').key_id}"] * hall.reader_key_works
+    if hall.named_key_works:
+        lines.append(f"kms-key enable {NAMED_KEY}")
+    if hall.reader_key_works:
+        lines.append(f"key enable {site.s3('reader').key_id}")
     for line in lines:
         site.run(line)
     life.settle_access(name, 3)

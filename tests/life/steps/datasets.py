@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from ..findings import Promise
+from ..findings import Promise, circumstances
 from ..judge import BucketReader
 from ..life import Life
 from ..model import DATASETS, KEYS, Bucket, Dataset, Entry, Name
@@ -64,7 +64,7 @@ def forks(life: Life) -> Iterator[tuple[Bucket, int, Bucket]]:
 def fork(life: Life, source: Bucket, number: int, target: Bucket) -> None:
     answer = life.run(target, f"dataset fork {source.url} v{number} {target.url}")
     copies = {
-        key: entry.copy(life.new_write(), "named" * (entry.key == "named"))
+        key: entry.copy(life.new_write(), "named" if entry.key == "named" else "")
         for key, entry in source.view(number).items()
     }
     store(target, copies, answer)
@@ -117,9 +117,11 @@ def verify(life: Life, bucket: Bucket, number: int) -> None:
     if not answer.ok and any(entry.key for entry in entries):
         raise Refused
     if not answer.ok and "unproven" not in answer.text:
-        facts = "; it has an erased object" * any(it.dataset == number for it in bucket.notes)
-        facts += "; it has a rewritten shard" * any(it.number in life.rewrites for it in entries)
-        detail = f"{bucket} v{number}: {answer.text[-300:]}{facts}"
+        facts = {
+            "it has an erased object": any(it.dataset == number for it in bucket.notes),
+            "it has a rewritten shard": any(it.number in life.rewrites for it in entries),
+        }
+        detail = f"{bucket} v{number}: {answer.text[-300:]}{circumstances(facts)}"
         life.report(Promise.TRUE, "a version equals its manifest", detail)
 
 
@@ -137,12 +139,15 @@ def import_folder(life: Life, delivery: str, bucket: Bucket, how: str) -> None:
     files = life.deliveries[delivery]
     Path(delivery).mkdir(exist_ok=True)
     for key, entry in files.items():
-        Path(delivery, key).write_bytes(entry.body + b"!" * (how == "damaged" and key == keys[0]))
+        Path(delivery, key).write_bytes(entry.body)
+    if how == "damaged":
+        Path(delivery, keys[0]).write_bytes(files[keys[0]].body + b"!")
     sums = (f"{hashlib.sha256(entry.body).hexdigest()}  {key}\n" for key, entry in files.items())
     Path(f"{delivery}.sums").write_text("".join(sums))
     number = next_number(bucket) if how in ("tag", "damaged") else []
     line = f"dataset import {delivery} {bucket.url} --checksums {delivery}.sums --json"
-    line += "".join(f" --tag v{it}" for it in number) + " --delete" * (how == "delete")
+    line += "".join(f" --tag v{it}" for it in number)
+    line += " --delete" if how == "delete" else ""
 
     rehearsed = life.run(bucket, f"{line} --dry-run")
     life.judge()
@@ -184,7 +189,6 @@ def upload(life: Life, bucket: Bucket, files: dict[str, Entry | None], answer: A
             entry, write=life.new_write(), originals=frozenset(), key=""
         )
         if entry and key in before and before[key].body == entry.body:
-            entries[key] = replace(entries[key], key="")
             bucket.allow(Name(key), before[key])
         elif entry and (key, entry.number) in noted:
             check_return(life, bucket, key, entry, answer)

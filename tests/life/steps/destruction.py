@@ -10,16 +10,14 @@ from typing import Any
 
 from .. import contents
 from ..findings import Promise
-from ..judge import BucketReader
 from ..life import Life
 from ..model import KEYS, Bucket, Destruction
 from ..site import PATIENCE, until
+from .mirrors import other, requests
+from .receipts import check_receipt
 from .table import Refused, accepted, each, step
-from .transfers import other, requests
 
 BEGIN = "destroy begin --reason order --after 1h"
-# A receipt with one of these words does not call its target destroyed.
-RESERVATIONS = re.compile("not found|not erased|not checked|outstanding member", re.I)
 
 
 def idle(life: Life) -> Iterator[Bucket]:
@@ -195,7 +193,8 @@ def end_waiting_time(life: Life, name: str) -> None:
         bucket.has_unknown_versions = True
     if outcome != "deleted":
         destruction.is_answered, hall.destruction = True, None
-        hall.erasures += [destruction] * destruction.is_erasure
+        if destruction.is_erasure:
+            hall.erasures.append(destruction)
         raise Refused
 
 
@@ -227,7 +226,8 @@ def finish_destruction(life: Life, name: str) -> None:
     if not until(is_done, 2 * PATIENCE, pause=1.5):
         life.end(Promise.ENDS, "a destruction ends", site.ask("destroy status").text, name)
     hall.destruction, destruction.ended = None, life.moment
-    hall.erasures += [destruction] * destruction.is_erasure
+    if destruction.is_erasure:
+        hall.erasures.append(destruction)
     for backup in hall.backups.values():
         backup.state = "void" if backup.state == "doubtful" else backup.state
     receipt = life.must(name, site.run(f"destroy receipt {destruction.number}"), "a receipt")
@@ -236,63 +236,20 @@ def finish_destruction(life: Life, name: str) -> None:
     check_receipt(life, name, destruction, life.must(name, verified, "`destroy verify`").out)
 
 
-def check_receipt(life: Life, site: str, destruction: Destruction, receipt: str) -> None:
-    """No name yields what was destroyed, but for the copies that the receipt lists."""
-    if RESERVATIONS.search(receipt):
-        return
-    hall, member = life.halls[site], destruction.member
-    listed = re.search(r"copies in buckets? (.*)", receipt)
-    survivors = re.findall(r"([\w-]+)#\d+", listed[1]) if listed else []
-    left = []
-    for bucket, name, entry in hall.entries():
-        is_named = destruction.names(bucket, name) and entry.write in destruction.named
-        is_copy = not entry.originals.isdisjoint(destruction.named) and not destruction.dataset
-        if is_named or (is_copy and bucket.name not in survivors):
-            left.append((bucket, name, entry.body, "it" if is_named else "a copy"))
-    for bucket in hall.buckets.values():
-        known = {entry.number for entry in bucket.view().values()}
-        for name, body in BucketReader(life, bucket).automatic_versions():
-            number = contents.number_in(body)
-            is_named = destruction.names(bucket, name) and number in destruction.named.values()
-            if is_named and number not in known:
-                left.append((bucket, name, body, "it"))
-    for bucket, name, body, what in left:
-        number = contents.number_in(body)
-        if member and member not in contents.MEMBERS:
-            detail = f"no shard under {bucket}/{name.key} has the member {member}"
-        elif member and contents.member_mark(number, member) not in body:
-            continue
-        else:
-            form = "; a hard link" * (b"original.jpg" in body) + "; joined tars" * is_joined(body)
-            detail = (
-                f"--{destruction.kind}: {bucket.describe(name)} yields {what}{form * bool(member)}"
-            )
-        return life.report(Promise.TRUE, "destroyed means unreadable", detail)
-
-
-def is_joined(body: bytes) -> bool:
-    return len(body) > len(contents.make(0, "shard"))
-
-
 def stage_of(life: Life, name: str) -> tuple[str, dict[str, Any]]:
-    answer, number = (
-        life.sites[name].ask("destroy status --json"),
-        life.halls[name].destruction.number,
-    )
-    stage = (
-        next(it["stage"] for it in answer.json() if it["number"] == number)
-        if answer.ok
-        else "Waiting"
-    )
+    answer = life.sites[name].ask("destroy status --json")
+    if not answer.ok:
+        return "Waiting", {}
+    number = life.halls[name].destruction.number
+    stage = next(it["stage"] for it in answer.json() if it["number"] == number)
     return (stage, {}) if isinstance(stage, str) else next(iter(stage.items()))
 
 
 def add_time(life: Life, name: str, span: str) -> None:
     site = life.sites[name]
-    asked = life.must(
-        name, site.run(f"metadata time add {span} --reason wait --json"), "adding time"
-    )
-    answer = site.run(f"metadata time approve {asked.json()['number']} {span}", operator=2)
+    proposal = site.run(f"metadata time add {span} --reason wait --json")
+    number = life.must(name, proposal, "adding time").json()["number"]
+    answer = site.run(f"metadata time approve {number} {span}", operator=2)
     life.must(name, answer, "adding time")
 
 

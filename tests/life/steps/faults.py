@@ -4,6 +4,7 @@ Before a further fault, the operators wait until `status` says "good". So whatev
 also refutes that claim.
 """
 
+import functools
 import os
 import random
 import shutil
@@ -70,14 +71,8 @@ def mend(life: Life, name: str, *words: str) -> None:
 def kill(life: Life, name: str, server: str) -> None:
     site, role = life.sites[name], server.split("/")[1]
     is_only = sum(it.endswith(role) for it in site.servers) == 1
-    break_(
-        life,
-        name,
-        f"{server} is down",
-        role,
-        lambda: site.service("start", server),
-        "outage" * is_only,
-    )
+    start = functools.partial(site.service, "start", server)
+    break_(life, name, f"{server} is down", role, start, "outage" if is_only else "")
     site.service("kill", server)
     must_tolerate(life, name)
 
@@ -232,7 +227,7 @@ def volumes(life: Life) -> Iterator[tuple[str, str]]:
     yield from disks(life)
     yield from servers(life, "metadata")
     calm = [name for name, hall in life.halls.items() if not hall.troubles]
-    yield from each(calm, ("all-disks", "all-metadata") * 2)
+    yield from each(calm, ("all-disks", "all-metadata"))
 
 
 @step("volumes", 4, volumes)
@@ -242,7 +237,7 @@ def fill(life: Life, name: str, volume: str) -> None:
     metadata = [it for it in site.servers if "metadata" in it]
     folders = {"all-disks": DISKS, "all-metadata": metadata}.get(volume, [volume])
     sort = "metadata" if "metadata" in volume else "storage"
-    effect = "outage" if list(folders) == metadata else "full" * (volume == "all-disks")
+    effect = "outage" if folders == metadata else "full" if folders == DISKS else ""
 
     def resize(mib: int | None) -> None:
         for folder in folders:

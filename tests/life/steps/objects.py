@@ -1,12 +1,11 @@
 """Buckets and objects, through S3."""
 
 from collections.abc import Iterator
-from typing import Any
 
 from .. import contents
 from ..findings import Inconclusive
 from ..life import Life
-from ..model import BUCKETS, KEYS, Bucket, Name
+from ..model import BUCKETS, KEYS, Bucket, Entry, Name
 from ..s3 import CLIENT_KEY, Response
 from ..site import NAMED_KEY
 from .table import Refused, accepted, each, step
@@ -20,7 +19,7 @@ KEY_HEADERS = {
 
 def missing_buckets(life: Life) -> Iterator[tuple[str, str, str]]:
     """The second bucket comes only when the first has something to copy."""
-    forms = ["plain"] + ["locked"] * ("locks" in life.kinds)
+    forms = ("plain", "locked") if "locks" in life.kinds else ("plain",)
     for site in {"a"} & set(life.working()):
         buckets = life.halls[site].buckets
         if all(bucket.names for bucket in buckets.values()):
@@ -30,7 +29,8 @@ def missing_buckets(life: Life) -> Iterator[tuple[str, str, str]]:
 @step("objects", 6, missing_buckets)
 def make_bucket(life: Life, site: str, name: str, form: str) -> None:
     has_lock = form == "locked"
-    bucket = life.add_bucket(site, name, has_lock=has_lock, versioning="Enabled" * has_lock)
+    bucket = life.add_bucket(site, name, has_lock=has_lock)
+    bucket.versioning = "Enabled" if has_lock else ""
     response = life.s3(bucket, "create_bucket", ObjectLockEnabledForBucket=has_lock)
     if not response.was_repeated:
         life.must(site, response, "CreateBucket")
@@ -104,10 +104,9 @@ def put_above_quota(life: Life, bucket: Bucket, key: str) -> None:
     entry = life.new_entry("large")
     response = life.s3(bucket, "put_object", Key=key, Body=entry.body)
     life.must(bucket.site, life.run(bucket, f"bucket quota {bucket.name} --none"), "a quota")
-    # A write that replaces as many bytes as it brings is within any quota.
-    if response.ok and len(entry.body) <= len(bucket.view().get(key, entry).body) * (
-        key in bucket.view()
-    ):
+    # A write that frees as many bytes as it takes may pass.
+    replaced = bucket.view().get(key)
+    if response.ok and replaced and len(replaced.body) >= len(entry.body):
         note_write(bucket, key, entry, response)
 
 
@@ -202,7 +201,6 @@ def toggle_hold(life: Life, bucket: Bucket, key: str, index: int) -> None:
     request = {"Key": key, "VersionId": name.version_id, "LegalHold": hold}
     clear(life.s3(bucket, "put_object_legal_hold", **request))
     bucket.held ^= {name}
-    life.settle_access(bucket.site, 0)
 
 
 def clear(response: Response) -> Response:
@@ -212,6 +210,6 @@ def clear(response: Response) -> Response:
     return accepted(response)
 
 
-def note_write(bucket: Bucket, key: str, entry: Any, response: Response) -> None:
+def note_write(bucket: Bucket, key: str, entry: Entry | None, response: Response) -> None:
     bucket.write(key, entry, response.fields.get("VersionId"))
     bucket.has_unknown_versions |= response.was_repeated

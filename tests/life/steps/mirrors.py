@@ -1,0 +1,167 @@
+"""What a transfer does to the other site's bucket, whichever carrier brings it."""
+
+from dataclasses import replace
+from pathlib import Path
+
+from .. import contents, ground
+from ..findings import Promise, circumstances
+from ..judge import BucketReader
+from ..life import Life
+from ..model import KEYS, Bucket, Dataset, Entry, Name, State
+from ..site import Answer
+from .datasets import check_return, differing
+
+
+def other(site: str) -> str:
+    return "b" if site == "a" else "a"
+
+
+def counterpart(life: Life, bucket: Bucket) -> Bucket | None:
+    hall = life.halls.get(other(bucket.site))
+    return hall.buckets.get(bucket.name) if hall else None
+
+
+def receive(life: Life, source: Bucket, state: State, answer: Answer) -> Bucket | None:
+    """Follows a transfer. The mirror shows one whole state: that one, if the command succeeded."""
+    far = other(source.site)
+    mirror = counterpart(life, source)
+    if not mirror:
+        if BucketReader(life, Bucket(far, source.name, 0, source.level)).datasets() is None:
+            return None
+        mirror = life.add_bucket(far, source.name, level=source.level)
+    if not mirror.names:
+        found = life.sites[far].ask(f"dataset transfers {mirror.url} --json", level=mirror.level)
+        mirror.is_mirror = life.must(far, found, "`dataset transfers`").json()["mirror"] is not None
+    if not mirror.is_mirror:
+        # The judge checks that the bucket is as it was.
+        return mirror
+    reader, before = BucketReader(life, mirror), State(mirror.shows_moment, mirror.view())
+    # A mirror of a bucket with object lock gets versioning.
+    mirror.versioning = reader.call("get_bucket_versioning").fields.get("Status", "")
+    is_older = state.moment < before.moment
+    candidates = [state] if answer.ok and not is_older else [before, *source.offered[::-1]]
+    shown = {key: reader.get(Name(key)).fields.get("Body") for key in KEYS}
+    state = next((it for it in candidates if is_shown(life, it, shown)), candidates[0])
+    if state is not before:
+        check_direction(life, source, before, state)
+        install(life, mirror, 0, state.objects, answer)
+        mirror.shows_moment = state.moment
+        mirror.offered.append(state)
+        mirror.kept |= {(key, entry.number) for key, entry in before.objects.items()}
+    return mirror
+
+
+def erased_contents(life: Life) -> set[int]:
+    """An erasure at one site leaves both free to have the record or not."""
+    halls = life.halls.values()
+    erasures = (it for hall in halls for it in (hall.destruction, *hall.erasures) if it)
+    begun = (it for it in erasures if it.stage != "waiting" and not it.member)
+    return {number for erasure in begun for number in erasure.contents} | life.lost
+
+
+def is_shown(life: Life, state: State, shown: dict[str, bytes | None]) -> bool:
+    def matches(entry: Entry | None, body: bytes | None) -> bool:
+        if body is None:
+            return not entry or bool(entry.key) or entry.number in erased_contents(life)
+        return entry is not None and entry.number == contents.number_in(body)
+
+    return all(matches(state.objects.get(key), shown[key]) for key in KEYS)
+
+
+def check_direction(life: Life, source: Bucket, before: State, state: State) -> None:
+    numbers = [{key: it.number for key, it in one.objects.items()} for one in (before, state)]
+    replaced = {numbers[0][key] for key in differing(*numbers) if key in numbers[0]}
+    if replaced & source.forgotten:
+        detail = f"the mirror of {source} has dropped what only it had; the sender was restored"
+        life.report(Promise.KEPT, "a mirror never goes back unasked", detail)
+    elif replaced and state.moment < before.moment:
+        detail = f"the mirror of {source} shows an older version than before"
+        life.report(Promise.KEPT, "a mirror never goes back unasked", detail)
+
+
+def install(
+    life: Life, mirror: Bucket, dataset: int, objects: dict[str, Entry], answer: Answer | None
+) -> None:
+    noted = {(name.key, number) for name, number in mirror.notes.items()}
+    for key in KEYS:
+        name, sent = Name(key, dataset), objects.get(key)
+        entry = sent and Entry(sent.number, sent.body, ("received", key, sent.write), key=sent.key)
+        previous = mirror.names.get(name)
+        if entry and previous and previous.number == entry.number:
+            # An object that both sides have need not be sent again.
+            entry = replace(entry, key=previous.key)
+        elif entry and answer and (key, entry.number) in noted:
+            check_return(life, mirror, key, entry, answer)
+        mirror.set(name, entry)
+        if entry:
+            forms = life.rewrites.get(entry.number, ())
+            mirror.allow(name, *(replace(entry, body=body) for body in forms))
+            if entry.number in erased_contents(life):
+                mirror.allow(name, None)
+
+
+def add_version(
+    life: Life, mirror: Bucket, number: int, dataset: Dataset, objects: dict[str, Entry]
+) -> None:
+    if number not in mirror.datasets:
+        mirror.datasets[number] = dataset
+        install(life, mirror, number, objects, None)
+
+
+def check_requests(life: Life, source: Bucket, mirror: Bucket, sent: int) -> None:
+    """A transfer asks the other site to follow each erasure of a record that it has."""
+    for erasure in life.hall(source).erasures:
+        is_due = erasure.names(source, Name(erasure.key)) and erasure.ended < sent
+        if not is_due or erasure.is_answered or life.hall(mirror).destruction:
+            continue
+        has_it = any(
+            name.key == erasure.key
+            and entry.number in erasure.named.values()
+            and (not erasure.member or contents.member_mark(entry.number, erasure.member) in body)
+            for name, entry in mirror.names.items()
+            if (body := BucketReader(life, mirror).get(name).fields.get("Body"))
+        )
+        if has_it and not any(f"/{erasure.key}" in it for it in requests(life, mirror)):
+            erasure.is_answered = True
+            hall = life.hall(source)
+            facts = {
+                "the sender was a mirror": "promoted" in hall.past,
+                "a medium was exported to twice": any(
+                    it.was_repeated for it in life.media.values()
+                ),
+                "the key was erased twice": sum(it.key == erasure.key for it in hall.erasures) > 1,
+            }
+            detail = f"{mirror} has the erased {erasure.key}, and no request{circumstances(facts)}"
+            life.report(Promise.TRUE, "the other site is asked to erase", detail)
+
+
+def requests(life: Life, bucket: Bucket) -> list[str]:
+    """The commands that follow the other site's erasures."""
+    answer = life.must(bucket.site, life.sites[bucket.site].run("site ls --json"), "`site ls`")
+    commands = (it["to_follow"] for it in answer.json()["erasures"])
+    return [it for it in commands if f"{bucket.name}#" in it]
+
+
+def check_kept(life: Life, mirror: Bucket, circumstance: str = "") -> None:
+    """A mirror keeps what a transfer has replaced."""
+    found = {(name.key, entry.number) for name, entry in mirror.names.items()}
+    for name, body in BucketReader(life, mirror).other_names():
+        found.add((name.key, contents.number_in(body)))
+    # A client's key, or a disabled named key, keeps an object from this search.
+    unread = {entry.number for past in mirror.past.values() for entry in past if entry.key}
+    lost = {it for it in mirror.kept - found if it[1] not in erased_contents(life) | unread}
+    if lost:
+        mirror.kept -= lost
+        detail = f"{mirror} lacks {sorted(lost)}{circumstance}"
+        life.report(Promise.KEPT, "a mirror keeps replaced states", detail)
+
+
+def introduce(life: Life, name: str) -> None:
+    """The other site adds this one again, with the key that it has now."""
+    shown = life.must(name, life.sites[name].run("site show"), "`site show`")
+    Path(f"{name}.json").write_text(shown.out)
+    add_other_site(life, other(name))
+
+
+def add_other_site(life: Life, name: str) -> None:
+    life.must(name, life.sites[name].both(ground.introduction(other(name))), "`site add`")
