@@ -10,7 +10,7 @@
 //!
 //! If a client cannot be installed, the results contain the error. `cargo xtask test` runs a few of the clients, too.
 
-use crate::python::Python;
+use crate::python::{Python, quietly};
 use crate::s3_tests::kept;
 use crate::workspace::Workspace;
 use crate::{build, run};
@@ -170,14 +170,8 @@ fn pytest<'c>(
         .context("writing the list of clients")?;
     let results = folder.join(file.replace("test_", "").replace(".py", ".json"));
     let mut command = suite.program_on("pytest", cluster);
-    command
-        .args([
-            "-q",
-            "-p",
-            "no:cacheprovider",
-            "--tb=short",
-            "--durations=5",
-        ])
+    quietly(&mut command)
+        .arg("--tb=short")
         .arg(workspace.root().join("tests/clients").join(file))
         .env("STRONGROOM_CLIENTS", list)
         .env("STRONGROOM_RESULTS", results);

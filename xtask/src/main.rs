@@ -26,6 +26,7 @@ mod migration;
 mod monitoring;
 mod npm;
 mod panics;
+mod parts;
 mod programs;
 mod python;
 mod python_lint;
@@ -39,12 +40,14 @@ mod sanitize;
 mod soak;
 mod steps;
 mod suite;
+mod times;
 mod training;
 mod transfers;
 mod upgrade;
 mod workspace;
 
 use clap::{Parser, Subcommand, ValueEnum};
+use parts::Part;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -65,6 +68,9 @@ enum Command {
         /// Also run what a commit hardly ever breaks, as before a release
         #[arg(long, conflicts_with = "package")]
         all: bool,
+        /// Run only this part of --all; may be repeated
+        #[arg(long, value_name = "NAME", requires = "all")]
+        part: Vec<Part>,
     },
     /// Measure speed
     Bench {
@@ -193,10 +199,22 @@ pub(crate) enum Soak {
 }
 
 fn main() -> ExitCode {
-    let outcome = match Arguments::parse().command {
-        Command::Test { package, all } => match package {
+    match execute(Arguments::parse().command) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("xtask: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn execute(command: Command) -> anyhow::Result<()> {
+    match command {
+        Command::Test { package, all, part } => match package {
             Some(package) => suite::one(&package),
-            None => suite::everything(all),
+            None if !all => parts::run(&[Part::Suite]),
+            None if part.is_empty() => parts::run(Part::all()),
+            None => parts::run(&part),
         },
         Command::Bench { what } => bench::run(what),
         Command::Upgrade => upgrade::test(),
@@ -238,13 +256,6 @@ fn main() -> ExitCode {
         Command::Deny => deny::everything(),
         Command::Corpus { out } => corpus::command(out),
         Command::Train => suite::train(),
-    };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("xtask: {error:#}");
-            ExitCode::FAILURE
-        }
     }
 }
 

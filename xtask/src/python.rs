@@ -147,7 +147,9 @@ pub(crate) fn pytest(python: &Python, cluster: &Cluster, file: &str) -> Command 
     command
 }
 
-/// Has pytest print little, and leave no cache.
+/// Has pytest print little, and leave no cache. It lists the time of each test, which [`run::count`] records and hides.
 pub(crate) fn quietly(pytest: &mut Command) -> &mut Command {
-    pytest.args(["-q", "-p", "no:cacheprovider", "--durations=5"])
+    pytest
+        .args(["-q", "-p", "no:cacheprovider"])
+        .args(["--durations=0", "--durations-min=0"])
 }

@@ -1,6 +1,7 @@
 //! Runs other programs: prints each command first, and counts the results of tests.
 
 use crate::panics::Panics;
+use crate::times::TestTimes;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -141,10 +142,14 @@ pub(crate) fn count(command: &mut Command, output: Output) -> (Counts, Result<()
         Err(error) => return (Counts::default(), Err(error)),
     };
     let mut counts = Counts::default();
-    seen.iter().for_each(|stream| counts.add(stream.counts));
+    let mut panics = String::new();
+    for stream in seen {
+        counts.add(stream.counts);
+        panics += &stream.panics.quoted();
+        stream.times.record();
+    }
     let command = command_line(command);
     let outcome = if !has_passed {
-        let panics = seen.map(|stream| stream.panics.quoted()).concat();
         Err(anyhow::anyhow!("{command} failed{panics}"))
     } else if counts.passed == 0 {
         Err(anyhow::anyhow!("{command} ran no test"))
@@ -159,6 +164,7 @@ pub(crate) fn count(command: &mut Command, output: Output) -> (Counts, Result<()
 struct Seen {
     counts: Counts,
     panics: Panics,
+    times: TestTimes,
 }
 
 /// Returns what was seen on both streams, and whether the command has succeeded.
@@ -195,6 +201,9 @@ fn tee(from: impl Read, mut to: impl Write) -> Seen {
         let text = without_colour(&String::from_utf8_lossy(&line));
         seen.counts.add(Counts::in_line(&text));
         seen.panics.read(&text);
+        if !seen.times.read(&text) {
+            continue;
+        }
         // A closed terminal must not stop the tests.
         let _ = to
             .write_all(&line)

@@ -1,16 +1,23 @@
 //! The steps of a run: their times, their counts of tests, and their failures.
 
 use crate::run::{Counts, Output, count};
+use crate::times::{self, TestTimes};
 use anyhow::{Context, Result, ensure};
-use std::fmt;
+use std::cmp::Reverse;
+use std::fmt::{self, Write};
+use std::fs;
 use std::panic::{self, AssertUnwindSafe};
+use std::path::Path;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+/// How many of the slowest tests are printed.
+const SLOWEST: usize = 20;
+
 /// Times and counts of all steps, printed at the end.
 pub(crate) struct Report {
-    started: Instant,
+    started: Moment,
     steps: Mutex<Vec<Step>>,
     /// The errors after which the run went on.
     failures: Mutex<Vec<anyhow::Error>>,
@@ -19,15 +26,47 @@ pub(crate) struct Report {
 /// What has ended.
 struct Step {
     name: &'static str,
-    time: Duration,
+    /// Since the beginning of the run.
+    start: Duration,
+    spent: Spent,
     tests: Option<Counts>,
+    test_times: TestTimes,
+}
+
+#[derive(Clone, Copy)]
+struct Moment {
+    wall: Instant,
+    processor: Duration,
+}
+
+#[derive(Clone, Copy)]
+struct Spent {
+    wall: Duration,
+    /// Of the whole machine, so it includes the steps that ran at the same time.
+    processor: Duration,
+}
+
+impl Moment {
+    fn now() -> Self {
+        Self {
+            wall: Instant::now(),
+            processor: times::processor_time(),
+        }
+    }
+
+    fn elapsed(self) -> Spent {
+        Spent {
+            wall: self.wall.elapsed(),
+            processor: times::processor_time().saturating_sub(self.processor),
+        }
+    }
 }
 
 impl Report {
     /// A report of a run that begins now.
     pub(crate) fn begin() -> Self {
         Self {
-            started: Instant::now(),
+            started: Moment::now(),
             steps: Mutex::default(),
             failures: Mutex::default(),
         }
@@ -51,6 +90,33 @@ impl Report {
         let lines: Vec<String> = failures.map(|error| format!("{error:#}")).collect();
         ensure!(lines.is_empty(), "these failed:\n{}", lines.join("\n"));
         Ok(())
+    }
+
+    /// Writes the times of all steps and tests so far as a table with tabs, in seconds.
+    pub(crate) fn write_times(&self, file: &Path) -> Result<()> {
+        let mut table = String::from("step\ttest\tstart\twall\tprocessor\n");
+        let steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        for step in steps.iter() {
+            let [start, wall, processor] =
+                [step.start, step.spent.wall, step.spent.processor].map(|time| time.as_secs_f64());
+            writeln!(
+                table,
+                "{}\t\t{start:.1}\t{wall:.1}\t{processor:.1}",
+                step.name
+            )?;
+            for (test, time) in step.test_times.iter() {
+                writeln!(
+                    table,
+                    "{}\t{test}\t\t{:.3}\t",
+                    step.name,
+                    time.as_secs_f64()
+                )?;
+            }
+        }
+        if let Some(folder) = file.parent() {
+            fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+        }
+        fs::write(file, table).with_context(|| format!("writing {}", file.display()))
     }
 
     /// Runs a step and records its time.
@@ -84,26 +150,53 @@ impl Report {
         name: &'static str,
         work: impl FnOnce() -> (Option<Counts>, Result<T>),
     ) -> Result<T> {
-        let started = Instant::now();
+        let started = Moment::now();
         // The harness of the clusters panics when it waits in vain.
         let (tests, outcome) = panic::catch_unwind(AssertUnwindSafe(work))
             .unwrap_or_else(|_| (None, Err(anyhow::anyhow!("it panicked"))));
-        let time = started.elapsed();
+        let step = Step {
+            name,
+            start: started.wall - self.started.wall,
+            spent: started.elapsed(),
+            tests,
+            test_times: TestTimes::take(),
+        };
         let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        steps.push(Step { name, time, tests });
+        steps.push(step);
+        steps.sort_by_key(|step| step.start);
         outcome.with_context(|| format!("step `{name}`"))
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Some steps run beside others, so this is less than their sum.
-        let total = self.started.elapsed();
         let steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        let times = steps.iter().map(|step| (step.name, step.time));
-        writeln!(out)?;
-        for (name, time) in times.chain([("total", total)]) {
-            writeln!(out, "{name:<28} {:>7.1} s", time.as_secs_f64())?;
+        let mut tests: Vec<_> = steps
+            .iter()
+            .flat_map(|step| step.test_times.iter())
+            .collect();
+        tests.sort_by_key(|(_, time)| Reverse(*time));
+        if !tests.is_empty() {
+            writeln!(out, "\nThe slowest tests:")?;
+        }
+        for (name, time) in tests.iter().take(SLOWEST) {
+            writeln!(out, "{:>7.1} s  {name}", time.as_secs_f64())?;
+        }
+        writeln!(
+            out,
+            "\n{:<32} {:>9} {:>9} {:>9}",
+            "step", "start", "wall", "processor"
+        )?;
+        // Some steps run beside others, so this is less than their sum.
+        let total = ("total", Duration::ZERO, self.started.elapsed());
+        let rows = steps.iter().map(|step| (step.name, step.start, step.spent));
+        for (name, start, spent) in rows.chain([total]) {
+            let [start, wall, processor] =
+                [start, spent.wall, spent.processor].map(|time| time.as_secs_f64());
+            writeln!(
+                out,
+                "{name:<32} {start:>7.1} s {wall:>7.1} s {processor:>7.1} s"
+            )?;
         }
         for step in steps.iter() {
             if let Some(Counts { passed, failed }) = step.tests {
@@ -135,5 +228,33 @@ mod tests {
         let report = Report::begin();
         report.go_on(report.step("green", || Ok(())));
         assert!(report.end(Ok(())).is_ok());
+    }
+
+    /// The time of each test is kept under the step that has run it, and the slowest test is printed first.
+    #[test]
+    fn tests_are_timed_under_their_step() {
+        let report = Report::begin();
+        for (step, test) in [
+            ("one", "quick ... ok <1.000s>"),
+            ("two", "slow ... ok <9.000s>"),
+        ] {
+            let script = format!("echo 'test {test}'; echo 'test result: ok. 1 passed'");
+            report
+                .tests(step, Command::new("sh").args(["-c", &script]))
+                .unwrap();
+        }
+        assert!(
+            report
+                .to_string()
+                .contains("9.0 s  slow\n    1.0 s  quick\n")
+        );
+        let file = strongroom_tests::place::scratch()
+            .unwrap()
+            .join("times-of-a-test.tsv");
+        report.write_times(&file).unwrap();
+        let table = fs::read_to_string(&file).unwrap();
+        fs::remove_file(file).unwrap();
+        let tests: Vec<_> = table.lines().filter(|row| row.ends_with('\t')).collect();
+        assert_eq!(tests, ["one\tquick\t\t1.000\t", "two\tslow\t\t9.000\t"]);
     }
 }

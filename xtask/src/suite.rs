@@ -1,30 +1,37 @@
 //! `cargo xtask test`: everything that must pass before a merge.
 //!
-//! The whole workspace is built once, with one set of features, so that no crate is compiled twice. The inner loop of
-//! one crate uses the same set ([`features`]). With `cargo-nextest`, each unit, property and simulation test is a
-//! process of its own. Whole-system tests run in one process, because they share a cluster.
+//! The whole workspace is built with one set of features, so that no crate is compiled twice. The inner loop of one
+//! crate uses the same set ([`features`]). With `cargo-nextest`, each unit, property and simulation test is a process
+//! of its own. Whole-system tests run in one process, because they share a cluster.
 //!
-//! Checks that a commit hardly ever breaks run only with `--all`. Each of them also has its own command.
+//! Tests of real servers wait much of the time. Work that does not depend on a clock runs beside them at the lowest
+//! priority, and takes only the processor time that they leave:
+//!
+//! ```text
+//! build the program       | whole system, S3 clients, …              | unit tests | many clients
+//! lints, installations    | build unit tests, clippy, simulation, …  |
+//! ```
+//!
+//! Checks that a commit hardly ever breaks run only with `--all` ([`parts`](crate::parts)).
 
 use crate::build::{BUILT, PROGRAMS, program};
-use crate::many::Proposed;
 use crate::python::{Python, pytest};
 use crate::run::{self, cargo};
 use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{
-    bench, clients, console, deny, features, fips, full_disk, fuzz, migration, python_lint,
-    python_package, root_keys, training, transfers,
+    clients, console, deny, features, full_disk, python_lint, python_package, times, training,
+    upgrade,
 };
 use anyhow::{Context, Result};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use strongroom_tests::Cluster;
 
 const SYSTEM: &str = "strongroom-tests";
 const MODEL: &str = "strongroom-model";
-const SIMULATION: &str = "strongroom-sim";
+pub(crate) const SIMULATION: &str = "strongroom-sim";
 /// Whole-system tests that are not part of the step of that name.
 const APART: [&str; 2] = [
     // It needs an earlier build: `cargo xtask upgrade`.
@@ -33,7 +40,7 @@ const APART: [&str; 2] = [
     "pressure::",
 ];
 /// Long whole-system tests, which run only with `--all`, one after the other.
-const LONG: [&str; 5] = [
+pub(crate) const LONG: [&str; 5] = [
     // 40 s of load to see whether memory grows, as in `cargo xtask soak mixed`.
     "soak::",
     // With other clusters on the same machine, it did not settle in time in two of three runs, for an unknown reason.
@@ -45,49 +52,150 @@ const LONG: [&str; 5] = [
 ];
 /// How many whole-system tests run at once.
 const SYSTEM_THREADS: &str = "--test-threads=4";
-/// Objects in the bucket that is listed. `cargo xtask soak listing` uses a million.
-const LISTED: u64 = 50_000;
-/// How long each fuzz target runs.
-const FUZZ_SECONDS: u64 = 60;
+/// Tests of the simulation that run only with `--all`.
+pub(crate) const MORE_SEEDS: [&str; 2] = ["planted::", "more_seeds::"];
 
-/// Runs all steps, and with `all` also those that a commit hardly ever breaks. A step is left out only if it needs what a
-/// failed step should have made: the build, the Python environment, or a cluster. The error names all failed steps.
-pub(crate) fn everything(all: bool) -> Result<()> {
-    let report = Report::begin();
-    let outcome = steps(&report, all);
-    report.end(outcome)
-}
-
-fn steps(report: &Report, all: bool) -> Result<()> {
-    let workspace = Workspace::read()?;
-    report.go_on(report.step("format", || {
-        run::run(Command::new("cargo").args(["fmt", "--all", "--check"]))
-    }));
-    let python = thread::scope(|scope| {
+/// Runs all steps. A step is left out only if it needs what a failed step should have made: a build, a Python
+/// environment, or a cluster.
+pub(crate) fn steps(report: &Report, workspace: &Workspace) -> Result<()> {
+    let (system, environments) = thread::scope(|scope| {
         // These mostly wait for downloads, so they run beside the compiler.
-        let prepared = scope.spawn(|| prepare(report, &workspace));
-        report.step("build", || {
-            run::run(cargo("build").args(BUILT).arg("--tests").args(PROGRAMS))
-        })?;
-        anyhow::Ok(prepared.join().expect("a report catches panics"))
+        let prepared = scope.spawn(|| prepare(report, workspace));
+        let system = report.step("build the program", || SystemTests::build(workspace))?;
+        anyhow::Ok((system, prepared.join().expect("a report catches panics")))
     })?;
-    unit(report);
-    report.go_on(system(report, &workspace).context("building the whole-system tests"));
-    clients(report, &workspace, python.as_ref());
-    if all {
-        rarely_broken(report, &workspace, python.as_ref());
+    let mut has_unit_tests = false;
+    run::both(
+        || with_servers(report, workspace, &system, &environments),
+        || has_unit_tests = in_the_background(report),
+    );
+    if has_unit_tests {
+        report.go_on(report.tests("unit, property", &mut unit_tests()));
+        report.go_on(report.step("full disks", full_disk::run));
     }
+    report.go_on(report.tests("many clients", system.command().arg("pressure::")));
     Ok(())
 }
 
-/// Checks what needs no build, and installs the Python environment. `None`: that failed.
-fn prepare(report: &Report, workspace: &Workspace) -> Option<Python> {
+/// The program with the whole-system tests.
+pub(crate) struct SystemTests {
+    program: PathBuf,
+    folder: PathBuf,
+}
+
+impl SystemTests {
+    /// Builds the tests, and the programs that they start.
+    pub(crate) fn build(workspace: &Workspace) -> Result<Self> {
+        let mut build = cargo("build");
+        build
+            .args(BUILT)
+            .args(PROGRAMS)
+            .args(["--test", "system", "--timings"]);
+        Ok(Self {
+            program: run::built(&mut build)?,
+            folder: workspace.root().join("tests"),
+        })
+    }
+
+    /// Runs the tests without cargo, which would wait for other builds. Arguments that follow choose some of them.
+    pub(crate) fn command(&self) -> Command {
+        let mut tests = Command::new(&self.program);
+        times::reported(&mut tests).current_dir(&self.folder);
+        tests
+    }
+}
+
+/// Runs the tests that start servers. None of them may run cargo, which would wait for the builds in the background.
+fn with_servers(
+    report: &Report,
+    workspace: &Workspace,
+    system: &SystemTests,
+    environments: &Environments,
+) {
+    let mut tests = system.command();
+    let skipped = APART
+        .iter()
+        .chain(&LONG)
+        .flat_map(|tests| ["--skip", tests]);
+    report.go_on(report.tests("whole system", tests.arg(SYSTEM_THREADS).args(skipped)));
+    let Environments { python, torch } = environments;
+    if let Some(python) = python {
+        clients(report, workspace, python);
+    }
+    run::both(
+        || (),
+        || {
+            if let Some(python) = python {
+                report.go_on(upgrade::stored(report, workspace, python));
+            }
+            if let Some(torch) = torch {
+                report.go_on(python_package::torch_core(report, workspace, torch));
+            }
+        },
+    );
+}
+
+/// Does the work whose result no delay can change, at the lowest priority. Returns whether the unit tests were built.
+fn in_the_background(report: &Report) -> bool {
+    let built = report.step("build the unit tests", || {
+        let mut build = cargo("build");
+        run::run_beside(&mut run::nice(
+            build.args(BUILT).args(["--tests", "--timings"]),
+        ))
+    });
+    let is_built = built.is_ok();
+    report.go_on(built);
+    report.go_on(report.step("clippy, documentation", lint));
+    if is_built && has_nextest() {
+        let more = MORE_SEEDS.join("|");
+        let filter =
+            format!("package({MODEL}) or (package({SIMULATION}) and not test(/^({more})/))");
+        let mut tests = nextest();
+        tests.args(BUILT).args(["--tests", "-E", &filter]);
+        report.go_on(report.tests_beside("simulation, model", &mut run::nice(&tests)));
+    }
+    is_built
+}
+
+/// The tests of single crates. Without `cargo-nextest`, they include the simulation and the model.
+fn unit_tests() -> Command {
+    if has_nextest() {
+        let filter = format!("not (binary(system) or package({MODEL}) or package({SIMULATION}))");
+        let mut tests = nextest();
+        tests.args(BUILT).args(["--tests", "-E", &filter]);
+        tests
+    } else {
+        let mut tests = cargo("test");
+        tests
+            .args(BUILT)
+            .args(["--no-fail-fast", "--lib", "--bins", "--test", "it"]);
+        tests
+    }
+}
+
+/// The Python environments of the suite. `None`: the installation has failed.
+struct Environments {
+    python: Option<Python>,
+    torch: Option<Python>,
+}
+
+/// Checks what needs no build, and installs the Python environments.
+fn prepare(report: &Report, workspace: &Workspace) -> Environments {
+    report.go_on(report.step("format", || {
+        run::run_beside(Command::new("cargo").args(["fmt", "--all", "--check"]))
+    }));
     report.go_on(report.step("deny.toml", || deny::rules(workspace)));
     report.go_on(report.step("features", || features::check(workspace)));
     report.go_on(report.step("Python lint", || python_lint::check(workspace)));
     report.go_on(report.step("JavaScript lint", || console::lint(workspace)));
-    let python = report.step("Python environment", || Python::ready(workspace));
-    python.map_err(|error| report.go_on(Err(error))).ok()
+    let installed = |name, install: fn(&Workspace) -> Result<Python>| {
+        let python = report.step(name, || install(workspace));
+        python.map_err(|error| report.go_on(Err(error))).ok()
+    };
+    Environments {
+        python: installed("Python environment", Python::ready),
+        torch: installed("PyTorch environment", python_package::torch_environment),
+    }
 }
 
 /// Clippy and rustdoc for everything.
@@ -114,64 +222,15 @@ fn reuse_clippy(doc: &mut Command) {
     }
 }
 
-/// Runs the tests of single crates, and the simulation.
-fn unit(report: &Report) {
-    if has_nextest() {
-        // The planted bugs test the simulation, not the product. `cargo xtask test sim` runs all of them.
-        let unit = format!(
-            "not (package({SYSTEM}) and binary(system)) and not package({MODEL}) \
-             and not (package({SIMULATION}) and test(/^(planted|more_seeds)::/))"
-        );
-        let model = format!("package({MODEL})");
-        for (name, filter) in [("unit, property, simulation", &unit), ("model", &model)] {
-            let mut tests = nextest();
-            report.go_on(report.tests(name, tests.args(BUILT).args(["--tests", "-E", filter])));
-        }
-    } else {
-        let mut tests = cargo("test");
-        tests
-            .args(BUILT)
-            .args(["--no-fail-fast", "--lib", "--bins", "--test", "it"]);
-        report.go_on(report.tests("unit, property, simulation, model", &mut tests));
-    }
-}
-
-/// Runs the whole-system tests. They mostly wait for servers, so several run at once, with the lints beside them.
-fn system(report: &Report, workspace: &Workspace) -> Result<()> {
-    let mut tests = system_tests(workspace)?;
-    tests.arg(SYSTEM_THREADS).args(
-        APART
-            .iter()
-            .chain(&LONG)
-            .flat_map(|tests| ["--skip", tests]),
-    );
-    run::both(
-        || report.go_on(report.tests("whole system", &mut tests)),
-        || report.go_on(report.step("clippy, documentation", lint)),
-    );
-    report.go_on(report.tests("many clients", system_tests(workspace)?.arg("pressure::")));
-    Ok(())
-}
-
-/// The whole-system tests; arguments that follow choose some of them. They run without cargo, which would wait for the
-/// lints first.
-fn system_tests(workspace: &Workspace) -> Result<Command> {
-    let mut build = cargo("test");
-    features::select(&mut build, &[SYSTEM]).args(["--test", "system", "--no-run"]);
-    let mut tests = Command::new(run::built(&mut build)?);
-    tests.current_dir(workspace.root().join("tests"));
-    Ok(tests)
-}
-
-/// Runs S3 clients of others, and fills disks beside them. Clients written in Python keep one core busy.
-fn clients(report: &Report, workspace: &Workspace, python: Option<&Python>) {
-    let matrix = |python| {
+/// Runs S3 clients of others. Clients written in Python keep one core busy.
+fn clients(report: &Report, workspace: &Workspace, python: &Python) {
+    let matrix = || {
         let mut cluster = Cluster::start("clients")?;
         let mut tests = clients::in_suite(workspace, python, &cluster)?;
         report.go_on(report.tests("clients", &mut tests));
         cluster.stop().map(drop)
     };
-    let others = |python| {
+    let others = || {
         let mut cluster = Cluster::start("python")?;
         let mut tests = pytest(python, &cluster, "");
         tests.env("STRONGROOM_BIN", strongroom_tests::program()?);
@@ -180,53 +239,10 @@ fn clients(report: &Report, workspace: &Workspace, python: Option<&Python>) {
         report.go_on(report.tests_beside("Python package", &mut package));
         cluster.stop().map(drop)
     };
-    let matrix = || python.map_or(Ok(()), matrix);
-    let others = || python.map_or(Ok(()), others);
     run::both(
         || report.go_on(matrix().context("around the step `clients`")),
-        || {
-            report.go_on(others().context("around the step `boto3 and awscli`"));
-            report.go_on(report.step("full disks", full_disk::run));
-        },
+        || report.go_on(others().context("around the step `boto3 and awscli`")),
     );
-}
-
-/// Runs what a commit hardly ever breaks.
-fn rarely_broken(report: &Report, workspace: &Workspace, python: Option<&Python>) {
-    report.go_on(report.step("advisories", || deny::advisories(workspace)));
-    if has_nextest() {
-        let mut planted = cargo("test");
-        features::select(&mut planted, &[SIMULATION]).args([
-            "--test",
-            "it",
-            "planted::",
-            "more_seeds::",
-        ]);
-        report.go_on(report.tests("planted bugs, more seeds", &mut planted));
-    }
-    report.go_on(system_tests(workspace).and_then(|mut long| {
-        long.arg("--test-threads=1").args(LONG);
-        report.tests("long whole-system tests", &mut long)
-    }));
-    report.go_on(report.step("bench, short", || bench::short(workspace, false)));
-    if let Some(python) = python {
-        let listed = Proposed::start(workspace, LISTED).and_then(|proposed| {
-            report.go_on(report.tests("many objects", &mut proposed.listings(python)));
-            proposed.stop()
-        });
-        report.go_on(listed.context("around the step `many objects`"));
-        let chromium = console::chromium().context("around the step `console`");
-        report.go_on(
-            chromium.and_then(|chromium| console::test(report, workspace, python, &chromium)),
-        );
-    }
-    report.go_on(report.step("training run", || training::run(workspace)));
-    report.go_on(report.step("Python package, extras", python_package::extras));
-    report.go_on(report.step("root keys", root_keys::test));
-    report.go_on(report.step("migration", migration::test));
-    report.go_on(report.step("transfers", transfers::test));
-    report.go_on(report.step("FIPS", fips::test));
-    report.go_on(report.step("fuzz", || fuzz::run(None, FUZZ_SECONDS)));
 }
 
 /// The inner loop of one crate: format, lints, tests.

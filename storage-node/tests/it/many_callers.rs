@@ -68,8 +68,9 @@ fn bursts_of_many_gateways_fail_no_request() {
     assert_eq!(run(bursts(6, 60_000, limits, pool)), [""; 0]);
 }
 
+/// The same with the default limits, and as many gateways as a large cluster has.
 #[test]
-#[ignore = "sends 8 GiB"]
+#[ignore = "sends 8 GiB; `cargo xtask test --all --part seeds` runs it"]
 fn bursts_of_64_gateways_fail_no_request() {
     let failures = run(bursts(
         64,
