@@ -217,8 +217,12 @@ def evidence_holds(cluster: Cluster, expected: dict):
 def trails_are_whole(cluster: Cluster):
     """The trails continue the stored checkpoints, and a report has the stored rows."""
     cluster.run("audit", "verify", "--earlier", "kept/audit.json")
-    stored = json.loads((cluster.folder / "kept/audit-report.json").read_text())
-    assert stored
+    # A report of level 7 has a row for each call of a request. Later ones have one in all.
+    requests = {}
+    for row in json.loads((cluster.folder / "kept/audit-report.json").read_text()):
+        requests.setdefault(row["request"], row)
+    stored = list(requests.values())
+    assert len(stored) > 1
     # Releases differ in how they derive the other columns, such as the bytes of a copy.
     recorded = itemgetter("time", "request", "user", "access_key", "operation", "version", "result")
     for options in ([], ["--full"]):
