@@ -12,11 +12,12 @@ docs/design/life.md explains it. The parts, from the top:
 
 import argparse
 import itertools
+import os
 import random
 import shutil
 import sys
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -25,6 +26,8 @@ from . import coverage, story
 from .findings import expected_failures
 from .runs import Found, Outcome, Runs
 
+# Hypothesis ends an example that has many more.
+MOST_STEPS = 500
 Job = Callable[[], Outcome]
 
 
@@ -39,20 +42,37 @@ def arguments() -> argparse.Namespace:
     what("--expected", nargs="*", metavar="NAME", help="repeat the expected failures, or some")
     add("--minutes", type=float, default=10, help="begin new seeds for this long [default: 10]")
     add("--first-seed", type=int, metavar="N", help="the first of the new seeds [default: any]")
-    add("--steps", type=int, default=80, metavar="N", help="of each life [default: 80]")
-    add("--jobs", type=int, default=6, metavar="N", help="lives at a time [default: 6]")
+    add(
+        "--steps",
+        type=up_to(MOST_STEPS),
+        default=80,
+        metavar="N",
+        help="of each life [default: 80]",
+    )
+    add("--jobs", type=up_to(256), default=6, metavar="N", help="lives at a time [default: 6]")
     add("--no-shorten", action="store_true", help="print a failing story as it is")
     return parser.parse_args()
 
 
+def up_to(most: int) -> Callable[[str], int]:
+    def number(text: str) -> int:
+        if not 1 <= int(text) <= most:
+            raise argparse.ArgumentTypeError(f"it is a number from 1 to {most}")
+        return int(text)
+
+    return number
+
+
 def main() -> int:
     options, began = arguments(), time.monotonic()
-    text = options.story.read_text(encoding="utf-8-sig") if options.story else None
+    lines = read_story(options.story) if options.story else None
+    if not os.access(options.program, os.X_OK):
+        sys.exit(f"{options.program} is no program")
     folder = emptied(options.folder.absolute())
     runs = Runs(options.program.resolve(strict=True), folder)
-    if text is not None:
-        outcomes = live(iter([lambda: runs.story("story", text)]), 1)
-        print((folder / "story/transcript.txt").read_text())
+    if lines is not None:
+        outcomes = live(iter([lambda: runs.story("story", "\n".join(lines))]), 1)
+        print_story(runs, lines, outcomes[0])
     elif options.expected is not None:
         outcomes = live(expected_stories(runs, options.expected), options.jobs)
     else:
@@ -68,6 +88,13 @@ def main() -> int:
     seconds = time.monotonic() - began
     print(f"{len(outcomes) - len(failed)} passed, {len(failed)} failed in {seconds:.0f}s")
     return 1 if failed or 2 * doubtful > len(outcomes) else 0
+
+
+def read_story(file: Path) -> list[str]:
+    try:
+        return story.parse(file.read_text(encoding="utf-8-sig"))
+    except (OSError, ValueError) as error:
+        sys.exit(f"{file}: {error}")
 
 
 def emptied(folder: Path) -> Path:
@@ -115,6 +142,14 @@ def live(jobs: Iterator[Job], at_once: int) -> list[Outcome]:
         for worker in [pool.submit(work) for _ in range(at_once)]:
             worker.result()
     return outcomes
+
+
+def print_story(runs: Runs, lines: list[str], outcome: Outcome) -> None:
+    if outcome.kinds:
+        print((runs.folder / outcome.name / "transcript.txt").read_text())
+    steps = Counter(line for line in lines if not line.startswith("kinds "))
+    for line in steps - Counter(outcome.lines):
+        print(f"not taken, since it was not possible or the life had ended: {line}")
 
 
 def print_expected(outcomes: list[Outcome]) -> None:

@@ -1,10 +1,11 @@
 """A story is the steps of a life, one in each line. Hypothesis draws them, and shortens them."""
 
 import contextlib
+import itertools
 import random
 import time
 import traceback
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 
 import hypothesis
@@ -15,6 +16,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_sta
 
 from .findings import Ended, Inconclusive
 from .life import Life
+from .model import BUCKETS
 from .steps import ENDING, KINDS, STEPS, Refused, last_step
 
 SHORTENING_SECONDS = 1800
@@ -128,48 +130,70 @@ def draw(telling: Telling, seed: int, steps: int) -> None:
     run_state_machine_as_test(hypothesis.seed(seed)(Sites), settings=settings)
 
 
+def parse(text: str) -> list[str]:
+    """The lines of a story or a transcript, without its comments."""
+    lines = [" ".join(line.split()) for line in text.splitlines()]
+    lines = [line for line in lines if line and not line.startswith("#")]
+    if unknown := [line for line in lines if line.split()[0] not in ("kinds", *STEPS)]:
+        raise ValueError(f"there is no step `{unknown[0]}`")
+    if not lines:
+        raise ValueError("it has no steps")
+    return lines
+
+
 def repeat(telling: Telling, text: str) -> None:
-    """Lives a story, or a transcript: what is indented or begins with # is left out."""
-    lines = [line for line in text.splitlines() if line[:1] not in ("", " ", "#")]
-    has_kinds = bool(lines) and lines[0].startswith("kinds ")
+    lines = parse(text)
+    has_kinds = lines[0].startswith("kinds ")
     telling.life.kinds = with_their_needs(lines.pop(0).split()[1:] if has_kinds else ())
     telling.life.transcript.append(f"kinds {' '.join(sorted(telling.life.kinds))}")
-    if unknown := [line for line in lines if line.split()[0] not in STEPS]:
-        raise ValueError(f"there is no step `{unknown[0]}`")
     with telling.guarded():
         telling.life.open("a")
     for line in lines:
-        telling.take(line.strip())
+        telling.take(line)
 
 
 def shorten(lines: list[str], fails: Callable[[list[str]], bool]) -> list[str]:
     """Leaves out the lines that the failure does not need.
 
-    `fails` lives a story, which takes many seconds. So only parts of the shortest story so far are
-    tried, and each of them once.
+    `fails` lives a story, which takes up to minutes. Whole kinds go first, so that later tries are
+    quick. After `SHORTENING_SECONDS`, the shortest story so far is the result.
     """
-    whole = tuple(range(len(lines)))
-    shortest, tried = (), {whole: True}
+    deadline = time.monotonic() + SHORTENING_SECONDS
+    # The limit of Hypothesis is five minutes.
+    engine.MAX_SHRINKING_SECONDS = SHORTENING_SECONDS
+    for group_of in (
+        lambda _, line: STEPS[line.split()[0]].kind,
+        lambda _, line: BUCKETS[1] in line,
+        lambda _, line: line.split()[0],
+        lambda at, _: at,
+    ):
+        groups = [group_of(at, line) for at, line in enumerate(lines)]
+        lines = _without_groups(lines, groups, lambda it: time.monotonic() < deadline and fails(it))
+    return lines
 
-    def is_failing(kept: tuple[int, ...]) -> bool:
+
+def _without_groups(
+    lines: list[str], groups: list[Hashable], fails: Callable[[list[str]], bool]
+) -> list[str]:
+    """Only parts of the shortest story so far are tried, each once, and with the last line."""
+    optional = [it for it in dict.fromkeys(groups) if it != groups[-1]]
+    shortest, tried = None, {frozenset(optional): True}
+
+    def story_of(kept: frozenset[Hashable]) -> list[str]:
+        return [line for line, it in zip(lines, groups, strict=True) if it in {*kept, groups[-1]}]
+
+    def is_failing(kept: frozenset[Hashable]) -> bool:
         nonlocal shortest
-        if kept and kept not in tried and set(kept) < set(shortest):
-            tried[kept] = fails([lines[at] for at in kept])
-        if tried.get(kept) and (not shortest or len(kept) < len(shortest)):
+        if kept not in tried and shortest is not None and kept < shortest:
+            tried[kept] = fails(story_of(kept))
+        if tried.get(kept) and (shortest is None or kept < shortest):
             shortest = kept
         return tried.get(kept, False)
 
-    def parts(first: int, end: int) -> st.SearchStrategy[tuple[int, ...]]:
-        """In halves, because Hypothesis tries to leave out each strategy as a whole."""
-        if end - first == 1:
-            # Drawn at random, nearly every line stays. The simplest choice leaves it out.
-            return st.integers(0, 1000).map(lambda stays: (first,) * bool(stays))
-        middle = (first + end) // 2
-        return st.tuples(parts(first, middle), parts(middle, end)).map(lambda two: two[0] + two[1])
-
-    engine.MAX_SHRINKING_SECONDS = SHORTENING_SECONDS
-    settings = hypothesis.settings(
-        SETTINGS, max_examples=10_000, phases=[Phase.generate, Phase.shrink]
-    )
-    hypothesis.find(parts(0, len(lines)), is_failing, settings=settings, random=random.Random(0))
-    return [lines[at] for at in shortest]
+    # Drawn at random, nearly every group stays. The simplest choice leaves it out.
+    choices = st.tuples(*(st.integers(0, 1000) for _ in optional))
+    parts = choices.map(lambda stays: frozenset(itertools.compress(optional, stays)))
+    phases = [Phase.generate, Phase.shrink]
+    settings = hypothesis.settings(SETTINGS, max_examples=10_000, phases=phases)
+    hypothesis.find(parts, is_failing, settings=settings, random=random.Random(0))
+    return story_of(shortest)

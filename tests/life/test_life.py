@@ -9,6 +9,7 @@ from pathlib import Path
 
 from . import story
 from .findings import Promise, expected_failures
+from .model import BUCKETS
 from .runs import Runs
 from .steps import KINDS, STEPS
 
@@ -53,20 +54,23 @@ def test_each_step_can_be_turned_on():
 
 def test_each_expected_failure_has_a_story():
     for failure in expected_failures():
-        steps = {line.split()[0] for line in failure.story.splitlines()}
-        assert steps and steps <= {"kinds", *STEPS}, failure.name
+        assert story.parse(failure.story)
 
 
 def test_a_story_is_shortened_to_what_its_failure_needs():
-    lines, needed, tried = [f"step {it}" for it in range(30)], ["step 3", "step 17", "step 29"], []
+    names = ["put", "tag", "restore", "kill", "replicate", "copy"]
+    lines = [
+        f"{name} a/{bucket} {at}" for at in range(5) for bucket in BUCKETS[::-1] for name in names
+    ]
+    needed, tried = ["put a/corpus 1", "tag a/corpus 3", "copy a/corpus 4"], []
 
     def fails(part):
         tried.append(part)
         return set(needed) <= set(part)
 
     assert story.shorten(lines, fails) == needed
-    # Each try is a life of its own.
-    assert len(tried) < 45
+    # Each try is a life of its own, so most must be short.
+    assert sum(map(len, tried)) < 15 * len(lines)
 
 
 # For each promise: a command that exits with this code and does nothing, and a story with it.
