@@ -33,6 +33,8 @@ pub mod command;
 pub mod feature_level;
 pub mod placement;
 pub mod queries;
+#[cfg(test)]
+mod released_levels;
 pub mod reply;
 pub mod restore;
 pub mod store;
