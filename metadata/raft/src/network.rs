@@ -27,13 +27,14 @@ use futures::future::BoxFuture;
 use futures::stream::{BoxStream, Stream};
 use in_process::{InProcessLink, InProcessNetwork};
 use message::{AuditVerdict, DigestQuery};
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{
     LinearizableReadError, RPCError, RaftError, ReplicationClosed, StreamingError,
 };
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, Raft, ReadPolicy};
 use std::future::Future;
@@ -51,13 +52,13 @@ pub(crate) type RaftHandle = Raft<TypeConfig, StateMachine>;
 /// Why a server cannot say which entry rows must have reached: it does not lead, or has no quorum.
 type ReadIndexError = RaftError<TypeConfig, LinearizableReadError<TypeConfig>>;
 
+/// The last entry of a message that a follower has stored, or why it has refused the message.
+type AppendOutcome = openraft::raft::AppendResult<TypeConfig>;
+
 /// A follower's answers to a stream of messages.
 type AppendAnswers<'s> = BoxFuture<
     's,
-    Result<
-        BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>,
-        RPCError<TypeConfig>,
-    >,
+    Result<BoxStream<'s, Result<AppendOutcome, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
 >;
 
 /// Why a server accepts no entries for now.
@@ -92,6 +93,10 @@ impl LocalRaft {
             anew: None,
             row_cache: self.audits.store.cache_state(),
         }
+    }
+
+    fn vote(&self) -> Vote {
+        self.raft.server_metrics().borrow_watched().vote
     }
 
     /// Whether it accepts entries from a leader. It hears heartbeats in any case.
@@ -351,7 +356,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendOutcome, RPCError<TypeConfig>> {
         either!(self, append_entries(rpc, option))
     }
 

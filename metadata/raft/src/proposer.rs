@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 
 /// Between two attempts to propose while a quorum has yet to confirm this leader. One round trip confirms it.
-const LEASE_POLL: Duration = Duration::from_millis(10);
+pub(crate) const LEASE_POLL: Duration = Duration::from_millis(10);
 /// So many commits may be under way in entries of their own.
 const SINGLE_ENTRIES: usize = 16;
 /// So many batches may be under way before commits wait for a batch to fill.
@@ -188,7 +188,7 @@ fn is_frequent(command: &NamespaceCommand) -> bool {
 
 /// Whether this server leads, but a quorum has not confirmed it lately. A new leader is in this state until the first
 /// answers arrive. Openraft then refuses a proposal before it appends it, so it is safe to propose it again.
-fn awaits_lease(error: &ClientWriteError<TypeConfig>) -> bool {
+pub(crate) fn awaits_lease(error: &ClientWriteError<TypeConfig>) -> bool {
     matches!(error, ClientWriteError::ForwardToLeader(refused) if refused.reason == ForwardReason::LeaseExpired)
 }
 

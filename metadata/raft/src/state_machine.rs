@@ -49,7 +49,7 @@ use tokio::sync::{Mutex, OwnedRwLockWriteGuard, RwLock, RwLockReadGuard, mpsc, w
 const BATCH: usize = 256;
 
 pub(crate) type OpenraftSnapshot =
-    openraft::Snapshot<crate::type_config::LeaderId, u64, openraft::BasicNode, Arc<SnapshotFile>>;
+    openraft::Snapshot<crate::type_config::LeaderId, Membership, Arc<SnapshotFile>>;
 
 /// Separates readers from the batch that is applied. It is asynchronous, since loading a snapshot holds it while the
 /// runtime's threads bring the rows.

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Tokio, with openraft's randomness derived from a seed. It panics outside a [`Runtime::scope`].
-pub(crate) type Runtime = DeterministicRng<openraft::impls::TokioRuntime>;
+pub(crate) type Runtime = DeterministicRng<openraft_rt_tokio::TokioRuntime>;
 
 openraft::declare_raft_types!(
     /// Openraft's parameters. Proposals are opaque bytes until they are applied.
@@ -53,11 +53,11 @@ impl fmt::Debug for ProposalReply {
 pub(crate) type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
 pub(crate) type LogId = openraft::LogId<LeaderId>;
 pub(crate) type Vote = openraft::impls::Vote<LeaderId>;
-pub(crate) type Payload = openraft::EntryPayload<EncodedProposal, u64, openraft::BasicNode>;
+pub(crate) type Payload = openraft::EntryPayload<EncodedProposal, Membership>;
 pub(crate) type Entry = openraft::Entry<LeaderId, Payload>;
 pub(crate) type Membership = openraft::Membership<u64, openraft::BasicNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, u64, openraft::BasicNode>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, openraft::BasicNode>;
+pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, Membership>;
 
 /// The id of a log entry: the leader that wrote it, and its index. The order is that of Raft's entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -5,7 +5,7 @@
 //! the receiver's.
 
 use super::message::{AuditVerdict, DigestQuery};
-use super::{LocalRaft, PeerQueries, ServerCondition, read_index};
+use super::{AppendOutcome, LocalRaft, PeerQueries, ServerCondition, read_index};
 use crate::peers::audit_records::AuditDigest;
 use crate::state_machine::OpenraftSnapshot;
 use crate::storage::snapshot::SnapshotStore;
@@ -16,8 +16,8 @@ use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -186,7 +186,7 @@ impl RaftNetworkV2<TypeConfig> for InProcessLink {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendOutcome, RPCError<TypeConfig>> {
         let entries = rpc.entries.len();
         self.call(option.soft_ttl(), |peer| async move {
             if !peer.takes(entries).await {

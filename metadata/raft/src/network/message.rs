@@ -23,9 +23,10 @@
 //! The messages mirror openraft's types, as the stored records do. So an upgrade of openraft that renames a field does
 //! not make servers of two builds misunderstand each other.
 
+use super::AppendOutcome;
 use crate::type_config::{Entry, LogId, LogPosition, StoredEntry, StoredVote, TypeConfig, Vote};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
@@ -69,6 +70,13 @@ pub(crate) struct AppendCall {
     pub(crate) committed: Option<LogPosition>,
 }
 
+impl AppendCall {
+    /// Where the receiver's log matches the sender's once it has stored all entries.
+    pub(super) fn last(&self) -> Option<LogPosition> {
+        self.entries.last().map(|entry| entry.at).or(self.behind)
+    }
+}
+
 impl From<&AppendEntriesRequest<TypeConfig>> for AppendCall {
     fn from(request: &AppendEntriesRequest<TypeConfig>) -> Self {
         Self {
@@ -81,7 +89,8 @@ impl From<&AppendEntriesRequest<TypeConfig>> for AppendCall {
 }
 
 impl From<AppendCall> for AppendEntriesRequest<TypeConfig> {
-    /// Ignores a commit of a later leader than the sender (`docs/design/raft.md`, "Version of openraft").
+    /// Ignores a commit of a later leader than the sender, which versions up to 0.3.0 may send (`docs/design/raft.md`,
+    /// "Version of openraft").
     fn from(append: AppendCall) -> Self {
         let vote = Vote::from(append.vote);
         Self {
@@ -105,25 +114,28 @@ pub(crate) enum AppendResult {
     Later(StoredVote),
 }
 
-impl From<&AppendEntriesResponse<TypeConfig>> for AppendResult {
-    fn from(response: &AppendEntriesResponse<TypeConfig>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::All,
-            AppendEntriesResponse::PartialSuccess(id) => Self::UpTo(positions(*id)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::Later(vote.into()),
+impl AppendResult {
+    /// The answer to a message that ends at `last`. Openraft's hint about a conflict is not sent.
+    pub(super) fn new(outcome: &AppendOutcome, last: Option<LogPosition>) -> Self {
+        match outcome {
+            Ok(stored) if positions(*stored) == last => Self::All,
+            Ok(stored) => Self::UpTo(positions(*stored)),
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::Later(vote.into()),
         }
     }
-}
 
-impl From<AppendResult> for AppendEntriesResponse<TypeConfig> {
-    fn from(appended: AppendResult) -> Self {
-        match appended {
-            AppendResult::All => Self::Success,
-            AppendResult::UpTo(position) => Self::PartialSuccess(ids(position)),
-            AppendResult::Conflict => Self::Conflict,
-            AppendResult::Later(vote) => Self::HigherVote(vote.into()),
-        }
+    /// What this answer says about `call`. `None`: a conflict, although the call begins the log.
+    pub(super) fn outcome_of(self, call: &AppendCall) -> Option<AppendOutcome> {
+        Some(match self {
+            Self::All => Ok(ids(call.last())),
+            Self::UpTo(position) => Ok(ids(position)),
+            Self::Conflict => Err(AppendError::Conflict {
+                log_id: call.behind?.into(),
+                hint: None,
+            }),
+            Self::Later(vote) => Err(AppendError::HigherVote(vote.into())),
+        })
     }
 }
 
@@ -141,17 +153,21 @@ impl From<&VoteRequest<TypeConfig>> for VoteCall {
         Self {
             vote: (&request.vote).into(),
             last: positions(request.last_log_id),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<VoteCall> for VoteRequest<TypeConfig> {
-    fn from(ballot: VoteCall) -> Self {
-        Self {
-            vote: ballot.vote.into(),
-            last_log_id: ids(ballot.last),
-            leadership_transfer: ballot.transfer,
+impl VoteCall {
+    /// The request for a server whose vote is `own`.
+    ///
+    /// The message does not say which leader has asked for the election, so it counts as the receiver's leader. A late
+    /// message can then end the lease of a later leader. That costs an election, and no read relies on a lease.
+    pub(super) fn request_to(self, own: Vote) -> VoteRequest<TypeConfig> {
+        VoteRequest {
+            vote: self.vote.into(),
+            last_log_id: ids(self.last),
+            leadership_transfer_from: self.transfer.then_some(own),
         }
     }
 }
@@ -400,18 +416,19 @@ mod tests {
             AppendCall::from(&AppendEntriesRequest::from(sent.clone())),
             sent
         );
-        for (name, answer) in [
-            ("appended", AppendEntriesResponse::Success),
-            (
-                "appended-up-to",
-                AppendEntriesResponse::PartialSuccess(Some(id(6))),
-            ),
-            ("appended-conflict", AppendEntriesResponse::Conflict),
-            ("appended-later", AppendEntriesResponse::HigherVote(vote)),
+        let conflict = AppendError::Conflict {
+            log_id: id(4),
+            hint: None,
+        };
+        for (name, outcome) in [
+            ("appended", Ok(Some(id(7)))),
+            ("appended-up-to", Ok(Some(id(6)))),
+            ("appended-conflict", Err(conflict)),
+            ("appended-later", Err(AppendError::HigherVote(vote))),
         ] {
-            let sent = AppendResult::from(&answer);
-            golden(name, &sent);
-            assert_eq!(AppendEntriesResponse::from(sent), answer);
+            let answer = AppendResult::new(&outcome, sent.last());
+            golden(name, &answer);
+            assert_eq!(answer.outcome_of(&sent), Some(outcome));
         }
         golden(
             "digest-at",
@@ -436,10 +453,10 @@ mod tests {
         let ballot = VoteRequest {
             vote: Vote::new(4, 1),
             last_log_id: Some(id(7)),
-            leadership_transfer: true,
+            leadership_transfer_from: Some(vote),
         };
         golden("ballot", &VoteCall::from(&ballot));
-        assert_eq!(VoteRequest::from(VoteCall::from(&ballot)), ballot);
+        assert_eq!(VoteCall::from(&ballot).request_to(vote), ballot);
         let voted = VoteResponse {
             vote,
             vote_granted: true,

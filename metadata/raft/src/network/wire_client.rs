@@ -8,7 +8,7 @@ use super::message::{
     TransferResult, VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
 };
 use super::pacing::{Pacing, Traffic, is_full};
-use super::{AppendAnswers, LocalRaft, PeerQueries, RaftCallHandler};
+use super::{AppendAnswers, AppendOutcome, LocalRaft, PeerQueries, RaftCallHandler};
 use crate::peers::audit_records::AuditDigest;
 use crate::state_machine::OpenraftSnapshot;
 use crate::storage::snapshot::SnapshotFile;
@@ -20,8 +20,8 @@ use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use rpc::{AddressBook, AddressResolver, Body, CallError, Channel, StatusCode};
 use serde::Serialize;
@@ -213,7 +213,7 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendOutcome, RPCError<TypeConfig>> {
         let is_heartbeat = self.traffic == Traffic::Heartbeats;
         // Openraft keeps only the latest of the heartbeats that become due meanwhile.
         if let Some(last) = self.last_sent.filter(|_| is_heartbeat) {
@@ -222,17 +222,15 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
         let sent = *self.last_sent.insert(Instant::now());
         let call = AppendCall::from(&rpc);
         let appended = self.ask::<AppendResult>(APPEND_PATH, &call, option.soft_ttl());
-        let appended = appended.await.map(AppendEntriesResponse::from);
-        let keeps_up = appended
-            .as_ref()
-            .is_ok_and(AppendEntriesResponse::is_success)
-            && !is_full(&rpc);
+        let appended = appended.await;
+        let keeps_up = matches!(appended, Ok(AppendResult::All)) && !is_full(&rpc);
         // A commit index alone is answered without a sync, so its time says nothing about entries.
         if !keeps_up || is_heartbeat || !rpc.entries.is_empty() {
             self.pacing
                 .note(self.traffic, self.peer, keeps_up.then(|| sent.elapsed()));
         }
-        appended
+        let impossible = || NetworkError::from_string("the answer does not fit the message").into();
+        appended?.outcome_of(&call).ok_or_else(impossible)
     }
 
     fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> AppendAnswers<'s>

@@ -174,17 +174,18 @@ impl RaftCallHandler {
                 if !own.takes(append.entries.len()).await {
                     return Err(RaftCallError::Full);
                 }
+                let last = append.last();
                 let appended = server.append_entries(append.into()).await;
-                encode_answer(&AppendResult::from(&appended.map_err(raft)?))
+                encode_answer(&AppendResult::new(&appended.map_err(raft)?, last))
             }
             VOTE_PATH => {
                 let ballot: VoteCall = read(body).await?;
-                let voted = server.vote(ballot.into()).await;
+                let voted = server.vote(ballot.request_to(own.vote())).await;
                 encode_answer(&VoteResult::from(&voted.map_err(raft)?))
             }
             PRE_VOTE_PATH => {
                 let ballot: VoteCall = read(body).await?;
-                let voted = server.pre_vote(ballot.into()).await;
+                let voted = server.pre_vote(ballot.request_to(own.vote())).await;
                 encode_answer(&VoteResult::from(&voted.map_err(raft)?))
             }
             TRANSFER_PATH => {

@@ -8,12 +8,13 @@
 //! ```
 //!
 //! A change must not cost the quorum. So a server that is far behind does not vote yet, and a voter is removed only if
-//! the remaining voters that answer are a majority. Raft makes one change at a time, through both memberships at once.
+//! the remaining voters that answer are a majority. Raft makes one change at a time.
 
 use crate::node::RaftNode;
 use crate::peers::members::{
     MAX_LAG_TO_VOTE, addresses, best_successor, current_members, entries_behind,
 };
+use crate::proposer::{LEASE_POLL, awaits_lease};
 use crate::time::millis;
 use crate::type_config::TypeConfig;
 use futures::future::BoxFuture;
@@ -21,7 +22,7 @@ use metadata_state::store::StoreError;
 use metadata_state::tables::NODES;
 use openraft::async_runtime::instant::Instant;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{BasicNode, ChangeMembers, RaftMetrics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -130,9 +131,8 @@ impl RaftNode {
     ) -> BoxFuture<'a, Result<(), MembershipError>> {
         Box::pin(async move {
             if !current_members(&self.raft).0.contains_key(&node.get()) {
-                let learner = BasicNode::new(address);
-                let added = self.raft.add_learner(node.get(), learner, false).await;
-                added.map_err(failed)?;
+                let learner = BTreeMap::from([(node.get(), BasicNode::new(address))]);
+                self.change(ChangeMembers::AddNodes(learner), true).await?;
             }
             Ok(())
         })
@@ -159,6 +159,7 @@ impl RaftNode {
                 let learner = ChangeMembers::RemoveNodes(BTreeSet::from([id]));
                 return self.change(learner, false).await;
             }
+            self.hear_from(&voters).await;
             self.quorum_without(id, &voters)?;
             if id == self.id {
                 let next = self.transfer_leadership(None).await?;
@@ -198,7 +199,16 @@ impl RaftNode {
         change: ChangeMembers<u64, BasicNode>,
         retain: bool,
     ) -> Result<(), MembershipError> {
-        let changed = self.raft.change_membership(change, retain);
+        let changed = async {
+            loop {
+                match self.raft.change_membership(change.clone(), retain).await {
+                    Err(RaftError::APIError(error)) if is_too_early(&error) => {
+                        tokio::time::sleep(LEASE_POLL).await;
+                    }
+                    changed => return changed,
+                }
+            }
+        };
         match tokio::time::timeout(self.patience, changed).await {
             Ok(changed) => changed.map(drop).map_err(failed),
             Err(_) => {
@@ -265,6 +275,17 @@ impl RaftNode {
                 .is_some_and(|silent| silent < self.election * REACHABLE_ELECTION_TIMEOUTS)
     }
 
+    /// Gives a new leader time for the first answers of these servers. Until then they would all count as silent.
+    async fn hear_from(&self, servers: &BTreeSet<u64>) {
+        let has_heard = |metrics: &RaftMetrics<TypeConfig>| {
+            let is_known = |id: &u64| *id == self.id || silent_for(metrics, *id).is_some();
+            metrics.heartbeat.is_none() || servers.iter().all(is_known)
+        };
+        let waiting = self.raft.wait(Some(self.election));
+        // A server that is still silent then is away.
+        drop(waiting.metrics(has_heard, "first answers").await);
+    }
+
     /// Checks that the remaining voters have a quorum without one of them, judging by those that have answered
     /// recently.
     fn quorum_without(&self, gone: u64, voters: &BTreeSet<u64>) -> Result<(), MembershipError> {
@@ -292,6 +313,16 @@ impl RaftNode {
 fn silent_for(metrics: &RaftMetrics<TypeConfig>, id: u64) -> Option<Duration> {
     let answered = metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?;
     Some(answered.elapsed())
+}
+
+/// Whether this server leads, and accepts the change once a quorum has confirmed it and has stored its first entry.
+fn is_too_early(error: &ClientWriteError<TypeConfig>) -> bool {
+    use ChangeMembershipError::UncommittedLeaderLog;
+    awaits_lease(error)
+        || matches!(
+            error,
+            ClientWriteError::ChangeMembershipError(UncommittedLeaderLog(_))
+        )
 }
 
 fn failed(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> MembershipError {

@@ -18,7 +18,7 @@ use openraft::RaftMetrics;
 use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ForwardToLeader, LinearizableReadError, RaftError};
-use openraft::raft::linearizable_read::{Linearizer, ReadLogId};
+use openraft::raft::linearizable_read::Linearizer;
 use openraft::type_config::alias::WatchReceiverOf;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -140,7 +140,7 @@ impl ReadIndexSource {
         let link = self.links.to(id, &node.addr);
         let position = link.read_index(self.election).await;
         let position = position.map_err(LogError::Unavailable)?;
-        let index = ReadLogId::from_log_id(position.into());
-        Ok(Linearizer::new(id, index, None))
+        // The position is the later one of the leader's first entry and its commit, so it stands for both.
+        Ok(Linearizer::new(id, position.into(), None, None))
     }
 }
