@@ -79,6 +79,7 @@ pub use write::upload::Upload;
 use context::ClientContext;
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
+use types::background::essential;
 use types::size::ByteCount;
 use types::wire::metadata::{
     Bucket, DeleteObject, DigestPage, ListObjects, ListPage, LookupRange, WriteCondition,
@@ -107,11 +108,14 @@ impl Client {
         let context = Arc::new(ClientContext::new(config, metadata, shards));
         let (stop, stopped) = watch::channel(false);
         let tasks = vec![
-            OwnedTask::spawn(background::run_renewer(
-                Arc::clone(&context),
-                stopped.clone(),
+            OwnedTask::spawn(essential(
+                "session renewal",
+                background::run_renewer(Arc::clone(&context), stopped.clone()),
             )),
-            OwnedTask::spawn(background::run_stocker(Arc::clone(&context), stopped)),
+            OwnedTask::spawn(essential(
+                "stock of ids",
+                background::run_stocker(Arc::clone(&context), stopped),
+            )),
         ];
         Arc::new(Self {
             context,

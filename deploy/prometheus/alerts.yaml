@@ -297,6 +297,26 @@ groups:
           place: *server
           runbook: docs/operating/install.md#open-files
 
+      - alert: StrongroomPanics
+        expr: increase(strongroom_panics_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The server at {{ $labels.instance }} has survived a panic
+          description: This is a bug. Search its log for `panicked at`, and report those lines.
+          place: *server
+          runbook: docs/operating/monitoring.md#panics
+
+      - alert: StrongroomServerRestarts
+        expr: resets(process_cpu_seconds_total{job=~"strongroom.*"}[1h]) >= 3
+        labels:
+          severity: warning
+        annotations:
+          summary: The server at {{ $labels.instance }} has restarted {{ $value }} times in an hour
+          description: The last lines of its log before each start say why it has ended.
+          place: *server
+          runbook: docs/operating/monitoring.md#panics
+
       - alert: StrongroomEventsNotDelivered
         expr: >-
           min_over_time(strongroom_gateway_events_waiting[1h]) > 0

@@ -242,6 +242,14 @@ tests:
         values: 900x120
       - series: process_max_fds{job="strongroom", instance="s"}
         values: 1024x120
+      - series: strongroom_panics_total{job="strongroom", instance="g"}
+        values: 0x100 1x20
+      - series: strongroom_panics_total{job="strongroom", instance="h"}
+        values: 0x10 1x110
+      - series: process_cpu_seconds_total{job="strongroom", instance="s"}
+        values: 0+1x80 0+1x10 0+1x10 0+1x20
+      - series: process_cpu_seconds_total{job="strongroom", instance="h"}
+        values: 0+1x100 0+1x20
       - series: strongroom_gateway_events_waiting{job="strongroom", instance="g", target="away"}
         values: 7x120
       - series: strongroom_gateway_events_waiting{job="strongroom", instance="g", target="busy"}
@@ -263,6 +271,10 @@ tests:
           - labels: '{alertname="StrongroomReadsSlow", instance="g"}'
             value: 1
           - labels: '{alertname="StrongroomConnectionsRefused", instance="g"}'
+            value: 1
+          - labels: '{alertname="StrongroomPanics", instance="g"}'
+            value: 1
+          - labels: '{alertname="StrongroomServerRestarts", instance="s"}'
             value: 1
           - labels: '{alertname="StrongroomFilesRunOut", instance="s"}'
             value: 1

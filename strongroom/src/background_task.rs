@@ -1,13 +1,17 @@
 //! A task that ends with its owner.
 
 use tokio::task::JoinHandle;
+use types::background::essential;
 
-/// Runs until it is finished or this is dropped.
+/// Runs until it is finished or this is dropped. If it panics, the process ends.
 pub(crate) struct BackgroundTask(JoinHandle<()>);
 
 impl BackgroundTask {
-    pub(crate) fn spawn(work: impl Future<Output = ()> + Send + 'static) -> Self {
-        Self(tokio::spawn(work))
+    pub(crate) fn spawn(
+        name: &'static str,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> Self {
+        Self(tokio::spawn(essential(name, work)))
     }
 
     pub(crate) fn is_finished(&self) -> bool {

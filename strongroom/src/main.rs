@@ -11,7 +11,7 @@
 //! disk_folders/  which disk is in which folder
 //! certificates/  certificates on disk: read, renewed, reported to the cluster
 //! root_key/      where the root key of a metadata server comes from
-//! *.rs           small files, logs, signals, standard output, addresses, connections to metadata servers
+//! *.rs           small files, logs, panics, signals, standard output, addresses, connections to metadata servers
 //!                and to S3
 //! ```
 //!
@@ -40,6 +40,7 @@ mod logging;
 #[cfg(test)]
 mod manual;
 mod metadata_connection;
+mod panics;
 mod role;
 mod root_key;
 mod s3_endpoint;

@@ -27,6 +27,7 @@ mod nemesis;
 mod object_store;
 mod objects;
 mod outside;
+mod panics;
 mod pressure;
 mod processes;
 mod quotas;

@@ -11,6 +11,7 @@
 use crate::keeper::Keeper;
 use crate::place;
 use anyhow::{Context, Result, bail, ensure};
+use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::net::SocketAddr;
@@ -75,6 +76,7 @@ pub struct Cluster {
     program: PathBuf,
     shape: Shape,
     further: Vec<String>,
+    variables: Vec<(String, OsString)>,
     folder: PathBuf,
     log: PathBuf,
     running: Option<Running>,
@@ -124,6 +126,7 @@ impl Cluster {
             program: program.to_owned(),
             shape,
             further: further.iter().map(|&argument| argument.into()).collect(),
+            variables: Vec::new(),
             folder,
             log,
             running: None,
@@ -135,6 +138,11 @@ impl Cluster {
     /// Uses another program for commands, and from the next start on for the cluster.
     pub fn becomes(&mut self, program: &Path) {
         program.clone_into(&mut self.program);
+    }
+
+    /// Sets a variable of the environment from the next start on.
+    pub fn set(&mut self, name: &str, value: impl Into<OsString>) {
+        self.variables.push((name.to_owned(), value.into()));
     }
 
     /// Whether it was started, and has not been stopped since.
@@ -200,6 +208,7 @@ impl Cluster {
             &format!("{}+{}", self.shape.data, self.shape.parity),
         ]);
         command.args(&self.further);
+        command.envs(self.variables.iter().cloned());
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         command.stderr(OpenOptions::new().append(true).open(&self.log)?);
         Ok(command)

@@ -20,12 +20,14 @@
 //! | [`cluster_settings`] | what is equal on all metadata servers |
 //! | [`wire`] | messages between servers, and the services that answer them |
 //! | [`codec`] | how all of that is encoded |
+//! | [`background`] | the mark of tasks and threads that a server cannot do without |
 //!
 //! This crate does no I/O, and uses neither clocks nor random numbers. It defines what is stored and sent. So the
 //! meaning of a field never changes once data exists.
 
 pub mod acl;
 pub mod attributes;
+pub mod background;
 pub mod block;
 pub mod cluster_settings;
 pub mod codec;

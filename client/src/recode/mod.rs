@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until};
+use types::background::essential;
 use types::id::{BlobId, TenantId};
 use types::wire::metadata::MetadataError;
 use types::wire::recoding::{
@@ -47,7 +48,7 @@ impl Client {
         let share = Share::new(TenantId::new(u64::MAX));
         share.set_weights(WEIGHT, 1.0);
         let work = background::until_stopped(stop, share.scope(run(context)));
-        lock(&self.tasks).push(OwnedTask::spawn(work));
+        lock(&self.tasks).push(OwnedTask::spawn(essential("recoding of blobs", work)));
     }
 }
 

@@ -12,7 +12,9 @@
 //! calls are in flight, and each of these ends by itself. No more lookups wait than the gateway has admitted requests.
 
 use crate::lock::lock;
+use futures::FutureExt;
 use std::collections::{BTreeMap, VecDeque};
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -175,7 +177,9 @@ async fn send_batches(shared: Arc<SharedQueue>, replica: Replica) {
             callers.push(caller);
         }
         let call = Origins::Several(origins).scope(shared.call(lookups));
-        for (caller, answer) in callers.into_iter().zip(call.await) {
+        // After a panic each caller asks for itself. This task must go on, or its place among the calls is lost.
+        let answers = AssertUnwindSafe(call).catch_unwind().await;
+        for (caller, answer) in callers.into_iter().zip(answers.unwrap_or_default()) {
             drop(caller.send(answer));
         }
     }

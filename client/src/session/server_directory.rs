@@ -23,6 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use types::background::essential;
 use types::wire::EnrolmentService;
 use types::wire::calls::{
     CERTIFICATES_PATH, Call, ClusterView, LEADER_PATH, Leadership, RemoteServices, Transport,
@@ -180,7 +181,7 @@ impl ServerDirectory {
         let watcher = watch_server(node, Arc::clone(&channel), Arc::downgrade(self));
         let server = WatchedServer {
             channel,
-            watcher: tokio::spawn(watcher),
+            watcher: tokio::spawn(essential("search for the leader", watcher)),
             origin,
             reads: ReplicaReads::default(),
         };

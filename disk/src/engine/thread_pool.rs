@@ -10,6 +10,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Semaphore, oneshot};
+use types::background::run_essential;
 
 /// Calls that may wait for a thread.
 const MAX_QUEUED: usize = 256;
@@ -48,10 +49,12 @@ impl ThreadPool {
             std::thread::Builder::new()
                 .name("disk-threads".to_owned())
                 .spawn(move || {
-                    while let Some(job) = queue.next_job() {
-                        // After a panic the caller gets an error.
-                        drop(catch_unwind(AssertUnwindSafe(job)));
-                    }
+                    run_essential("disk threads", move || {
+                        while let Some(job) = queue.next_job() {
+                            // After a panic the caller gets an error.
+                            drop(catch_unwind(AssertUnwindSafe(job)));
+                        }
+                    })
                 })?;
         }
         Ok(Self(Arc::new(owner)))

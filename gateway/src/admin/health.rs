@@ -28,6 +28,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use types::background::essential;
 
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -93,7 +94,7 @@ impl HealthServer {
         let address = listener.address();
         let (result, ready) = watch::channel(false);
         let mut checker = JoinSet::new();
-        checker.spawn(watch_readiness(report, result));
+        checker.spawn(essential("readiness", watch_readiness(report, result)));
         let health = Arc::new(HealthHandler { drain, ready });
         let service = service_fn(move |request| Arc::clone(&health).answer(request));
         let mut listeners = RunningListeners::new();

@@ -12,6 +12,10 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "1; the labels describe the server",
     ),
     (
+        "strongroom_panics_total",
+        "Panics that the process has survived, such as one in a request",
+    ),
+    (
         "strongroom_data_spare_disks",
         "How many more disks can fail before objects become unreadable; below 0: some are unreadable now",
     ),

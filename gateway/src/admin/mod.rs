@@ -119,6 +119,8 @@ impl MetricsRecorder {
                     .expect("there are buckets");
                 let installed = builder.install_recorder().expect("the only recorder");
                 metric_descriptions::register_descriptions();
+                // Prometheus sees no increase in a counter that first appears with 1.
+                metrics::counter!("strongroom_panics_total").absolute(0);
                 Self(installed)
             })
             .clone()

@@ -14,6 +14,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
+use types::background::essential;
 use types::wire::AccountService;
 use types::wire::metadata::MetadataError;
 use types::wire::trail::RefusedRequest;
@@ -50,7 +51,10 @@ impl RefusalLog {
             unproven: Semaphore::new(MAX_UNPROVEN),
             more: AtomicU64::new(0),
         });
-        let task = tokio::spawn(report(waiting, Arc::clone(&counts), accounts));
+        let task = tokio::spawn(essential(
+            "log of refusals",
+            report(waiting, Arc::clone(&counts), accounts),
+        ));
         (Self { queue, counts }, task)
     }
 

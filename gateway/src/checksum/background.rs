@@ -21,6 +21,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
+use types::background::run_essential;
 
 /// A thread takes this much of a body at a time: 0.3 ms of MD5.
 const BATCH_BYTES: usize = 256 << 10;
@@ -40,7 +41,9 @@ static THREADS: LazyLock<HashThreads> = LazyLock::new(|| {
     let count = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
     for _ in 0..count {
         let thread = std::thread::Builder::new().name("hash".to_owned());
-        thread.spawn(|| THREADS.hash()).expect("a thread starts");
+        thread
+            .spawn(move || run_essential("hashing", || THREADS.hash()))
+            .expect("a thread starts");
     }
     HashThreads::new(count)
 });

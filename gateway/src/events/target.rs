@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use types::Label;
+use types::background::essential;
 
 /// Requests whose events are written together share one sync. So many events also fit into one message of NATS.
 const MAX_BATCH: usize = 100;
@@ -37,11 +38,20 @@ impl TargetQueue {
         let delivery = Arc::new(delivery);
         let mut tasks = JoinSet::new();
         let withheld_before = delivery.withheld.queue.files();
-        tasks.spawn(Arc::clone(&delivery).release(withheld_before));
-        tasks.spawn(Arc::clone(&delivery).run());
+        tasks.spawn(essential(
+            "withheld notifications",
+            Arc::clone(&delivery).release(withheld_before),
+        ));
+        tasks.spawn(essential(
+            "delivery of notifications",
+            Arc::clone(&delivery).run(),
+        ));
         let mut start_writer = |append: Append| {
             let (submissions, received) = mpsc::channel(MAX_BATCH);
-            tasks.spawn(write_events(Arc::clone(&delivery), received, append));
+            tasks.spawn(essential(
+                "queue of notifications",
+                write_events(Arc::clone(&delivery), received, append),
+            ));
             submissions
         };
         let ordinary = start_writer(|delivery, events, contents| {

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use types::background::essential;
 use types::wire::metadata::MetadataError;
 use types::wire::shares::{
     Allotment, Allotments, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, Measures, REPORT_INTERVAL,
@@ -57,7 +58,7 @@ impl Reporter {
             leader,
             silent_until: Instant::now(),
         };
-        OwnedTask::spawn(reporter.run())
+        OwnedTask::spawn(essential("reports of traffic", reporter.run()))
     }
 
     async fn run(mut self) {

@@ -36,6 +36,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
+use types::background::essential;
 
 /// What a connection can hold of an incomplete request head, before its client is known. S3's heads have 8 KiB of
 /// metadata and a signature of similar length. hyper also limits by this value what it holds of bodies. Eight times as
@@ -122,8 +123,10 @@ impl RunningListeners {
         S: HttpHandler<B, Future: Send> + Clone + Send + Sync + 'static,
         B: Body<Data = Bytes, Error: Into<BoxError> + Send> + Send + Unpin + 'static,
     {
-        self.tasks
-            .spawn(listener.serve(services, self.stop.subscribe()));
+        self.tasks.spawn(essential(
+            "HTTP listener",
+            listener.serve(services, self.stop.subscribe()),
+        ));
     }
 
     /// Stops accepting, lets requests finish within the drain time, closes the rest, and returns when no task is left.

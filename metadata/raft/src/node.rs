@@ -37,6 +37,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use types::NodeId;
+use types::background::essential;
 use types::wire::admin::AuditReport;
 use types::wire::calls::Leadership;
 use types::wire::metadata::WallTime;
@@ -240,9 +241,9 @@ impl RaftNode {
             tasks: Mutex::new(Some(NodeTasks {
                 log,
                 rounds: rounds_task,
-                due: tokio::spawn(due.run()),
-                audits: tokio::spawn(auditor.run(config.audit_every)),
-                peers: tokio::spawn(Arc::clone(&peers).run()),
+                due: tokio::spawn(essential("snapshots", due.run())),
+                audits: tokio::spawn(essential("audits of rows", auditor.run(config.audit_every))),
+                peers: tokio::spawn(essential("health of peers", Arc::clone(&peers).run())),
             })),
             peers,
         };

@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
+use types::background::essential;
 
 /// Between two attempts to propose while a quorum has yet to confirm this leader. One round trip confirms it.
 pub(crate) const LEASE_POLL: Duration = Duration::from_millis(10);
@@ -112,7 +113,10 @@ impl Proposer {
         if is_full || batches.under_way < EAGER_BATCHES {
             batches.under_way += 1;
             // In a task, so that a caller who gives up does not take the others' answers with it.
-            tokio::spawn(Arc::clone(self).send(std::mem::take(&mut batches.next)));
+            tokio::spawn(essential(
+                "batches of proposals",
+                Arc::clone(self).send(std::mem::take(&mut batches.next)),
+            ));
         }
         answered
     }

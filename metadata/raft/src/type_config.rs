@@ -3,6 +3,7 @@
 //! The `Stored…` types mirror openraft's own. Log and snapshot files contain them, so an upgrade of openraft that
 //! renames a field does not make old files unreadable.
 
+use crate::runtime::EssentialTasks;
 use bytes::Bytes;
 use metadata_state::reply::Reply;
 use openraft_rt::deterministic_rng::DeterministicRng;
@@ -11,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Tokio, with openraft's randomness derived from a seed. It panics outside a [`Runtime::scope`].
-pub(crate) type Runtime = DeterministicRng<openraft_rt_tokio::TokioRuntime>;
+pub(crate) type Runtime = DeterministicRng<EssentialTasks>;
 
 openraft::declare_raft_types!(
     /// Openraft's parameters. Proposals are opaque bytes until they are applied.

@@ -52,6 +52,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::task::JoinHandle;
+use types::background::essential;
 use types::wire::admin::{ServerInfo, ServerRole, ServerSettings};
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::ServerBackups;
@@ -157,10 +158,16 @@ impl Registrar {
             off_site: OnceLock::new(),
             trust: trust.clone(),
             gate,
-            watch_task: tokio::spawn(look),
-            ring_task: tokio::spawn(ring_key_rotation::follow(Weak::clone(registrar))),
-            lag_task: tokio::spawn(lag_metrics::follow(Weak::clone(registrar))),
-            events_task: tokio::spawn(events),
+            watch_task: tokio::spawn(essential("admission of servers", look)),
+            ring_task: tokio::spawn(essential(
+                "rotation of the ring key",
+                ring_key_rotation::follow(Weak::clone(registrar)),
+            )),
+            lag_task: tokio::spawn(essential(
+                "lag of replication",
+                lag_metrics::follow(Weak::clone(registrar)),
+            )),
+            events_task: tokio::spawn(essential("events", events)),
             this: Weak::clone(registrar),
         });
         if registrar.config.is_some() {

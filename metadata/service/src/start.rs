@@ -5,6 +5,7 @@ use crate::server::{MetadataServer, ServerConfig, lock};
 use crate::{leader, upkeep};
 use metadata_raft::replicated_log::ReplicatedLog;
 use std::sync::Arc;
+use types::background::essential;
 
 impl MetadataServer {
     /// Starts the service on a running log. Cluster time moves on while this server leads.
@@ -17,14 +18,26 @@ impl MetadataServer {
         let server = Self::new(log, keys, config);
         let stopped = server.stop.subscribe();
         lock(&server.tasks).extend([
-            tokio::spawn(leader::clock::run(server.clone(), stopped.clone())),
-            tokio::spawn(leader::lifecycle::run(server.clone(), stopped.clone())),
-            tokio::spawn(leader::recoding::run(server.clone(), stopped.clone())),
-            tokio::spawn(leader::recoding::run_retention(
-                server.clone(),
-                stopped.clone(),
+            tokio::spawn(essential(
+                "cluster time",
+                leader::clock::run(server.clone(), stopped.clone()),
             )),
-            tokio::spawn(upkeep::slot_moves::run(server.clone(), stopped)),
+            tokio::spawn(essential(
+                "lifecycle rules",
+                leader::lifecycle::run(server.clone(), stopped.clone()),
+            )),
+            tokio::spawn(essential(
+                "recoding",
+                leader::recoding::run(server.clone(), stopped.clone()),
+            )),
+            tokio::spawn(essential(
+                "retention of recoded shards",
+                leader::recoding::run_retention(server.clone(), stopped.clone()),
+            )),
+            tokio::spawn(essential(
+                "moves of slots",
+                upkeep::slot_moves::run(server.clone(), stopped),
+            )),
         ]);
         server
     }

@@ -23,6 +23,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tracing::Instrument;
+use types::background::essential;
 
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -87,10 +88,10 @@ impl ListenerHandle {
         let (stop, stopped) = watch::channel(false);
         let (end, ended) = watch::channel(false);
         let serving = serve(stopped);
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(essential("listener for servers", async move {
             serving.await;
             end.send_replace(true);
-        });
+        }));
         Self {
             address,
             task,

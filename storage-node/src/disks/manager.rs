@@ -21,6 +21,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
+use types::background::essential;
 use types::placement::GroupTable;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::{ClusterId, DiskId, NodeId};
@@ -149,7 +150,9 @@ impl DiskManager {
         let mut searches = self.searches.lock().await;
         if searches.is_empty() {
             let manager = Arc::clone(self);
-            searches.spawn(async move { manager.discover_disks().await });
+            searches.spawn(essential("discovery of disks", async move {
+                manager.discover_disks().await
+            }));
         }
         while searches.join_next().await.is_some() {}
     }

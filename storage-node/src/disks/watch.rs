@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval, timeout};
+use types::background::essential;
 use types::{ClusterId, DiskId};
 
 /// The task that checks the disks. It ends when this is dropped.
@@ -34,7 +35,7 @@ pub(crate) struct DiskWatcher(JoinHandle<()>);
 
 impl DiskWatcher {
     pub(crate) fn start(manager: Arc<DiskManager>) -> Self {
-        Self(tokio::spawn(async move {
+        Self(tokio::spawn(essential("watch of disks", async move {
             let mut ticks = interval(manager.watch.interval);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             ticks.tick().await;
@@ -42,7 +43,7 @@ impl DiskWatcher {
                 ticks.tick().await;
                 manager.check_disks().await;
             }
-        }))
+        })))
     }
 
     /// Ends the task. When this returns, it holds no disk any more.

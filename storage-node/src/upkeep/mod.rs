@@ -42,6 +42,7 @@ use std::time::Duration;
 use task_hints::TaskHints;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use types::background::essential;
 use types::placement::GroupTable;
 use types::shard::ChunkDescription;
 use types::wire::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
@@ -215,25 +216,42 @@ impl UpkeepWorker {
             stop: watch::Sender::new(false),
             tasks: Mutex::default(),
         });
-        let spawn = |work: fn(Arc<Self>) -> BoxFuture<'static, ()>| {
+        let spawn = |name, work: fn(Arc<Self>) -> BoxFuture<'static, ()>| {
             let (worker, mut stopped) = (Arc::clone(&worker), worker.stop.subscribe());
-            tokio::spawn(async move {
+            tokio::spawn(essential(name, async move {
                 tokio::select! {
                     () = work(worker) => {}
                     _ = stopped.wait_for(|stop| *stop) => {}
                 }
-            })
+            }))
         };
         let tasks = vec![
-            spawn(|worker| Box::pin(async move { worker.run_deletions().await })),
-            spawn(|worker| Box::pin(async move { worker.run_repairs().await })),
-            spawn(|worker| Box::pin(async move { worker.run_moves().await })),
-            spawn(|worker| Box::pin(async move { worker.report_capacities().await })),
-            spawn(|worker| Box::pin(async move { worker.report_progress().await })),
-            spawn(|worker| Box::pin(async move { worker.copy_tables().await })),
-            spawn(|worker| Box::pin(async move { worker.run_reconciliation().await })),
+            spawn("deletions", |worker| {
+                Box::pin(async move { worker.run_deletions().await })
+            }),
+            spawn("repairs", |worker| {
+                Box::pin(async move { worker.run_repairs().await })
+            }),
+            spawn("moves", |worker| {
+                Box::pin(async move { worker.run_moves().await })
+            }),
+            spawn("reports of capacity", |worker| {
+                Box::pin(async move { worker.report_capacities().await })
+            }),
+            spawn("reports of progress", |worker| {
+                Box::pin(async move { worker.report_progress().await })
+            }),
+            spawn("copies of the group table", |worker| {
+                Box::pin(async move { worker.copy_tables().await })
+            }),
+            spawn("comparison with the metadata", |worker| {
+                Box::pin(async move { worker.run_reconciliation().await })
+            }),
             // Ends by itself, after it has saved its bookmarks.
-            tokio::spawn(Arc::clone(&worker).run_scrubs(worker.stop.subscribe())),
+            tokio::spawn(essential(
+                "scrubs",
+                Arc::clone(&worker).run_scrubs(worker.stop.subscribe()),
+            )),
         ];
         *lock(&worker.tasks) = tasks;
         worker

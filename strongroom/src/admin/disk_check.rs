@@ -144,7 +144,7 @@ impl DiskCheck {
         let work = check_disks(keeper, disks, request, Arc::clone(&progress));
         Self {
             progress,
-            task: BackgroundTask::spawn(work),
+            task: BackgroundTask::spawn("check of shards", work),
         }
     }
 

@@ -50,7 +50,7 @@ impl BackupCopier {
     pub(crate) fn start(self, registrar: &Arc<Registrar>) -> BackgroundTask {
         registrar.record_copies(BackupCopyStatus::default());
         let registrar = Arc::downgrade(registrar);
-        BackgroundTask::spawn(async move {
+        BackgroundTask::spawn("copies of backups", async move {
             let (mut seen, mut due) = (Vec::new(), Instant::now());
             let mut status = BackupCopyStatus::default();
             loop {

@@ -37,7 +37,7 @@ impl BackupSchedule {
     /// Starts to follow the schedule.
     pub(crate) fn start(self, registrar: &Arc<Registrar>) -> BackgroundTask {
         let registrar = Arc::downgrade(registrar);
-        BackgroundTask::spawn(async move {
+        BackgroundTask::spawn("backups", async move {
             loop {
                 tokio::time::sleep(interval(CHECK_INTERVAL)).await;
                 let Err(error) = self.follow(&registrar).await else {

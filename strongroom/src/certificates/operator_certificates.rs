@@ -59,7 +59,10 @@ pub(crate) fn start_reporting(
         done: BTreeSet::new(),
     };
     let node = Arc::downgrade(replica.registrar().node());
-    Ok(BackgroundTask::spawn(made.report_until_stopped(node)))
+    Ok(BackgroundTask::spawn(
+        "reports of certificates",
+        made.report_until_stopped(node),
+    ))
 }
 
 struct MadeCertificates {

@@ -65,7 +65,7 @@ pub(crate) fn metadata_signer<T: EnrolmentService>(servers: Arc<T>) -> Signer {
 
 /// Starts to renew the certificate when it is due.
 pub(crate) fn start_renewal(certificate: RenewableCertificate, signer: Signer) -> BackgroundTask {
-    BackgroundTask::spawn(async move {
+    BackgroundTask::spawn("renewal of the certificate", async move {
         loop {
             match certificate.renew_if_due(&signer).await {
                 Ok(true) => {

@@ -145,7 +145,10 @@ pub(crate) fn watch(
     let seen = files.file_stamps();
     let (first, validity) = files.load().context("loading the S3 certificate")?;
     let (sender, receiver) = watch::channel(Arc::new(first));
-    let task = BackgroundTask::spawn(reload_on_change(files, seen, validity, sender));
+    let task = BackgroundTask::spawn(
+        "certificate for S3",
+        reload_on_change(files, seen, validity, sender),
+    );
     Ok((task, receiver))
 }
 

@@ -49,6 +49,7 @@ pub(crate) const DEFAULT_TENANT: TenantId = TenantId::new(0);
 pub(crate) fn run_server(role: &str, serve: impl Future<Output = Result<()>>) -> Result<()> {
     let traces = TraceExporter::start(role)?;
     crate::logging::start(traces.as_ref());
+    crate::panics::watch();
     match disk::descriptors::raise_limit() {
         Ok(files) => tracing::debug!(files, "limit of open files"),
         Err(error) => tracing::warn!("the limit of open files was not raised: {error}"),

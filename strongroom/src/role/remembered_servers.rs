@@ -80,7 +80,7 @@ impl RememberedServers {
         self,
         mut listed: watch::Receiver<MetadataAddresses>,
     ) -> BackgroundTask {
-        BackgroundTask::spawn(async move {
+        BackgroundTask::spawn("list of metadata servers", async move {
             loop {
                 let members = listed.borrow_and_update().clone();
                 if !members.is_empty()

@@ -79,8 +79,11 @@ impl StoragePart {
         });
         let watch = empty_disks::run(Arc::clone(&operations), config.admit_empty_disks);
         Self {
-            empty_disks: BackgroundTask::spawn(watch),
-            processor_load: BackgroundTask::spawn(processor_load::report_to(Arc::clone(&node))),
+            empty_disks: BackgroundTask::spawn("admission of empty disks", watch),
+            processor_load: BackgroundTask::spawn(
+                "processor load",
+                processor_load::report_to(Arc::clone(&node)),
+            ),
             node,
             keeper,
             operations,

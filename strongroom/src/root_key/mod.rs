@@ -122,7 +122,10 @@ pub(crate) fn keeper(home: &ServerFolder) -> Result<Option<Keeper>> {
 /// Starts to renew the token of a running server, if Vault keeps its root key.
 pub(crate) fn start_token_renewal(home: &ServerFolder) -> Result<Option<BackgroundTask>> {
     Ok(match keeper(home)? {
-        Some(Keeper::Vault(vault)) => Some(BackgroundTask::spawn(vault_token::keep_alive(vault))),
+        Some(Keeper::Vault(vault)) => Some(BackgroundTask::spawn(
+            "token for Vault",
+            vault_token::keep_alive(vault),
+        )),
         _ => None,
     })
 }

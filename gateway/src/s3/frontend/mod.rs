@@ -125,6 +125,8 @@ impl S3Frontend {
 
     /// Answers one request.
     pub(crate) async fn handle(&self, request: http::Request<RequestBody>) -> Response {
+        #[cfg(debug_assertions)]
+        types::background::planted::panic_in("S3 request");
         let id = request_id();
         if let Some(api) = Api::of(&request) {
             return Origins::new_request()

@@ -29,6 +29,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
+use types::background::essential;
 
 /// How often the leader asks the others.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -199,7 +200,10 @@ impl PeerMonitor {
             if restoring.is_empty()
                 && let Some((peer, address, lost)) = lost
             {
-                restoring.spawn(Arc::clone(&self).restore(peer, address, lost));
+                restoring.spawn(essential(
+                    "restore of a peer",
+                    Arc::clone(&self).restore(peer, address, lost),
+                ));
             }
             if Instant::now() >= not_before && self.yield_leadership_if_unfit().await {
                 not_before = Instant::now() + PAUSE;

@@ -23,6 +23,7 @@ use openraft::type_config::alias::WatchReceiverOf;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
+use types::background::essential;
 
 /// Reads that can wait for a round. Further ones wait for a place in the queue.
 const QUEUE: usize = 4096;
@@ -54,7 +55,7 @@ impl ReadRounds {
     ) -> (Self, JoinHandle<()>) {
         let metrics = asker.raft.metrics();
         let (queue, mut incoming) = mpsc::channel::<ReadWaiter>(QUEUE);
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(essential("rounds of reads", async move {
             while let Some(first) = incoming.recv().await {
                 let mut joined = vec![first];
                 while let Ok(next) = incoming.try_recv() {
@@ -66,7 +67,7 @@ impl ReadRounds {
                     drop(waiting.send(result.clone()));
                 }
             }
-        });
+        }));
         (
             Self {
                 queue,

@@ -37,6 +37,7 @@ use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
+use types::background::essential;
 use types::wire::trail::TrailHead;
 use types::{ByteCount, NodeId};
 
@@ -111,7 +112,7 @@ impl AuditTrail {
             orders.clone(),
             file_size,
         );
-        let writer = tokio::spawn(writer.await?.run(incoming));
+        let writer = tokio::spawn(essential("audit writer", writer.await?.run(incoming)));
         let names = Arc::default();
         let packer = Packer {
             disk: Arc::clone(&disk),
@@ -127,7 +128,10 @@ impl AuditTrail {
             live,
             orders,
             names,
-            tasks: [writer, tokio::spawn(packer.run(to_pack))],
+            tasks: [
+                writer,
+                tokio::spawn(essential("packing of the audit", packer.run(to_pack))),
+            ],
         })
     }
 

@@ -14,6 +14,7 @@ use metadata_state::tables::{CLOCK, TRAIL_ANCHORS, TRAIL_DAYS, TableKey};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use types::background::essential;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
 use types::wire::trail::{
@@ -38,9 +39,9 @@ impl MetadataServer {
         let anchoring = anchor_regularly(self.shared(), node, self.stop.subscribe());
         let trimming = trim_regularly(self.shared(), node, self.stop.subscribe());
         crate::server::lock(&self.tasks).extend([
-            tokio::spawn(following),
-            tokio::spawn(anchoring),
-            tokio::spawn(trimming),
+            tokio::spawn(essential("settings of the audit", following)),
+            tokio::spawn(essential("anchors of the audit", anchoring)),
+            tokio::spawn(essential("trimming of the audit", trimming)),
         ]);
     }
 }

@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use types::background::essential;
 use types::codec;
 use types::wire::trail::AuditRecord;
 
@@ -49,7 +50,7 @@ impl MetadataServer {
                 () = export(server, sink) => {}
             }
         };
-        lock(&self.tasks).push(tokio::spawn(exporting));
+        lock(&self.tasks).push(tokio::spawn(essential("export of the audit", exporting)));
     }
 }
 

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::NodeId;
+use types::background::essential;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
 use types::wire::trail::{TrailPage, TrailPosition, TrailQuery};
@@ -37,12 +38,12 @@ impl MetadataServer {
         };
         audit.trail.use_store(store, audit.node);
         let (server, mut stopped) = (self.shared(), self.stop.subscribe());
-        lock(&self.tasks).push(tokio::spawn(async move {
+        lock(&self.tasks).push(tokio::spawn(essential("moving of the audit", async move {
             tokio::select! {
                 _ = stopped.wait_for(|stop| *stop) => {}
                 () = server.move_trail_regularly() => {}
             }
-        }));
+        })));
     }
 
     /// A page of what a former server has moved. It is empty if this server has no store.

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use types::NodeId;
+use types::background::essential;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
@@ -73,7 +74,10 @@ impl<T: Borrow<Replica> + Send + Sync + 'static> ReplicaSupervisor<T> {
         Self {
             state,
             wanted,
-            task: Mutex::new(Some(tokio::spawn(keeping.run(first.ok())))),
+            task: Mutex::new(Some(tokio::spawn(essential(
+                "supervisor of a metadata server",
+                keeping.run(first.ok()),
+            )))),
         }
     }
 

@@ -24,11 +24,11 @@ pub(super) async fn follow(registrar: Weak<Registrar>) {
         // A bucket that lags costs thousands of rows.
         if !leaves {
             record(&rows);
-        } else if tokio::task::spawn_blocking(move || record(&rows))
-            .await
-            .is_err()
-        {
-            return;
+        } else if let Err(error) = tokio::task::spawn_blocking(move || record(&rows)).await {
+            match error.try_into_panic() {
+                Ok(panic) => std::panic::resume_unwind(panic),
+                Err(_cancelled) => return,
+            }
         }
     }
 }

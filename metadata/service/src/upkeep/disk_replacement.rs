@@ -18,6 +18,7 @@ use metadata_state::tables::{GROUP_EPOCHS, GroupEpochRow, REPLACEMENTS};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::OwnedMutexGuard;
+use types::background::essential;
 use types::id::{ChunkId, DiskId, GroupId};
 use types::placement::{Disk, Group};
 use types::wire::metadata::MetadataError;
@@ -44,11 +45,11 @@ impl MetadataServer {
         if let Ok(turn) = Arc::clone(&self.replacing).try_lock_owned() {
             let server = self.shared();
             // It ends at its next step once this server stops or no longer leads.
-            tokio::spawn(async move {
+            tokio::spawn(essential("replacement of a disk", async move {
                 if let Err(error) = server.swap_all(lost, turn).await {
                     tracing::debug!(%lost, %error, "the replacement of the disk is ended later");
                 }
-            });
+            }));
         }
     }
 

@@ -43,6 +43,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
+use types::background::essential;
 use types::wire::shard_store::{DiskReport, DiskState, ReadError};
 use types::{ByteCount, ChunkId, DiskId, GroupId};
 
@@ -165,7 +166,10 @@ impl DiskHandle {
             .volume_list
             .map(|volume_list| {
                 let (requests, queue) = mpsc::channel(MAX_QUEUED);
-                let writer = tokio::spawn(writer::run(Arc::clone(&open_disk), volume_list, queue));
+                let writer = tokio::spawn(essential(
+                    "disk writer",
+                    writer::run(Arc::clone(&open_disk), volume_list, queue),
+                ));
                 (requests, writer)
             })
             .unzip();
@@ -261,7 +265,7 @@ impl DiskHandle {
         if let Ok(mut checks) = self.checks.try_lock()
             && self.open_disk.check_watchdog.begin()
         {
-            checks.spawn(check(Arc::clone(self)));
+            checks.spawn(essential("check of a disk", check(Arc::clone(self))));
         }
     }
 

@@ -32,6 +32,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
+use types::background::essential;
 use types::placement::Slot;
 use types::wire::metadata::WallTime;
 use types::wire::shard_store::ReadError;
@@ -124,7 +125,10 @@ impl UpkeepWorker {
             for disk in self.serving_disks().await {
                 known.entry(disk).or_insert_with(|| {
                     let worker = Arc::clone(&self);
-                    disks.spawn(worker.scrub_disk(disk, stopped.clone()));
+                    disks.spawn(essential(
+                        "scrub of a disk",
+                        worker.scrub_disk(disk, stopped.clone()),
+                    ));
                 });
             }
             tokio::select! {

@@ -34,6 +34,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
 use tokio::sync::mpsc;
+use types::background::run_essential;
 
 /// Operations in flight.
 const MAX_IN_FLIGHT: u32 = 120;
@@ -117,7 +118,7 @@ pub(crate) fn start(
     };
     thread::Builder::new()
         .name("disk-ring".to_owned())
-        .spawn(run)?;
+        .spawn(move || run_essential("disk ring", run))?;
     let mode = started.recv().map_err(|_| stopped_error())??;
     let queue = Some(queue);
     Ok((RingHandle { queue, waker }, mode))

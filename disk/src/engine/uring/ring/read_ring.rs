@@ -30,6 +30,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::runtime::{Handle as Runtime, RuntimeFlavor};
 use tokio::sync::Notify;
+use types::background::essential;
 
 /// Submission reads: room for every read in flight. The kernel makes the completion queue twice as long.
 const ENTRIES: u32 = MAX_IN_FLIGHT.next_power_of_two();
@@ -87,7 +88,7 @@ impl ReadRing {
         let watched = unsafe { AsyncFd::register_with_interest(watched, Interest::READABLE) };
         let watched = watched.map_err(io::Error::from)?;
         let task = CompletionTask(Some(CompletionReader(Arc::clone(&shared))));
-        runtime.spawn(task.run(watched));
+        runtime.spawn(essential("disk reads", task.run(watched)));
         Ok(Self(shared))
     }
 

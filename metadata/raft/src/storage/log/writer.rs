@@ -24,6 +24,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use types::ByteOffset;
+use types::background::essential;
 
 /// Appends that can wait for the writer. Further ones wait for a place in the queue.
 const QUEUE: usize = 1024;
@@ -133,7 +134,10 @@ pub(super) fn start(
         state,
         reserve: Reserve::default(),
     };
-    (queue, tokio::spawn(writer.run(close)))
+    (
+        queue,
+        tokio::spawn(essential("log writer", writer.run(close))),
+    )
 }
 
 struct LogWriter {

@@ -10,6 +10,7 @@ use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, AnyTree, SequenceNumberCounter};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, JoinHandle};
+use types::background::run_essential;
 
 const MAX_SEALED_MEMTABLES: u64 = 2;
 /// Each run slows down every read. The list of tables cannot name more than 255.
@@ -64,23 +65,25 @@ impl Background {
             }),
             threads: Vec::new(),
         };
-        background.spawn("rows-flush", Shared::flush_memtables)?;
-        background.spawn("rows-merge", Shared::merge_tables)?;
+        background.start_thread("rows-flush", Shared::flush_memtables)?;
+        background.start_thread("rows-merge", Shared::merge_tables)?;
         Ok(background)
     }
 
-    fn spawn(
+    fn start_thread(
         &mut self,
         name: &str,
         work: fn(&Shared) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         let shared = Arc::clone(&self.shared);
         let thread = Builder::new().name(name.to_owned()).spawn(move || {
-            if let Err(error) = work(&shared) {
-                let why = describe(&error);
-                tracing::error!(why, "writing the files of the row cache failed");
-                shared.fail(&error);
-            }
+            run_essential("row cache", move || {
+                if let Err(error) = work(&shared) {
+                    let why = describe(&error);
+                    tracing::error!(why, "writing the files of the row cache failed");
+                    shared.fail(&error);
+                }
+            })
         });
         let thread = thread.map_err(|error| StoreError::Engine(Box::new(error)))?;
         self.threads.push(thread);
