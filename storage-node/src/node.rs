@@ -141,6 +141,13 @@ impl Node {
         })
     }
 
+    /// Waits until every disk serves or is known not to. [`Node::open`] does not wait for a disk that is slow to open. If a
+    /// disk hangs, this never returns.
+    pub async fn wait_for_slow_disks(&self) {
+        let mut answered = self.manager.have_all_answered.subscribe();
+        drop(answered.wait_for(|all| *all).await);
+    }
+
     /// Learns the group table: the epochs of the groups, and which disks are in which slots. From now on the
     /// storage server refuses what was decided in earlier epochs, and serves the disks that it has adopted.
     pub fn update_group_table(&self, table: &GroupTable) {

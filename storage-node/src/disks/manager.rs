@@ -16,6 +16,7 @@ use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -84,6 +85,8 @@ pub(crate) struct DiskManager {
     pub(crate) suspects: SuspectShards,
     /// The search for disks, while it runs.
     searches: tokio::sync::Mutex<JoinSet<()>>,
+    /// Whether every location has answered the last search in time.
+    pub(crate) have_all_answered: watch::Sender<bool>,
 }
 
 impl DiskManager {
@@ -106,6 +109,7 @@ impl DiskManager {
             throttle: BackgroundThrottle::default(),
             suspects: SuspectShards::default(),
             searches: tokio::sync::Mutex::default(),
+            have_all_answered: watch::Sender::new(false),
         }
     }
 
@@ -165,8 +169,11 @@ impl DiskManager {
     /// not answer in time is left alone until it does.
     pub(crate) async fn discover_disks(self: &Arc<Self>) {
         let mut checks = Vec::new();
+        let is_any_late = AtomicBool::new(false);
         {
             let mut disks = self.disks_mut();
+            let is_any_busy = disks.locations.iter().any(|location| location.is_busy);
+            is_any_late.store(is_any_busy, Ordering::Relaxed);
             disks.forget_old_failures(self.watch.interval);
             let locations = disks.locations.iter_mut().enumerate();
             for (at, location) in locations.filter(|(_, location)| location.is_idle()) {
@@ -179,6 +186,7 @@ impl DiskManager {
         }
         let checked = checks.into_iter().map(async |(at, check)| {
             let found = timeout(self.watch.stall_timeout, check).await;
+            is_any_late.fetch_or(found.is_err(), Ordering::Relaxed);
             let found = found.map(|done| {
                 done.unwrap_or_else(|_| {
                     Err(UnusableDisk::new(
@@ -197,11 +205,14 @@ impl DiskManager {
             self.disks_mut().locations[at].is_busy = true;
             let opening = tokio::spawn(self.open_at(at, disk, id));
             if timeout(self.watch.stall_timeout, opening).await.is_err() {
+                is_any_late.store(true, Ordering::Relaxed);
                 let why = "it does not answer while it is opened".to_owned();
                 self.disks_mut().set_away(id, DiskState::Absent(why));
             }
         });
         join_all(opening).await;
+        let have_all_answered = !is_any_late.load(Ordering::Relaxed);
+        self.have_all_answered.send_replace(have_all_answered);
     }
 
     fn identify_at(

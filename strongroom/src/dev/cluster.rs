@@ -27,7 +27,11 @@ use client::RemoteMetadata;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use storage_node::upkeep::UpkeepConfig;
+
+/// How long a start waits for disks that are slow to open.
+const OPENING_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct DevCluster {
     data: PathBuf,
@@ -184,6 +188,13 @@ impl Foundation {
         };
         let storage = RunningStorageServer::start(config, servers).await?;
         (self.metadata.process.storage).set(DEV_NODE, storage.shards.address());
+        // On a busy machine all disks are slow to open, and the first requests would find none.
+        let opened = storage.storage.node.wait_for_slow_disks();
+        if tokio::time::timeout(OPENING_TIMEOUT, opened).await.is_err() {
+            tracing::warn!(
+                "the cluster starts without disks that hang; `strongroom disk ls` lists them"
+            );
+        }
         Ok(storage)
     }
 

@@ -5,7 +5,8 @@ use crate::support::{self, MIB};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use strongroom_tests::{Cluster, Content};
+use std::time::Duration;
+use strongroom_tests::{Cluster, Content, wait_until};
 
 /// The file system of a disk.
 pub(crate) struct Mounted {
@@ -197,5 +198,30 @@ async fn uploads_continue_without_a_stalled_disk() {
             .unwrap();
     }
     assert!(took.as_secs() < 60, "{took:?}");
+    assert!(cluster.stop().unwrap().success());
+}
+
+/// `dev` is ready only once its disks serve, also if one takes longer to open than a disk may hang.
+#[test]
+fn dev_waits_for_a_disk_that_is_slow_to_open() {
+    let mut cluster = Cluster::start("slow-opening").unwrap();
+    cluster.stop().unwrap();
+    let slow = Mounted::mount(&cluster, 1, 400 * MIB);
+    slow.freeze();
+    let log = cluster.log().to_owned();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            wait_until("the disk is overdue", super::PATIENCE, || {
+                fs::read_to_string(&log)
+                    .unwrap()
+                    .contains("it does not answer")
+            });
+            // A start that does not wait would be over by then.
+            std::thread::sleep(Duration::from_secs(2));
+            slow.thaw();
+        });
+        cluster.start_again().unwrap();
+        assert_eq!(serving(&cluster), 6);
+    });
     assert!(cluster.stop().unwrap().success());
 }
