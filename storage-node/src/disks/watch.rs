@@ -102,7 +102,9 @@ impl DiskManager {
                 if found.is_ok() {
                     manager.probe_recovery(open_disk.shared()).await;
                 }
-                open_disk.shared().check_watchdog.end();
+                open_disk
+                    .shared()
+                    .end_call(&open_disk.shared().check_watchdog);
                 match (found, open_disk.shared().read_errors.stop_reason()) {
                     (Err(why), _) => open_disk.shared().fail(why),
                     // It is read-only already.

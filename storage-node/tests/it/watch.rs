@@ -288,6 +288,32 @@ fn a_stalled_disk_holds_up_nobody() {
     assert_eq!(stalls, 7);
 }
 
+/// A stalled disk serves as soon as its call returns, without another check.
+#[test]
+fn a_stall_ends_with_its_call() {
+    run(async {
+        let disk = stamped(1).await;
+        let node = quick(&[(DISK, &disk)]).await;
+        disk.script(|call| match call.operation {
+            Operation::Sync => CallOutcome::Stall,
+            _ => CallOutcome::Proceed,
+        });
+        let put = shard(DISK, 1, 5000, 0);
+        let release = async {
+            check_until(&node, DISK, |state| matches!(state, DiskState::Stalled(_))).await;
+            disk.script(|_| CallOutcome::Proceed);
+            disk.release();
+        };
+        tokio::join!(node.put(put.clone()), release).0.unwrap();
+        let deadline = Instant::now() + Duration::from_secs(20);
+        while let Err(error) = read_all(&node, &put).await {
+            assert!(Instant::now() < deadline, "{error}");
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        node.shutdown().await;
+    });
+}
+
 /// However much is sent to a disk that hangs, the other disks of its server have enough memory. When its calls
 /// return, everything that was sent is stored. Method: memory for a dozen shards, and clients that retry
 /// after each `Busy`.

@@ -22,7 +22,7 @@ impl Watchdog {
     }
 
     /// Marks the end.
-    pub(crate) fn end(&self) {
+    fn end(&self) {
         *lock(&self.0) = None;
     }
 
@@ -76,7 +76,7 @@ impl OpenDisk {
             return DiskState::Failed(why.to_string());
         }
         match (&*lock(&self.stalled), self.write_failure.get()) {
-            (Some(why), _) => DiskState::Stalled(why.clone()),
+            (Some(_), _) => DiskState::Stalled("a call to it does not return".to_owned()),
             (None, Some(why)) => DiskState::Failed(why.to_string()),
             (None, None) => DiskState::Serving,
         }
@@ -98,23 +98,39 @@ impl OpenDisk {
         }
     }
 
-    /// Marks the disk as stalled if a call to it has not returned for this long. Returns whether that
-    /// changed.
+    /// Marks the disk as stalled if a call to it has not returned for this long. Returns whether that has changed since
+    /// the last check.
     pub(crate) fn update_stall(&self, patience: Duration) -> bool {
+        self.judge_stall(&mut lock(&self.stalled), patience);
+        self.has_stall_changed.swap(false, Ordering::Relaxed)
+    }
+
+    /// Ends a call that a watchdog has timed. A stall ends with it, so that no request is refused until the next check.
+    pub(crate) fn end_call(&self, watchdog: &Watchdog) {
+        watchdog.end();
+        let mut stalled = lock(&self.stalled);
+        if let Some(patience) = *stalled {
+            self.judge_stall(&mut stalled, patience);
+        }
+    }
+
+    fn judge_stall(&self, stalled: &mut Option<Duration>, patience: Duration) {
         let since = self
             .writer_watchdog
             .elapsed()
             .max(self.check_watchdog.elapsed());
-        let why = (since >= patience).then(|| "a call to it does not return".to_owned());
-        let mut stalled = lock(&self.stalled);
-        let new = stalled.is_some() != why.is_some();
-        if new && why.is_some() {
-            tracing::error!(disk = %self.id, "the disk is stalled: a call has not returned for {since:?}");
-        } else if new {
-            self.reconciliation.reset();
-            tracing::info!(disk = %self.id, "the disk answers again, and serves");
+        match (stalled.is_some(), since >= patience) {
+            (false, true) => {
+                tracing::error!(disk = %self.id, "the disk is stalled: a call has not returned for {since:?}");
+                *stalled = Some(patience);
+            }
+            (true, false) => {
+                self.reconciliation.reset();
+                tracing::info!(disk = %self.id, "the disk answers again, and serves");
+                *stalled = None;
+            }
+            _ => return,
         }
-        *stalled = why;
-        new
+        self.has_stall_changed.store(true, Ordering::Relaxed);
     }
 }

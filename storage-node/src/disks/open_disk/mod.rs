@@ -70,7 +70,10 @@ pub(crate) struct OpenDisk {
     pub(crate) latencies: DiskLatencies,
     /// Number of orphans that wait for an operator.
     pub(crate) waiting_orphans: Mutex<Option<u64>>,
-    pub(crate) stalled: Mutex<Option<String>>,
+    /// While the disk is stalled: the time that a call has exceeded.
+    pub(crate) stalled: Mutex<Option<Duration>>,
+    /// Whether a stall has begun or ended since the last check.
+    has_stall_changed: AtomicBool,
     /// Runs while the writer performs an action.
     pub(crate) writer_watchdog: Watchdog,
     /// Runs while the disk is checked.
@@ -156,6 +159,7 @@ impl DiskHandle {
             latencies: DiskLatencies::default(),
             waiting_orphans: Mutex::default(),
             stalled: Mutex::default(),
+            has_stall_changed: AtomicBool::new(false),
             writer_watchdog: Watchdog::default(),
             check_watchdog: Watchdog::default(),
             read_permits: Semaphore::new(MAX_READS),

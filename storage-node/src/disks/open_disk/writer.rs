@@ -53,7 +53,7 @@ pub(crate) async fn run(
         while !queue.waiting.is_empty() {
             open_disk.writer_watchdog.begin();
             let done = perform_next(&open_disk, &mut volume_list, &mut queue).await;
-            open_disk.writer_watchdog.end();
+            open_disk.end_call(&open_disk.writer_watchdog);
             match done {
                 Ok(()) => {}
                 Err(error) if error.is_transient() => {
@@ -68,7 +68,7 @@ pub(crate) async fn run(
         }
         open_disk.writer_watchdog.begin();
         let done = clean_up(&open_disk, &mut volume_list, quiet).await;
-        open_disk.writer_watchdog.end();
+        open_disk.end_call(&open_disk.writer_watchdog);
         if let Some(error) = done.err().filter(|error| !error.is_transient()) {
             open_disk.fail(error);
         }
