@@ -18,9 +18,10 @@
 
 use std::future::Future;
 use std::ops::Deref;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use types::wire::MetadataService;
 use types::wire::calls::RetrySafety;
 use types::wire::metadata::MetadataError;
@@ -81,6 +82,19 @@ impl<T> CallOutcome<T> {
 pub(crate) async fn retry<T, A>(
     policy: RetryPolicy,
     no_answer: impl FnOnce() -> String,
+    attempt: impl FnMut(usize) -> A,
+) -> CallOutcome<T>
+where
+    A: Future<Output = Result<Result<T, MetadataError>, AttemptError>>,
+{
+    retry_with_overtime(policy, std::future::ready(()), no_answer, attempt).await
+}
+
+/// The same, but an attempt that is under way when the time is over goes on until `overtime` ends.
+pub(crate) async fn retry_with_overtime<T, A>(
+    policy: RetryPolicy,
+    overtime: impl Future<Output = ()>,
+    no_answer: impl FnOnce() -> String,
     mut attempt: impl FnMut(usize) -> A,
 ) -> CallOutcome<T>
 where
@@ -90,17 +104,23 @@ where
     let mut pause = policy.first_pause;
     let mut maybe_executed = false;
     let mut why = None;
+    let mut time_is_over = pin!(async {
+        sleep_until(deadline).await;
+        overtime.await;
+    });
     for earlier_attempts in 0.. {
-        match timeout_at(deadline, attempt(earlier_attempts)).await {
-            Err(_) => break,
-            Ok(Err(AttemptError::NotExecuted(text))) => why = Some(text),
-            Ok(
-                Ok(Err(MetadataError::Unavailable(text))) | Err(AttemptError::OutcomeUnknown(text)),
-            ) => {
+        let attempted = tokio::select! {
+            biased;
+            attempted = attempt(earlier_attempts) => attempted,
+            () = &mut time_is_over => break,
+        };
+        match attempted {
+            Err(AttemptError::NotExecuted(text)) => why = Some(text),
+            Ok(Err(MetadataError::Unavailable(text))) | Err(AttemptError::OutcomeUnknown(text)) => {
                 maybe_executed = true;
                 why = Some(text);
             }
-            Ok(Ok(answer)) => {
+            Ok(answer) => {
                 return CallOutcome {
                     answer,
                     maybe_executed_before: maybe_executed,

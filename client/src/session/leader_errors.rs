@@ -10,6 +10,8 @@ use tokio::time::error::Elapsed;
 use types::NodeId;
 
 const NO_LEADER: &str = "no metadata server leads";
+/// A server that does not answer may well lead.
+const NO_ANSWER: &str = "no metadata leader answers";
 const CERTIFICATE_REFUSED: &str =
     "refuses this certificate: its holder was removed from the cluster";
 /// How TLS refuses a certificate that is genuine.
@@ -48,6 +50,11 @@ impl LeaderErrors {
         }
     }
 
+    /// Whether a server has failed to answer the last question.
+    pub(super) fn has_failed(&self, node: NodeId) -> bool {
+        lock(&self.0).contains_key(&node)
+    }
+
     /// Why a call found no leader.
     pub(super) fn explain(&self) -> String {
         let errors = lock(&self.0);
@@ -55,7 +62,7 @@ impl LeaderErrors {
             return NO_LEADER.to_owned();
         }
         let errors = errors.iter().map(|(node, why)| format!("{node} {why}"));
-        format!("{NO_LEADER}: {}", errors.collect::<Vec<_>>().join("; "))
+        format!("{NO_ANSWER}: {}", errors.collect::<Vec<_>>().join("; "))
     }
 }
 
@@ -81,7 +88,7 @@ mod tests {
         errors.note(Some(node), &broken("connection refused"));
         assert_eq!(
             errors.explain(),
-            "no metadata server leads: server2 is not reached"
+            "no metadata leader answers: server2 is not reached"
         );
         for why in ["received fatal alert: AccessDenied", "broken pipe"] {
             errors.note(Some(node), &broken(why));

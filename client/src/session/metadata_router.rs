@@ -14,9 +14,9 @@
 //!
 //! A leader that is frozen or cut off neither answers nor closes the connection. The other servers then elect a new
 //! one, and that ends the attempt, so that no call waits for a timeout of its own. What always holds: an answer comes
-//! from a leader, or from rows that are as recent; after [`CALL_TIMEOUT`] the answer is `Unavailable`.
+//! from a leader, or from rows that are as recent; after [`CALL_TIMEOUT`] and any overtime the answer is `Unavailable`.
 
-use crate::retry::{AttemptError, RetryPolicy, retry};
+use crate::retry::{AttemptError, RetryPolicy, retry_with_overtime};
 use crate::session::read_spread::KeyHash;
 use crate::session::server_directory::{ChosenReplica, ServerDirectory};
 use bytes::Bytes;
@@ -52,6 +52,7 @@ type Attempt = Result<Result<Vec<u8>, MetadataError>, AttemptError>;
 pub struct MetadataRouter {
     servers: Arc<ServerDirectory>,
     local: OnceLock<Box<dyn LocalMetadata>>,
+    overtime: Duration,
 }
 
 /// Metadata servers in this process, which are called without a socket.
@@ -77,7 +78,19 @@ impl MetadataRouter {
     ) -> Result<Self, rustls::Error> {
         let servers = ServerDirectory::start(credentials, cluster, servers, addresses)?;
         let local = OnceLock::new();
-        Ok(Self { servers, local })
+        Ok(Self {
+            servers,
+            local,
+            overtime: Duration::ZERO,
+        })
+    }
+
+    /// Waits this much longer for a call that is under way at a leader which shows signs of life. That suits a person,
+    /// who would otherwise have to find out whether a change was made.
+    #[must_use]
+    pub fn with_overtime(mut self, overtime: Duration) -> Self {
+        self.overtime = overtime;
+        self
     }
 
     /// From now on, calls these servers directly. They still say over the network who leads.
@@ -135,6 +148,12 @@ impl MetadataRouter {
                 }
             }
         }
+    }
+
+    /// The leader, if it has answered the last question who leads.
+    fn live_leader(&self) -> Option<NodeId> {
+        let leader = self.servers.leadership.borrow().leader?;
+        (!self.servers.leader_errors.has_failed(leader)).then_some(leader)
     }
 
     /// Servers in this process share its processors, so nothing is gained by spreading reads over them.
@@ -221,7 +240,18 @@ impl Transport for MetadataRouter {
                 longest_pause: RETRY_PAUSE,
                 safety: call.repeat,
             };
-            let no_answer = || self.servers.leader_errors.explain();
+            let overtime = async {
+                let end = Instant::now() + self.overtime;
+                while Instant::now() < end && self.live_leader().is_some() {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            };
+            let no_answer = || match self.live_leader() {
+                Some(leader) => format!(
+                    "{leader} leads, but has not answered in time; it is busy, or has no quorum"
+                ),
+                None => self.servers.leader_errors.explain(),
+            };
             let call = &call;
             let attempt = |earlier_attempts| async move {
                 let spreads = call.repeat == RetrySafety::ReadOnly && self.spreads_reads();
@@ -233,7 +263,9 @@ impl Transport for MetadataRouter {
                     None => self.attempt(call, earlier_attempts).await,
                 }
             };
-            retry(policy, no_answer, attempt).await.certain()
+            retry_with_overtime(policy, overtime, no_answer, attempt)
+                .await
+                .certain()
         })
     }
 

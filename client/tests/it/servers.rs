@@ -19,6 +19,8 @@ use types::{ClusterId, HostAddress, NodeId, codec};
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 /// The path of the calls that the tests make. The router itself makes others.
 const ANY_CALL: &str = "/any";
+/// A call that takes longer than a router waits without overtime.
+const SLOW_CALL: &str = "/slow";
 
 /// A metadata server that reports `told`, and answers every other call with its id.
 struct Fake {
@@ -45,6 +47,10 @@ impl Service for Fake {
                 ANY_CALL => {
                     let error = self.errors.lock().unwrap().pop_front();
                     codec::encode(&error.map_or(Ok(self.id), Err))
+                }
+                SLOW_CALL => {
+                    tokio::time::sleep(Duration::from_secs(14)).await;
+                    codec::encode(&Ok::<u64, MetadataError>(self.id))
                 }
                 _ => codec::encode(&Ok::<u64, MetadataError>(self.id)),
             };
@@ -137,6 +143,27 @@ async fn a_remembered_server_leads_to_the_others() {
     let servers = gateway(&authority, (1, nowhere()), &now[..1]);
     assert_eq!(answered(&servers).await, 3);
     assert_eq!(*servers.member_addresses().borrow(), places(&now));
+}
+
+/// A leader that is only slow is not reported as missing, and overtime waits for it. Nobody waits for one that is gone.
+#[tokio::test]
+async fn a_slow_leader_is_told_from_a_missing_one() {
+    let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
+    let (server, listener) = start(&authority, 1, 100).await;
+    let slow = (1, listener.address());
+    *server.told.lock().unwrap() = told(5, 1, 40, &[slow]);
+    let ask = async |server, overtime| {
+        let router = gateway(&authority, server, &[]).with_overtime(Duration::from_secs(overtime));
+        let path = SLOW_CALL;
+        let answer = router.send(Call { path, ..call() });
+        let answer = tokio::time::timeout(Duration::from_secs(60), answer).await;
+        answer.unwrap().map_err(|error| error.to_string())
+    };
+    let (hasty, patient, gone) =
+        tokio::join!(ask(slow, 0), ask(slow, 600), ask((1, nowhere()), 600));
+    assert!(hasty.unwrap_err().contains("server1 leads, but"));
+    patient.unwrap();
+    assert!(gone.unwrap_err().contains("server1 is not reached"));
 }
 
 /// An expired session says that a command was refused only if no earlier attempt may have executed it.

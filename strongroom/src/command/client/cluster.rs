@@ -25,6 +25,8 @@ use types::{HostAddress, NodeId};
 const RENEW_BELOW: Duration = Duration::from_secs(30 * 24 * 3600);
 /// If no metadata server of the connection file has answered by then, its other servers are asked for the present ones.
 const DISCOVER_AFTER: Duration = Duration::from_secs(1);
+/// How much longer than a gateway a command waits for a leader that is only busy.
+const BUSY_LEADER_OVERTIME: Duration = Duration::from_secs(50);
 
 type MetadataAddresses = BTreeMap<NodeId, HostAddress>;
 
@@ -110,7 +112,8 @@ impl Cluster {
             }
             let ids: Vec<NodeId> = addresses.keys().copied().collect();
             let resolver: Arc<dyn AddressResolver> = Arc::new(book.clone());
-            let servers = RemoteServices(MetadataRouter::start(caller, cluster, &ids, &resolver)?);
+            let router = MetadataRouter::start(caller, cluster, &ids, &resolver)?;
+            let servers = RemoteServices(router.with_overtime(BUSY_LEADER_OVERTIME));
             tokio::select! {
                 (answer, ()) = join(ask(&servers), server_names::learn(&servers)) => answer,
                 never = discover_late(listed, &servers.0, &book) => match never {},
