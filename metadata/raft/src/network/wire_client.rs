@@ -28,10 +28,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::{ClusterId, HostAddress, NodeId};
+
+/// How long the answer to a vote, to entries or to a heartbeat may take. The peer may have to sync first. Openraft suggests
+/// 150 to 250 ms, but with that limit a disk that syncs more slowly would never be counted, and asking again on the same
+/// connection gains nothing.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects a server with the peers in Raft's membership.
 #[derive(Clone)]
@@ -221,8 +227,15 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
         }
         let sent = *self.last_sent.insert(Instant::now());
         let call = AppendCall::from(&rpc);
-        let appended = self.ask::<AppendResult>(APPEND_PATH, &call, option.soft_ttl());
-        let appended = appended.await;
+        let mut asked = pin!(self.ask::<AppendResult>(APPEND_PATH, &call, ANSWER_TIMEOUT));
+        let appended = match tokio::time::timeout(option.soft_ttl(), &mut asked).await {
+            Ok(appended) => appended,
+            Err(_) => {
+                // Another follower should take its place in the quorum meanwhile.
+                self.pacing.note(self.traffic, self.peer, None);
+                asked.await
+            }
+        };
         let keeps_up = matches!(appended, Ok(AppendResult::All)) && !is_full(&rpc);
         // A commit index alone is answered without a sync, so its time says nothing about entries.
         if !keeps_up || is_heartbeat || !rpc.entries.is_empty() {
@@ -249,10 +262,10 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let voted: VoteResult = self
-            .ask(VOTE_PATH, &VoteCall::from(&rpc), option.soft_ttl())
+            .ask(VOTE_PATH, &VoteCall::from(&rpc), ANSWER_TIMEOUT)
             .await?;
         Ok(voted.into())
     }
@@ -260,10 +273,10 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let voted: VoteResult = self
-            .ask(PRE_VOTE_PATH, &VoteCall::from(&rpc), option.soft_ttl())
+            .ask(PRE_VOTE_PATH, &VoteCall::from(&rpc), ANSWER_TIMEOUT)
             .await?;
         Ok(voted.into())
     }

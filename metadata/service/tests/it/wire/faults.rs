@@ -1,7 +1,7 @@
 //! The leader is stopped, frozen and cut off in the middle of a load.
 
 use super::load::{Load, Registers, counted};
-use super::{World, eventually, real_disks};
+use super::{IDS, LogDisk, World, eventually, real_disks};
 use client::{Client, ClientConfig};
 use disk::sim::{CallOutcome, Operation as Call, SimDisk};
 use futures::FutureExt;
@@ -98,6 +98,46 @@ fn the_leader_may_go_at_any_time() {
     assert!(report.pause <= longest_pause(), "{report:?}");
     world.agree();
     world.assert_same_rows();
+}
+
+/// Servers whose disks take 300 ms for each sync elect another leader, which commits.
+#[test]
+fn slow_syncs_do_not_prevent_an_election() {
+    let disks: BTreeMap<_, _> = IDS.map(|id| (id, SimDisk::new(id.get()))).into();
+    let given = disks.clone();
+    let log_disks: LogDisk = Arc::new(move |id, _| Ok(Arc::new(given[&id].clone())));
+    let world = World::start(&log_disks, |_| {});
+    let leader = world.leader();
+    world.agree();
+    let is_running = Arc::new(());
+    for disk in disks.into_values() {
+        disk.script(|call| match call.operation {
+            Call::Sync => CallOutcome::Stall,
+            _ => CallOutcome::Proceed,
+        });
+        let is_running = Arc::downgrade(&is_running);
+        std::thread::spawn(move || {
+            while is_running.strong_count() > 0 {
+                if disk.stalled() > 0 {
+                    std::thread::sleep(Duration::from_millis(300));
+                    disk.release();
+                }
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            disk.script(|_| CallOutcome::Proceed);
+            disk.release();
+        });
+    }
+    world.hosts[leader].supervised.set_away(true);
+    eventually("the leader has stopped", || {
+        world.hosts[leader].why_stopped().is_some()
+    });
+    let last = |world: &World| world.statuses().values().map(|status| status.last).max();
+    let before = last(&world).flatten().unwrap();
+    eventually("another leader commits", || {
+        let mut statuses = world.statuses().into_values();
+        statuses.any(|status| status.applied > Some(before + 2))
+    });
 }
 
 /// A log that answers from this server's own rows, without asking any other server.
