@@ -9,6 +9,10 @@ const PLANTED: u64 = 200;
 
 /// One of the first seeds finds the bug, and its verdict contains `by`.
 fn finds(plant: Plant, by: &str) {
+    assert!(
+        !by.trim().is_empty(),
+        "an empty pattern matches any failure"
+    );
     for seed in seeds(0..PLANTED) {
         // A panic of the tested code also counts.
         let found = catch_unwind(AssertUnwindSafe(|| {
@@ -183,10 +187,10 @@ fn skipped_damage_is_found() {
     finds(Plant::SkippedDamage, "damage stays");
 }
 
-/// Repairs that write unverified data make objects unreadable, or their shards are damaged again.
+/// Repairs that write unverified data leave objects whose segments fail their authentication.
 #[test]
 fn unproved_repairs_are_found() {
-    finds(Plant::UnprovedRepairs, "");
+    finds(Plant::UnprovedRepairs, " is Err(Damaged {");
 }
 
 /// A version leaves its bucket although it is retained, because the command that deletes it does not care.
