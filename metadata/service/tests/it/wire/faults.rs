@@ -256,7 +256,6 @@ fn a_fatal_error_restarts_that_one_server() {
     });
     eventually("it has stopped", || host.why_stopped().is_some());
     let mut whys = vec![host.why_stopped().unwrap_or_default()];
-    load.go_on(200);
     eventually("it runs again", || {
         let state = host.supervised.state();
         if let ReplicaState::Stopped(why) = &state
@@ -266,7 +265,7 @@ fn a_fatal_error_restarts_that_one_server() {
         }
         matches!(state, ReplicaState::Running(_))
     });
-    load.go_on(200);
+    load.go_on(400);
     let report = load.end(&world);
     eprintln!("{whys:?}; {report:?}");
     assert!(*failed.lock().unwrap() > 0, "a sync was failed");
