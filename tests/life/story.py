@@ -66,7 +66,9 @@ class Telling:
     def end(self) -> None:
         """The faults stop, and all work ends."""
         for step in (STEPS[it.__name__] for it in ENDING):
-            for line in step.lines(self.life):
+            tried = set[str]()
+            while line := next((it for it in step.lines(self.life) if it not in tried), None):
+                tried.add(line)
                 self.take(line)
         if not self.is_over:
             self.life.transcript.append("# the end")

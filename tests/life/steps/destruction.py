@@ -188,7 +188,7 @@ def end_waiting_time(life: Life, name: str) -> None:
     if outcome != "deleted":
         life.must(name, site.run(f"destroy cancel {destruction.number}"), "`destroy cancel`")
     life.judge()
-    destruction.stage = "deleted"
+    destruction.stage, destruction.left = "deleted", hall.writes()
     for bucket in hall.buckets.values():
         bucket.has_unknown_versions = True
     if outcome != "deleted":

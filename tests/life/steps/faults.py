@@ -57,9 +57,15 @@ def must_tolerate(life: Life, name: str) -> None:
         life.must(name, life.probe(name, PATIENCE / 2), "a write")
 
 
-@step(
-    "objects", 3, lambda life: [(n, *t.split()) for n, h in life.halls.items() for t in h.troubles]
-)
+def mendable(life: Life) -> Iterator[tuple[str, ...]]:
+    """An outage is mended first, since the other repairs take commands."""
+    for name, hall in life.halls.items():
+        for what, trouble in hall.troubles.items():
+            if trouble.effect or hall.is_working:
+                yield name, *what.split()
+
+
+@step("objects", 3, mendable)
 def mend(life: Life, name: str, *words: str) -> None:
     hall = life.halls[name]
     hall.troubles.pop(" ".join(words)).mend()

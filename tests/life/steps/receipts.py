@@ -39,7 +39,7 @@ def remains(
         is_copy = not entry.originals.isdisjoint(destruction.named) and not destruction.dataset
         if destruction.names(bucket, name) and entry.write in destruction.named:
             yield bucket.describe(name), entry.body
-        elif is_copy and bucket.name not in survivors:
+        elif is_copy and entry.write in destruction.left and bucket.name not in survivors:
             yield f"the copy {bucket.describe(name)}", entry.body
     for bucket in hall.buckets.values():
         # The cluster cannot know what was uploaded again.
