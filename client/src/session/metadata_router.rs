@@ -29,7 +29,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use types::wire::calls::{Call, RemoteServices, RetrySafety, Transport, response_error};
+use types::wire::calls::{
+    Call, Leadership, RemoteServices, RetrySafety, Transport, response_error,
+};
 use types::wire::metadata::MetadataError;
 use types::{ClusterId, HostAddress, NodeId, ObjectKey};
 
@@ -169,9 +171,9 @@ impl MetadataRouter {
         };
         let server = match follower {
             Some(follower) => Some(follower),
-            None => self.servers.leader_after(0).await,
+            None => self.servers.leader_after(Leadership::default()).await,
         };
-        let Some((term, channel)) = server else {
+        let Some((known, channel)) = server else {
             let text = "the leader is none of the known servers".to_owned();
             return Err(AttemptError::NotExecuted(text));
         };
@@ -187,7 +189,7 @@ impl MetadataRouter {
         };
         let (status, answer) = tokio::select! {
             answered = answered => answered.map_err(attempt_error)?,
-            _ = self.servers.leader_after(term) => {
+            _ = self.servers.leader_after(known) => {
                 let text = format!("another server leads since {} was called", channel.peer());
                 return Err(AttemptError::OutcomeUnknown(text));
             }

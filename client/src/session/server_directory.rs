@@ -1,7 +1,7 @@
 //! The metadata servers of a cluster: which there are, where they listen, and which one leads.
 //!
 //! One task per server asks it who leads. A server answers as soon as that changes, so that a new leader is known at
-//! once; of several answers, the one with the latest term counts.
+//! once; of several answers, the one with the latest [`Leadership`] counts.
 //!
 //! The servers also report the members. A gateway is configured with some of them, and follows the others as they come
 //! and go. A configured address takes precedence over a reported one, because networks differ. A configured server that
@@ -139,18 +139,21 @@ impl ServerDirectory {
         }
     }
 
-    /// Waits until a term after `after` is known. Answers with that term and its leader, if there is one.
-    pub(super) async fn leader_after(&self, after: u64) -> Option<(u64, Arc<Channel>)> {
+    /// Waits until a later leadership is known. Answers with it, and with its leader if that is a known server.
+    pub(super) async fn leader_after(
+        &self,
+        after: Leadership,
+    ) -> Option<(Leadership, Arc<Channel>)> {
         let mut leadership = self.leadership.subscribe();
-        let known = leadership.wait_for(|known| known.term > after);
+        let known = leadership.wait_for(|known| *known > after);
         let known = *known.await.ok()?;
         let watched = self.watched();
         let channel = &watched.by_id.get(&known.leader?)?.channel;
-        Some((known.term, Arc::clone(channel)))
+        Some((known, Arc::clone(channel)))
     }
 
     /// A server that is connected while the leader is not: another one for each `turn`.
-    pub(super) fn connected_follower(&self, turn: usize) -> Option<(u64, Arc<Channel>)> {
+    pub(super) fn connected_follower(&self, turn: usize) -> Option<(Leadership, Arc<Channel>)> {
         let known = *self.leadership.borrow();
         let leader = known.leader?;
         let watched = self.watched();
@@ -161,7 +164,7 @@ impl ServerDirectory {
             return None;
         }
         let (_, server) = connected.cycle().nth(turn)?;
-        Some((known.term, Arc::clone(&server.channel)))
+        Some((known, Arc::clone(&server.channel)))
     }
 
     fn watched(&self) -> MutexGuard<'_, WatchedServers> {
@@ -198,7 +201,7 @@ impl ServerDirectory {
         if view.leader.is_some() {
             let reported = view.leadership();
             self.leadership.send_if_modified(|latest| {
-                let later = reported.term > latest.term;
+                let later = reported > *latest;
                 *latest = if later { reported } else { *latest };
                 later
             });

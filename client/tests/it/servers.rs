@@ -145,6 +145,24 @@ async fn a_remembered_server_leads_to_the_others() {
     assert_eq!(*servers.member_addresses().borrow(), places(&now));
 }
 
+/// Two servers can lead in one term, one after the other. The one with the higher id is the later.
+#[tokio::test]
+async fn a_second_leader_of_one_term_is_followed() {
+    let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
+    let (second, at_second) = start(&authority, 2, 10).await;
+    let (third, at_third) = start(&authority, 3, 10).await;
+    let all = [(2, at_second.address()), (3, at_third.address())];
+    for fake in [&second, &third] {
+        *fake.told.lock().unwrap() = told(5, 2, 40, &all);
+    }
+    let servers = gateway(&authority, all[0], &[]);
+    assert_eq!(answered(&servers).await, 2);
+    *third.told.lock().unwrap() = told(5, 3, 40, &all);
+    let followed = async { while answered(&servers).await != 3 {} };
+    let followed = tokio::time::timeout(Duration::from_secs(30), followed).await;
+    followed.expect("calls still go to the earlier leader");
+}
+
 /// A leader that is only slow is not reported as missing, and overtime waits for it. Nobody waits for one that is gone.
 #[tokio::test]
 async fn a_slow_leader_is_told_from_a_missing_one() {

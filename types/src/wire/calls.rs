@@ -29,7 +29,10 @@ pub const LEADER_PATH: &str = "/leader";
 /// [`VersionedAllowlist`].
 pub const CERTIFICATES_PATH: &str = "/certificates";
 
-/// Who leads the metadata servers, as far as one of them knows. The latest term is right.
+/// Who leads the metadata servers, as far as one of them knows.
+///
+/// Of two, the greater is the later. Within one term, a server with a higher id can take over from another, so the
+/// order of the fields matters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Leadership {
     pub term: u64,
