@@ -203,6 +203,10 @@ def test_a_second_site_and_the_way_back(halls):
     assert (b.state("live"), b.state("live--v3")) == (a.state("live"), a.state("live--v3"))
     assert "hall-b lacks 0 B and 0 s" in a.run("strongroom status")
     assert "is equal" in a.run(f"strongroom dataset compare s3://live {b.target()}")
+    shown = b.json("strongroom dataset transfers s3://live")["mirror"]["shows"]["name"]
+    destroying = f"strongroom destroy begin --reason slip --dataset {shown}"
+    for line in (destroying, f"{destroying} --dry-run"):
+        assert "the mirror shows or needs this version" in b.run(line, code=1)
     assert replicate(a, b, "live") == ""
     assert "of this site" in a.run(f"strongroom dataset compare s3://live {a.target()}", code=1)
     assert refusal(b.s3.delete_object_tagging, Bucket="live", Key="a") == "TransferRefused"

@@ -65,8 +65,8 @@ impl CallingOperator {
         let named = targets.clone();
         let check = move |store: &Store| {
             for target in &named {
-                if !deletion_plan::exists(store, target)? {
-                    return Ok(Err(MetadataError::NoSuchBucket));
+                if let Some(refusal) = deletion_plan::refusal(store, target)? {
+                    return Ok(Err(refusal));
                 }
             }
             Ok(Ok(()))

@@ -2,7 +2,9 @@
 
 use crate::queries::copies::has_copy;
 use crate::queries::datasets::find_shown;
+use crate::queries::transfers::is_needed_by_mirror;
 use crate::queries::versions::{self, VersionCursor};
+use crate::reply::TransferRefusal;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
@@ -18,7 +20,7 @@ use types::wire::metadata::{LegalHold, MetadataError};
 const MAX_READ: usize = 1000;
 
 /// Adds a page to a plan. Its `next` says where to begin, and then where to go on. `after_ms` is how long the deletion
-/// waits. The inner error says that there is no such target.
+/// waits. The inner error is that of [`refusal`].
 ///
 /// # Errors
 /// When the store is broken.
@@ -28,8 +30,8 @@ pub fn count_page(
     after_ms: u64,
     plan: &mut DeletionPlan,
 ) -> Result<Result<(), MetadataError>, StoreError> {
-    if !exists(rows, target)? {
-        return Ok(Err(MetadataError::NoSuchBucket));
+    if let Some(refusal) = refusal(rows, target)? {
+        return Ok(Err(refusal));
     }
     let (bucket, first) = match target {
         DestructionTarget::Dataset { id, .. } => return count_own(rows, target, *id, plan).map(Ok),
@@ -109,6 +111,26 @@ fn count_own(
         }
     }
     Ok(())
+}
+
+/// Why operators cannot name a target. `None`: they can.
+///
+/// A mirror without the version that it shows has no readable object, though its own rows keep all their bytes.
+///
+/// # Errors
+/// When the store is broken.
+pub fn refusal(
+    rows: &impl Rows,
+    target: &DestructionTarget,
+) -> Result<Option<MetadataError>, StoreError> {
+    if !exists(rows, target)? {
+        return Ok(Some(MetadataError::NoSuchBucket));
+    }
+    let is_needed = match target {
+        DestructionTarget::Dataset { id, .. } => is_needed_by_mirror(rows, *id)?,
+        _ => false,
+    };
+    Ok(is_needed.then(|| TransferRefusal::VersionInUse.into()))
 }
 
 /// Whether a target still is what it is called.

@@ -1,6 +1,7 @@
 //! What may leave for a site, what a site lacks, and which of the cluster's own versions can go.
 
 use super::changes;
+use crate::queries::datasets::storing_bucket;
 use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, TransferRefusal};
 use crate::store::StoreError;
@@ -147,7 +148,16 @@ pub fn next_automatic_number(rows: &impl Rows, bucket: BucketId) -> Result<u32, 
         .ok_or(StoreError::Damaged)
 }
 
-pub fn needs_version(mirror: &MirrorRow, dataset: BucketId) -> bool {
+/// Whether a data set version is of a mirror that shows it, or that builds a transfer on it.
+///
+/// # Errors
+/// When the store is broken.
+pub fn is_needed_by_mirror(rows: &impl Rows, dataset: BucketId) -> Result<bool, StoreError> {
+    let mirror = MIRRORS.get(rows, &storing_bucket(rows, dataset)?)?;
+    Ok(mirror.is_some_and(|mirror| needs_version(&mirror, dataset)))
+}
+
+fn needs_version(mirror: &MirrorRow, dataset: BucketId) -> bool {
     [
         mirror.shown,
         mirror.work.as_ref().and_then(|work| work.base),

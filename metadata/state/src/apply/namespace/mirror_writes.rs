@@ -9,9 +9,8 @@ use super::versions::VersionRules;
 use super::{dispatch, locking, next_revision, tagging, usage, versioning, versions};
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{DeleteVersion, NamespaceCommand, SealedMirrorChange, SetObjectLock, SetTags};
-use crate::queries::datasets::storing_bucket;
 use crate::queries::time::cluster_time_ms;
-use crate::queries::transfers::needs_version;
+use crate::queries::transfers::is_needed_by_mirror;
 use crate::reply::{Reply, TransferRefusal};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
@@ -48,14 +47,13 @@ pub(super) fn check_client_write(
 }
 
 fn check_unused(rows: &impl Rows, dataset: BucketId) -> Result<(), ApplyError> {
-    let mirror = MIRRORS.get(rows, &storing_bucket(rows, dataset)?)?;
-    match mirror.is_some_and(|mirror| needs_version(&mirror, dataset)) {
+    match is_needed_by_mirror(rows, dataset)? {
         true => Err(TransferRefusal::VersionInUse.into()),
         false => Ok(()),
     }
 }
 
-/// A destruction removes a version even if the mirror needs it.
+/// A destruction of the whole mirror removes the versions that it needs, too.
 pub(super) fn forget_version(
     txn: &mut Txn<'_>,
     bucket: BucketId,
