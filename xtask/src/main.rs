@@ -21,6 +21,7 @@ mod full_disk;
 mod fuzz;
 mod go;
 mod install;
+mod life;
 mod many;
 mod migration;
 mod monitoring;
@@ -96,6 +97,12 @@ enum Command {
         /// For `metadata`: run until so many operations on three servers were judged
         #[arg(long)]
         operations: Option<u64>,
+    },
+    /// Let two sites of real processes live through random steps, and judge each; `life --help` lists the options
+    #[command(disable_help_flag = true)]
+    Life {
+        #[arg(allow_hyphen_values = true, value_name = "OPTION")]
+        arguments: Vec<String>,
     },
     /// Fuzz requests, documents and disk formats, guided by coverage
     Fuzz {
@@ -235,6 +242,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
             objects,
             operations,
         ),
+        Command::Life { arguments } => life::command(&arguments),
         Command::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
         Command::FullDisk => full_disk::run(),
         Command::Sanitize {

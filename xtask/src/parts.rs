@@ -20,6 +20,8 @@ pub(crate) enum Part {
     Seeds,
     /// Long tests of real processes under load and faults
     Faults,
+    /// Random lives of two sites, with new seeds
+    Life,
     /// S3 clients and programs of others, the console, monitoring, key services, migration and transfers
     Clients,
     /// The Python package with the training frameworks, its wheel, and a training run
@@ -67,6 +69,7 @@ impl Part {
                 Command("soak failover"),
                 Command("bench s3 --short"),
             ],
+            Self::Life => &[Command("life --expected"), Command("life --minutes 50")],
             Self::Clients => &[
                 Command("clients"),
                 Command("programs"),

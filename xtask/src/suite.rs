@@ -20,8 +20,8 @@ use crate::run::{self, cargo};
 use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{
-    clients, console, deny, features, full_disk, python_lint, python_package, times, training,
-    upgrade,
+    clients, console, deny, features, full_disk, life, python_lint, python_package, times,
+    training, upgrade,
 };
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
@@ -123,7 +123,11 @@ fn with_servers(
         clients(report, workspace, python);
     }
     run::both(
-        || (),
+        || {
+            if let Some(python) = python {
+                report.go_on(life::in_suite(report, workspace, python));
+            }
+        },
         || {
             if let Some(python) = python {
                 report.go_on(upgrade::stored(report, workspace, python));

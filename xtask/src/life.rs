@@ -1,0 +1,57 @@
+//! `cargo xtask life`: two sites of real processes live through random steps, and a model judges them. The test is in
+//! `tests/life/`, which also reads the options.
+
+use crate::python::{self, Python};
+use crate::steps::Report;
+use crate::workspace::Workspace;
+use crate::{build, run};
+use anyhow::Result;
+use std::process::Command;
+
+/// The seeds of the suite. Together they turn on every kind of step.
+const SEEDS: [&str; 8] = ["3", "6", "8", "9", "11", "18", "19", "20"];
+
+/// Builds the program, unless the arguments name another one.
+pub(crate) fn command(arguments: &[String]) -> Result<()> {
+    let workspace = Workspace::read()?;
+    let python = Python::ready(&workspace)?;
+    let needs_no_build =
+        |word: &String| word.starts_with("--program") || word == "--help" || word == "-h";
+    let mut life = life(&workspace, &python);
+    if !arguments.iter().any(needs_no_build) {
+        build::program()?;
+        life.arg("--program").arg(strongroom_tests::program()?);
+    }
+    run::run(life.args(arguments))
+}
+
+/// The steps of the suite: the tests of the judge, and the fixed seeds. The program must be built.
+pub(crate) fn in_suite(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
+    let program = strongroom_tests::program()?;
+    let mut tests = python.program("pytest");
+    python::quietly(&mut tests)
+        .arg(workspace.root().join("tests/life"))
+        .env("STRONGROOM_BIN", &program);
+    report.go_on(report.tests_beside("judge of life", leave_no_files(workspace, &mut tests)));
+    let mut seeds = life(workspace, python);
+    // Shortening takes longer than the suite may.
+    seeds.arg("--program").arg(program).arg("--no-shorten");
+    seeds.args(["--steps", "40", "--jobs", "8"]);
+    report.tests_beside("life", seeds.arg("--seeds").args(SEEDS))
+}
+
+fn life(workspace: &Workspace, python: &Python) -> Command {
+    let mut life = python.program("python");
+    life.args(["-P", "-u", "-m", "life", "--folder"])
+        .arg(workspace.target().join("life"))
+        .env("PYTHONPATH", workspace.root().join("tests"));
+    leave_no_files(workspace, &mut life);
+    life
+}
+
+fn leave_no_files<'a>(workspace: &Workspace, python: &'a mut Command) -> &'a mut Command {
+    python.env("PYTHONDONTWRITEBYTECODE", "1").env(
+        "HYPOTHESIS_STORAGE_DIRECTORY",
+        workspace.target().join("hypothesis"),
+    )
+}
