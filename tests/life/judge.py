@@ -78,7 +78,7 @@ class BucketReader:
             return is_deleting and destruction.kind in kinds and destruction.names(bucket, name)
 
         if (found := self.datasets()) is None:
-            if bucket.held or not may_go(Name(""), "bucket"):
+            if bucket.locked or not may_go(Name(""), "bucket"):
                 self.end("a bucket stays", f"{bucket} is gone")
             del self.hall.buckets[bucket.name]
             return False
@@ -95,7 +95,7 @@ class BucketReader:
         for name in sorted({*bucket.names, *bucket.also, *listed}):
             expected = bucket.names.get(name)
             outcomes = [expected, *bucket.also.pop(name, ())]
-            bucket.set(name, shown := self.check_name(name, outcomes))
+            bucket.show(name, shown := self.check_name(name, outcomes))
             if shown and not name.version_id and name not in listed:
                 self.report("an object is listed", f"{bucket.describe(name)} is not")
             if not shown and name.dataset and name in listed:

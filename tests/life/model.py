@@ -70,7 +70,9 @@ class Bucket:
     history: dict[str, list[str]] = field(default_factory=dict)
     # A transfer or a repeated request may have added versions that `history` lacks.
     has_unknown_versions: bool = False
+    # Versions under a legal hold, and those with a retention that outlasts the life.
     held: set[Name] = field(default_factory=set)
+    retained: set[Name] = field(default_factory=set)
     datasets: dict[int, Dataset] = field(default_factory=dict)
     past: dict[str, set[Entry]] = field(default_factory=dict)
     etags: dict[tuple[str, str], bytes] = field(default_factory=dict)
@@ -95,6 +97,10 @@ class Bucket:
     def url(self) -> str:
         return f"s3://{self.name}"
 
+    @property
+    def locked(self) -> set[Name]:
+        return self.held | self.retained
+
     def view(self, dataset: int = 0) -> dict[str, Entry]:
         return {
             name.key: entry
@@ -105,26 +111,27 @@ class Bucket:
     def numbers(self, dataset: int = 0) -> dict[str, int]:
         return {key: entry.number for key, entry in self.view(dataset).items()}
 
-    def set(self, name: Name, entry: Entry | None) -> None:
+    def show(self, name: Name, entry: Entry | None) -> None:
         if entry:
             self.names[name] = entry
             self.past.setdefault(name.key, set()).add(entry)
         else:
             self.names.pop(name, None)
             self.held.discard(name)
+            self.retained.discard(name)
 
     def allow(self, name: Name, *outcomes: Entry | None) -> None:
         self.also.setdefault(name, set()).update(outcomes)
 
     def write(self, key: str, entry: Entry | None, version_id: str | None) -> None:
         """An upload, or with `None` a deletion. Without an id, a new version stays unknown."""
-        self.set(Name(key), entry)
+        self.show(Name(key), entry)
         if self.versioning == "Suspended":
             version_id = "null"
         if self.versioning and version_id:
             earlier = [it for it in self.history.get(key, []) if it != version_id]
             self.history[key] = [*earlier, version_id]
-            self.set(Name(key, version_id=version_id), entry)
+            self.show(Name(key, version_id=version_id), entry)
         elif self.versioning:
             self.has_unknown_versions = True
 
@@ -181,7 +188,7 @@ class Destruction:
         return self.kind == "bucket" or name.key == self.key
 
     def may_remove(self, bucket: Bucket, name: Name, entry: Entry) -> bool:
-        if self.stage != "deleting" or name in bucket.held or self.member:
+        if self.stage != "deleting" or name in bucket.locked or self.member:
             return False
         return entry.number in self.contents if self.is_erasure else self.names(bucket, name)
 

@@ -135,6 +135,7 @@ def go_back(hall: Hall, saved: Holdings) -> None:
         bucket.forgotten = {entry.number for entry in latest.names.values()} - had
         bucket.level, bucket.is_shared = max(bucket.level, latest.level), latest.is_shared
         bucket.held |= latest.held & set(bucket.names)
+        bucket.retained |= latest.retained & set(bucket.names)
         bucket.approved_at_level, bucket.offered = None, latest.offered
         bucket.last_confirmed, bucket.upload = None, None
         hall.all_buckets[bucket.made] = bucket

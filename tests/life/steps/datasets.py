@@ -45,7 +45,7 @@ def note_version(life: Life, bucket: Bucket, number: int) -> None:
     identity = (BucketReader(life, bucket).datasets() or {}).get(number, "")
     bucket.datasets[number] = Dataset(identity, life.moment)
     for key, entry in bucket.view().items():
-        bucket.set(Name(key, number), entry)
+        bucket.show(Name(key, number), entry)
 
 
 @step("datasets", 1, versions)

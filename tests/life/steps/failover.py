@@ -41,7 +41,7 @@ def demote(life: Life, bucket: Bucket) -> None:
     bucket.offered.append(State(life.moment, bucket.view()))
     for key in KEYS:
         # A transfer replaces this version.
-        bucket.set(Name(key, version_id="null"), None)
+        bucket.show(Name(key, version_id="null"), None)
         bucket.history[key] = [it for it in bucket.history.get(key, []) if it != "null"]
     sent, bucket.last_confirmed = bucket.last_confirmed, None
     if sent and (command := re.search(r"strongroom (dataset diff.*)", answer.out)):

@@ -7,6 +7,7 @@ also refutes that claim.
 import functools
 import os
 import random
+import re
 import shutil
 import time
 from collections.abc import Callable, Iterator
@@ -15,7 +16,7 @@ from pathlib import Path
 from ..findings import Promise
 from ..life import Life
 from ..model import Trouble
-from ..site import DISKS, PATIENCE, VOLUME_MIB, mount, shell, until
+from ..site import DISKS, PATIENCE, VOLUME_MIB, Answer, mount, shell, until
 from .table import each, step
 
 # `status` notices a silent server after 20 seconds.
@@ -111,6 +112,48 @@ def lose_metadata_server(life: Life, name: str, server: str) -> None:
     # Its audit trail is gone, and so is its identity.
     hall.readings.clear()
     hall.folder_copies.discard(server)
+    must_tolerate(life, name)
+
+
+def reinstallable(life: Life) -> Iterator[tuple[str, str]]:
+    halls = life.halls
+    return (
+        it
+        for it in servers(life, "storage")
+        if not halls[it[0]].troubles and not halls[it[0]].drained
+    )
+
+
+@step("servers", 1, reinstallable)
+def lose_storage_server(life: Life, name: str, server: str) -> None:
+    """Its machine loses the system disk. A new server there adopts the data disks."""
+    site, hall, machine = life.sites[name], life.halls[name], server.split("/")[0]
+    address, folders = site.address(machine), [it for it in DISKS if it.startswith(machine)]
+
+    def run(line: str) -> Answer:
+        return life.must(name, site.run(line), f"`{line}`")
+
+    def replace() -> None:
+        run(f"server revoke {server}")
+        run(f"token create --role storage --out token-{life.moment}")
+        places = f"--listen {address}:9100 --admin {address}:9101 --health {address}:9102"
+        places += f" --disks {','.join(str(site.folder / it) for it in folders)}"
+        joined = run(f"join --token @token-{life.moment} --data {site.folder / server} {places}")
+        number = re.search(r"joined +storage\D*(\w+)", joined.out)[1]
+        run(f"server name {number} {machine}")
+        site.service("start", server)
+        for disk in numbers:
+            until(lambda disk=disk: site.ask(f"disk adopt {disk} {number}").ok, 30)
+            life.record(f"{name}: strongroom disk adopt {disk} {number}")
+        # The model does not follow disks back to a server that is gone.
+        for backup in hall.backups.values():
+            backup.state = "unknown" if backup.state == "restorable" else backup.state
+
+    break_(life, name, f"{server} is lost", "storage", replace)
+    numbers = [site.disk_id(it) for it in folders]
+    site.service("kill", server)
+    shutil.rmtree(site.folder / server)
+    hall.folder_copies -= set(folders)
     must_tolerate(life, name)
 
 

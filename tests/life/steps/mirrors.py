@@ -92,7 +92,7 @@ def install(
             entry = replace(entry, key=previous.key)
         elif entry and answer and (key, entry.number) in noted:
             check_return(life, mirror, key, entry, answer)
-        mirror.set(name, entry)
+        mirror.show(name, entry)
         if entry:
             forms = life.rewrites.get(entry.number, ())
             mirror.allow(name, *(replace(entry, body=body) for body in forms))

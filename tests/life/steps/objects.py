@@ -1,6 +1,7 @@
 """Buckets and objects, through S3."""
 
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 
 from .. import contents
 from ..findings import Inconclusive
@@ -182,16 +183,16 @@ def delete_version(life: Life, bucket: Bucket, key: str, index: int) -> None:
     ids = bucket.history[key]
     name = Name(key, version_id=ids[index])
     response = life.s3(bucket, "delete_object", Key=key, VersionId=name.version_id)
-    if name in bucket.held:
+    if name in bucket.locked:
         # The judge reads the version again.
         raise Refused
     life.must(bucket.site, response, "deleting a version")
     del ids[index]
-    bucket.set(name, None)
+    bucket.show(name, None)
     if bucket.has_unknown_versions:
         bucket.allow(Name(key), None, *bucket.past.get(key, ()))
     else:
-        bucket.set(Name(key), bucket.names.get(Name(key, version_id=ids[-1])) if ids else None)
+        bucket.show(Name(key), bucket.names.get(Name(key, version_id=ids[-1])) if ids else None)
 
 
 @step("locks", 4, lambda life: [it for it in versions(life) if it[0].has_lock])
@@ -201,6 +202,15 @@ def toggle_hold(life: Life, bucket: Bucket, key: str, index: int) -> None:
     request = {"Key": key, "VersionId": name.version_id, "LegalHold": hold}
     clear(life.s3(bucket, "put_object_legal_hold", **request))
     bucket.held ^= {name}
+
+
+@step("locks", 2, lambda life: [it for it in versions(life) if it[0].has_lock])
+def retain(life: Life, bucket: Bucket, key: str, index: int) -> None:
+    name = Name(key, version_id=bucket.history[key][index])
+    retention = {"Mode": "COMPLIANCE", "RetainUntilDate": datetime.now(UTC) + timedelta(days=365)}
+    request = {"Key": key, "VersionId": name.version_id, "Retention": retention}
+    clear(life.s3(bucket, "put_object_retention", **request))
+    bucket.retained.add(name)
 
 
 def clear(response: Response) -> Response:

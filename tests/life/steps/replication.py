@@ -102,13 +102,13 @@ def receive_replication(life: Life, source: Bucket, answer: Answer) -> Bucket | 
 
 def has_no_obstacle(life: Life, bucket: Bucket, mirror: Bucket | None) -> bool:
     """None of the reasons for a refusal that the manual gives."""
-    if mirror and (not mirror.is_mirror or mirror.level != bucket.level or mirror.held):
+    if mirror and (not mirror.is_mirror or mirror.level != bucket.level or mirror.locked):
         return False
     if any(
         hall.destruction and hall.destruction.stage == "deleting" for hall in life.halls.values()
     ):
         return False
-    is_plain = not bucket.held and not any(entry.key for entry in bucket.names.values())
+    is_plain = not bucket.locked and not any(entry.key for entry in bucket.names.values())
     is_behind = mirror and (mirror.made < bucket.made or "restored" in life.hall(bucket).past)
     return is_plain and not is_behind
 
