@@ -20,6 +20,7 @@ use crate::task::OwnedTask;
 use crate::{Client, background};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -102,6 +103,9 @@ async fn run(context: Arc<ClientContext>) {
             let blob = task.blob;
             working.push(blob);
             let work = carry_out(Arc::clone(&context), Arc::clone(&memory), allowed_kib, task);
+            // The next gateway would get the same blob, so its panic must not end this one.
+            let work = AssertUnwindSafe(work).catch_unwind();
+            let work = work.map(|ended| ended.unwrap_or(Some(RecodeFailure::Unwritten)));
             running.push(
                 OwnedTask::spawn(work)
                     .join()
