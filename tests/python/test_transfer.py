@@ -207,6 +207,7 @@ def test_a_second_site_and_the_way_back(halls):
     destroying = f"strongroom destroy begin --reason slip --dataset {shown}"
     for line in (destroying, f"{destroying} --dry-run"):
         assert "the mirror shows or needs this version" in b.run(line, code=1)
+    assert shown in b.run(f"{destroying} --bucket live --dry-run")
     assert replicate(a, b, "live") == ""
     assert "of this site" in a.run(f"strongroom dataset compare s3://live {a.target()}", code=1)
     assert refusal(b.s3.delete_object_tagging, Bucket="live", Key="a") == "TransferRefused"

@@ -167,14 +167,20 @@ impl Selection {
         let mut found = Vec::new();
         for version in &self.dataset {
             let sources = buckets.iter().filter(|bucket| is_of(&version.name, bucket));
-            let mut versions = Vec::new();
+            let (mut versions, mut go_anyway) = (Vec::new(), Vec::new());
             for bucket in sources {
-                versions.extend(cluster.ask(async |servers: &RemoteMetadata| {
+                let its = cluster.ask(async |servers: &RemoteMetadata| {
                     Ok(servers.datasets(bucket.id).await?)
-                })?);
+                })?;
+                if whole.iter().any(|(id, _)| *id == bucket.id) {
+                    go_anyway.extend(its.iter().map(|one| one.id));
+                }
+                versions.extend(its);
             }
             let (id, name) = version.find(versions.into_iter().map(|one| (one.id, one.name)))?;
-            found.push(DestructionTarget::Dataset { id, name });
+            if !go_anyway.contains(&id) {
+                found.push(DestructionTarget::Dataset { id, name });
+            }
         }
         for object in &self.object {
             let (bucket, name) = object.bucket.find(named())?;
