@@ -34,7 +34,14 @@ async fn a_panic_in_the_background_ends_the_process() {
     // A thread can be made to panic only at its start.
     cluster.stop().unwrap();
     fs::write(&trigger, "disk threads").unwrap();
-    assert!(cluster.start_again().is_err());
+    // The server may get ready while that thread still prints its backtrace.
+    if cluster.start_again().is_ok() {
+        until("the panic in a thread ends the process", || {
+            !cluster.is_alive()
+        })
+        .await;
+        assert_eq!(cluster.wait_stopped().unwrap().code(), Some(1));
+    }
     assert_blames(&cluster, "disk threads");
 }
 
