@@ -11,13 +11,14 @@ docs/design/life.md explains it. The parts, from the top:
 """
 
 import argparse
+import codecs
 import itertools
 import os
 import random
 import shutil
 import sys
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -25,6 +26,7 @@ from pathlib import Path
 from . import coverage, story
 from .findings import expected_failures
 from .runs import Found, Outcome, Runs
+from .steps import STEPS
 
 # Hypothesis ends an example that has many more.
 MOST_STEPS = 500
@@ -32,14 +34,15 @@ Job = Callable[[], Outcome]
 
 
 def arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="cargo xtask life")
+    parser = argparse.ArgumentParser(prog="cargo xtask life", usage="%(prog)s [OPTIONS]")
     add = parser.add_argument
-    add("--program", type=Path, required=True, metavar="FILE", help="the build to try")
-    add("--folder", type=Path, required=True, help="for transcripts and logs; it is emptied")
+    add("--program", type=Path, metavar="FILE", help="to try [default: this build]")
+    add("--folder", type=Path, help="for transcripts; it is emptied [default: target/life]")
     what = parser.add_mutually_exclusive_group().add_argument
     what("--seeds", type=int, nargs="+", metavar="N", help="these seeds [default: new ones]")
     what("--story", type=Path, metavar="FILE", help="repeat a story or a transcript")
     what("--expected", nargs="*", metavar="NAME", help="repeat the expected failures, or some")
+    what("--list", action="store_true", help="list the steps with their arguments")
     add("--minutes", type=float, default=10, help="begin new seeds for this long [default: 10]")
     add("--first-seed", type=int, metavar="N", help="the first of the new seeds [default: any]")
     add(
@@ -65,14 +68,19 @@ def up_to(most: int) -> Callable[[str], int]:
 
 def main() -> int:
     options, began = arguments(), time.monotonic()
+    if options.list:
+        print("\n".join(step.usage for step in STEPS.values()))
+        return 0
+    known = [it.name for it in expected_failures()]
+    if unknown := set(options.expected or ()) - set(known):
+        sys.exit(f"expected.toml has no {', '.join(sorted(unknown))}. It has {', '.join(known)}")
     lines = read_story(options.story) if options.story else None
     if not os.access(options.program, os.X_OK):
         sys.exit(f"{options.program} is no program")
     folder = emptied(options.folder.absolute())
     runs = Runs(options.program.resolve(strict=True), folder)
     if lines is not None:
-        outcomes = live(iter([lambda: runs.story("story", "\n".join(lines))]), 1)
-        print_story(runs, lines, outcomes[0])
+        outcomes = live(iter([lambda: whole_story(runs, lines)]), 1)
     elif options.expected is not None:
         outcomes = live(expected_stories(runs, options.expected), options.jobs)
     else:
@@ -92,8 +100,12 @@ def main() -> int:
 
 def read_story(file: Path) -> list[str]:
     try:
-        return story.parse(file.read_text(encoding="utf-8-sig"))
-    except (OSError, ValueError) as error:
+        data = file.read_bytes()
+        is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        return story.parse(data.decode("utf-16" if is_wide else "utf-8-sig"))
+    except OSError as error:
+        sys.exit(f"{file}: {error.strerror}")
+    except ValueError as error:
         sys.exit(f"{file}: {error}")
 
 
@@ -115,8 +127,6 @@ def seeds(runs: Runs, options: argparse.Namespace) -> Iterator[Job]:
 def expected_stories(runs: Runs, names: list[str]) -> Iterator[Job]:
     """An expected failure that no longer occurs fails the run, so that the list gets shorter."""
     listed = {it.name: it for it in expected_failures()}
-    if unknown := set(names) - set(listed):
-        sys.exit(f"expected.toml has no failure {', '.join(sorted(unknown))}")
 
     def repeat(name: str) -> Outcome:
         outcome = runs.story(name, listed[name].story, to_the_end=False)
@@ -144,12 +154,14 @@ def live(jobs: Iterator[Job], at_once: int) -> list[Outcome]:
     return outcomes
 
 
-def print_story(runs: Runs, lines: list[str], outcome: Outcome) -> None:
-    if outcome.kinds:
-        print((runs.folder / outcome.name / "transcript.txt").read_text())
-    steps = Counter(line for line in lines if not line.startswith("kinds "))
-    for line in steps - Counter(outcome.lines):
-        print(f"not taken, since it was not possible or the life had ended: {line}")
+def whole_story(runs: Runs, lines: list[str]) -> Outcome:
+    """A mistyped line must not pass for a mended fault."""
+    outcome = runs.story("story", "\n".join(lines))
+    if (transcript := runs.folder / "story/transcript.txt").exists():
+        print(f"{transcript.read_text()}\nthis transcript is {transcript}")
+    if outcome.left_out and not outcome.has_failed:
+        outcome.error = "\n".join(outcome.left_out)
+    return outcome
 
 
 def print_expected(outcomes: list[Outcome]) -> None:
@@ -158,7 +170,9 @@ def print_expected(outcomes: list[Outcome]) -> None:
         for found in outcome.findings:
             lives[found.known].add(outcome.name)
     for failure in (it for it in expected_failures() if it.name in lives):
-        print(f"expected failure {failure.name}: {', '.join(sorted(lives[failure.name])[:4])}")
+        print(
+            f"the known fault {failure.name} shows in: {', '.join(sorted(lives[failure.name])[:4])}"
+        )
 
 
 def print_failure(runs: Runs, outcome: Outcome, shortens: bool) -> None:

@@ -30,6 +30,7 @@ class Outcome:
     lines: list[str]
     taken: list[str]
     refused: list[str]
+    left_out: list[str]
     findings: list[Found]
     # Why the model could not go on, and an error of the test itself.
     doubt: str
@@ -62,7 +63,7 @@ class Runs:
         said = self._work({"name": name, **job}).stdout
         seconds = time.monotonic() - began
         if not file.exists():
-            return Outcome(name, seconds, [], [], [], [], [], "", f"the life broke off: {said}")
+            return Outcome(name, seconds, [], [], [], [], [], [], "", f"the life broke off: {said}")
         result = json.loads(file.read_text())
         found = [Found(Finding(**it), known, at) for it, known, at in result.pop("findings")]
         return Outcome(name, seconds, findings=found, **result)
@@ -82,8 +83,10 @@ class Runs:
             "AWS_CONFIG_FILE": os.devnull,
             "AWS_EC2_METADATA_DISABLED": "true",
         }
+        # The life ends with this process, however that ends.
+        tied = ["setpriv", "--pdeathsig", "KILL"]
         return subprocess.run(
-            ["timeout", "--signal=KILL", str(LIFE_SECONDS), *command],
+            [*tied, "timeout", "--signal=KILL", str(LIFE_SECONDS), *tied, *command],
             env=environment,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,

@@ -38,6 +38,7 @@ class Telling:
     # The names of the steps that took effect, and of those that were refused.
     taken: list[str] = field(default_factory=list)
     refused: list[str] = field(default_factory=list)
+    left_out: list[str] = field(default_factory=list)
     # For each finding, how many lines the story had.
     found_at: list[int] = field(default_factory=list)
     is_over: bool = False
@@ -47,8 +48,11 @@ class Telling:
     def take(self, line: str) -> None:
         """A line that is not possible now is left out, so every part of a story is a story."""
         step = STEPS[line.split()[0]]
-        if self.is_over or (arguments := step.lines(self.life).get(line)) is None:
+        if self.is_over:
             return
+        if (arguments := (possible := step.lines(self.life)).get(line)) is None:
+            others = "; ".join(sorted(possible)[:12]) or "none of this step"
+            return self.left_out.append(f"`{line}` is not possible there. Possible: {others}")
         self.lines.append(line)
         self.life.transcript.append(line)
         self.life.moment += 1
@@ -137,7 +141,7 @@ def parse(text: str) -> list[str]:
     lines = [" ".join(line.split()) for line in text.splitlines()]
     lines = [line for line in lines if line and not line.startswith("#")]
     if unknown := [line for line in lines if line.split()[0] not in ("kinds", *STEPS)]:
-        raise ValueError(f"there is no step `{unknown[0]}`")
+        raise ValueError(f"there is no step `{unknown[0].split()[0]}`; --list shows them")
     if not lines:
         raise ValueError("it has no steps")
     return lines

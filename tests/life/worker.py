@@ -34,7 +34,10 @@ def main() -> None:
         (dataclasses.asdict(finding), known, at)
         for (finding, known), at in zip(life.findings, telling.found_at, strict=True)
     ]
-    result = {it: getattr(telling, it) for it in ("lines", "taken", "refused", "doubt", "error")}
+    result = {
+        it: getattr(telling, it)
+        for it in ("lines", "taken", "refused", "left_out", "doubt", "error")
+    }
     result |= {"kinds": sorted(life.kinds), "findings": findings}
     (out / "result.json").write_text(json.dumps(result))
 

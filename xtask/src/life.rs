@@ -15,8 +15,9 @@ const SEEDS: [&str; 8] = ["3", "6", "8", "9", "11", "18", "19", "20"];
 pub(crate) fn command(arguments: &[String]) -> Result<()> {
     let workspace = Workspace::read()?;
     let python = Python::ready(&workspace)?;
-    let needs_no_build =
-        |word: &String| word.starts_with("--program") || word == "--help" || word == "-h";
+    let needs_no_build = |word: &String| {
+        word.starts_with("--program") || ["--help", "-h", "--list"].contains(&word.as_str())
+    };
     let mut life = life(&workspace, &python);
     if !arguments.iter().any(needs_no_build) {
         build::program()?;

@@ -43,8 +43,7 @@ const APART: [&str; 2] = [
 pub(crate) const LONG: [&str; 5] = [
     // 40 s of load to see whether memory grows, as in `cargo xtask soak mixed`.
     "soak::",
-    // With other clusters on the same machine, it did not settle in time in two of three runs, for an unknown reason.
-    // Alone it always did.
+    // Faults of all kinds under load, as in `cargo xtask soak nemesis`.
     "nemesis::",
     "processes::week::",
     "processes::disk_classes::",

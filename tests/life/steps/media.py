@@ -56,9 +56,9 @@ def media(life: Life, were_tried: bool) -> list[str]:
 
 
 @step("media", 6, lambda life: each(media(life, were_tried=False), ("confirmed", "unconfirmed")))
-def import_medium(life: Life, name: str, how: str) -> None:
+def import_medium(life: Life, folder: str, how: str) -> None:
     """In any order, so also an older version after a newer one."""
-    medium = life.media[name]
+    medium = life.media[folder]
     medium.was_tried = True
     source, far = medium.source, other(medium.source.site)
     life.open(far)
@@ -79,8 +79,8 @@ def import_medium(life: Life, name: str, how: str) -> None:
 
 
 @step("media", 1, lambda life: media(life, were_tried=True))
-def import_medium_again(life: Life, name: str) -> None:
-    import_medium(life, name, "confirmed")
+def import_medium_again(life: Life, folder: str) -> None:
+    import_medium(life, folder, "confirmed")
 
 
 @step("media", 1, lambda life: life.working() if len(list(life.working())) == 2 else ())

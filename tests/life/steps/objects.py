@@ -28,9 +28,9 @@ def missing_buckets(life: Life) -> Iterator[tuple[str, str, str]]:
 
 
 @step("objects", 6, missing_buckets)
-def make_bucket(life: Life, site: str, name: str, form: str) -> None:
+def make_bucket(life: Life, site: str, bucket_name: str, form: str) -> None:
     has_lock = form == "locked"
-    bucket = life.add_bucket(site, name, has_lock=has_lock)
+    bucket = life.add_bucket(site, bucket_name, has_lock=has_lock)
     bucket.versioning = "Enabled" if has_lock else ""
     response = life.s3(bucket, "create_bucket", ObjectLockEnabledForBucket=has_lock)
     if not response.was_repeated:

@@ -1,5 +1,6 @@
 """The table of all steps. The other files of this folder fill it."""
 
+import inspect
 import itertools
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -22,6 +23,16 @@ class Step:
     weight: int
     choices: Choices
     take: Callable[..., None]
+
+    @property
+    def usage(self) -> str:
+        parameters = list(inspect.signature(self.take).parameters.values())[1:]
+        names = (
+            "SITE" if it.name == "name" else it.name.upper()
+            for it in parameters
+            if it.default is it.empty
+        )
+        return f"{' '.join([self.name, *names]):<50} kind {self.kind}"
 
     def lines(self, life: Life) -> dict[str, tuple[Any, ...]]:
         """The arguments that it can take now, by their line in a story."""
