@@ -167,7 +167,7 @@ class Destruction:
     follows_request: bool = False
     # "waiting", "deleting", or "deleted" while keys are replaced.
     stage: str = "waiting"
-    # The writes that were left at the deletion, which is the moment that the receipt describes.
+    # The writes, and the names outside the model, that were left after the deletion.
     left: set[Hashable] = field(default_factory=set)
     # Of an erasure that is done: when, and whether the other site has decided about it.
     ended: int = 0

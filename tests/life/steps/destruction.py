@@ -14,7 +14,7 @@ from ..life import Life
 from ..model import KEYS, Bucket, Destruction
 from ..site import PATIENCE, until
 from .mirrors import other, requests
-from .receipts import check_receipt
+from .receipts import check_receipt, note_what_is_left
 from .table import Refused, accepted, each, step
 
 BEGIN = "destroy begin --reason order --after 1h"
@@ -188,7 +188,8 @@ def end_waiting_time(life: Life, name: str) -> None:
     if outcome != "deleted":
         life.must(name, site.run(f"destroy cancel {destruction.number}"), "`destroy cancel`")
     life.judge()
-    destruction.stage, destruction.left = "deleted", hall.writes()
+    destruction.stage = "deleted"
+    note_what_is_left(life, name, destruction)
     for bucket in hall.buckets.values():
         bucket.has_unknown_versions = True
     if outcome != "deleted":

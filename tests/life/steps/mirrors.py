@@ -5,9 +5,10 @@ from pathlib import Path
 
 from .. import contents, ground
 from ..findings import Promise, circumstances
-from ..judge import BucketReader
+from ..judge import MISSING, BucketReader
 from ..life import Life
 from ..model import KEYS, Bucket, Dataset, Entry, Name, State
+from ..s3 import Response
 from ..site import Answer
 from .datasets import check_return, differing
 
@@ -40,7 +41,7 @@ def receive(life: Life, source: Bucket, state: State, answer: Answer) -> Bucket 
     mirror.versioning = reader.call("get_bucket_versioning").fields.get("Status", "")
     is_older = state.moment < before.moment
     candidates = [state] if answer.ok and not is_older else [before, *source.offered[::-1]]
-    shown = {key: reader.get(Name(key)).fields.get("Body") for key in KEYS}
+    shown = {key: reader.get(Name(key)) for key in KEYS}
     state = next((it for it in candidates if is_shown(life, it, shown)), candidates[0])
     if state is not before:
         check_direction(life, source, before, state)
@@ -59,11 +60,13 @@ def erased_contents(life: Life) -> set[int]:
     return {number for erasure in begun for number in erasure.contents} | life.lost
 
 
-def is_shown(life: Life, state: State, shown: dict[str, bytes | None]) -> bool:
-    def matches(entry: Entry | None, body: bytes | None) -> bool:
-        if body is None:
-            return not entry or bool(entry.key) or entry.number in erased_contents(life)
-        return entry is not None and entry.number == contents.number_in(body)
+def is_shown(life: Life, state: State, shown: dict[str, Response]) -> bool:
+    def matches(entry: Entry | None, response: Response) -> bool:
+        if response.status in MISSING:
+            return not entry or entry.number in erased_contents(life)
+        if not response.ok:
+            return bool(entry and entry.key)
+        return entry is not None and entry.number == contents.number_in(response.fields["Body"])
 
     return all(matches(state.objects.get(key), shown[key]) for key in KEYS)
 
@@ -116,7 +119,7 @@ def check_requests(life: Life, source: Bucket, mirror: Bucket, sent: int) -> Non
             continue
         has_it = any(
             name.key == erasure.key
-            and entry.number in erasure.named.values()
+            and entry.number in set(erasure.named.values()) - life.lost
             and (not erasure.member or contents.member_mark(entry.number, erasure.member) in body)
             for name, entry in mirror.names.items()
             if (body := BucketReader(life, mirror).get(name).fields.get("Body"))

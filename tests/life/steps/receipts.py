@@ -18,15 +18,27 @@ def check_receipt(life: Life, site: str, destruction: Destruction, receipt: str)
     survivors = re.findall(r"([\w-]+)#\d+", listed[1]) if listed else []
     member = destruction.member
     for place, body in remains(life, site, destruction, survivors):
+        is_there = not member or contents.member_mark(contents.number_in(body), member) in body
+        if is_there:
+            life.lost |= set(destruction.named.values())
         if member and member not in contents.MEMBERS:
             return life.report(Promise.TRUE, RULE, f"no shard in {place} has the member {member}")
-        if not member or contents.member_mark(contents.number_in(body), member) in body:
+        if is_there:
             forms = {
                 "a hard link": contents.is_linked(body),
                 "joined tars": contents.is_joined(body),
             }
             detail = f"--{destruction.kind}: {place} is readable{circumstances(forms)}"
             return life.report(Promise.TRUE, RULE, detail)
+
+
+def note_what_is_left(life: Life, site: str, destruction: Destruction) -> None:
+    """A receipt describes the moment of the deletion, and not what is copied or received later."""
+    hall = life.halls[site]
+    destruction.left = hall.writes()
+    for bucket in hall.buckets.values():
+        names = BucketReader(life, bucket).other_names()
+        destruction.left |= {(bucket.made, name) for name, _ in names}
 
 
 def remains(
@@ -42,9 +54,10 @@ def remains(
         elif is_copy and entry.write in destruction.left and bucket.name not in survivors:
             yield f"the copy {bucket.describe(name)}", entry.body
     for bucket in hall.buckets.values():
-        # The cluster cannot know what was uploaded again.
+        # The cluster cannot know what was uploaded again in the waiting time.
         again = {it.number for it in bucket.view().values() if it.write not in destruction.named}
         destroyed = set(destruction.named.values()) - again
         for name, body in BucketReader(life, bucket).other_names():
-            if destruction.names(bucket, name) and contents.number_in(body) in destroyed:
+            is_named = destruction.names(bucket, name) and (bucket.made, name) in destruction.left
+            if is_named and contents.number_in(body) in destroyed:
                 yield bucket.describe(name), body
