@@ -158,7 +158,7 @@ class Destruction:
     made: int = 0
     key: str = ""
     member: str = ""
-    dataset: int = 0
+    dataset: Dataset | None = None
     number: int = 0
     # What was under the name at the approval.
     named: dict[Hashable, int] = field(default_factory=dict)
@@ -182,7 +182,8 @@ class Destruction:
         if (bucket.name, bucket.made) != (self.bucket, self.made):
             return False
         if self.kind == "dataset":
-            return name.dataset == self.dataset
+            # Its number can be given again.
+            return bucket.datasets.get(name.dataset) == self.dataset
         if self.kind == "object":
             return name.key == self.key and not name.dataset
         return self.kind == "bucket" or name.key == self.key

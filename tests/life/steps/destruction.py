@@ -67,7 +67,7 @@ def destroy(life: Life, bucket: Bucket, target: str) -> None:
     elif target in KEYS:
         begin(life, bucket, Destruction("object", key=target), f"--object {bucket.name}/{target}")
     else:
-        destruction = Destruction("dataset", dataset=int(target[1:]))
+        destruction = Destruction("dataset", dataset=bucket.datasets[int(target[1:])])
         begin(life, bucket, destruction, f"--dataset {bucket.name}--{target}")
 
 
