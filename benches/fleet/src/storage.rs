@@ -154,6 +154,7 @@ impl StorageCalls<'_> {
         let report = |disk: &DiskId| {
             let used = self.hardware.account.used(*disk);
             DiskCapacityReport {
+                open_seconds: None,
                 disk: *disk,
                 capacity: Some(ByteCount::new(DISK_BYTES)),
                 failing_seconds: None,

@@ -114,7 +114,11 @@ impl Bare {
 
 impl ShardStore for Bare {
     fn put(&self, request: PutShard) -> BoxFuture<'_, Result<(), PutError>> {
-        ready(Err(PutError::Full { disk: request.disk })).boxed()
+        ready(Err(PutError::Full {
+            disk: request.disk,
+            by_shards: false,
+        }))
+        .boxed()
     }
 
     fn read(&self, request: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>> {

@@ -166,7 +166,11 @@ struct Memory(Bytes);
 impl ShardStore for Memory {
     fn put(&self, request: PutShard) -> BoxFuture<'_, Result<(), PutError>> {
         let disk = request.disk;
-        std::future::ready(Err(PutError::Full { disk })).boxed()
+        std::future::ready(Err(PutError::Full {
+            disk,
+            by_shards: false,
+        }))
+        .boxed()
     }
 
     fn read(&self, _: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>> {

@@ -205,6 +205,7 @@ async fn read_or_stamp(
 async fn describe_new_disk(folder: &Path, disk: DiskId) -> Result<DiskCapacityReport> {
     let free = disk::open(folder, EngineChoice::Threads)?.free_space();
     Ok(DiskCapacityReport {
+        open_seconds: None,
         disk,
         capacity: Some(free.await?),
         failing_seconds: None,

@@ -13,6 +13,7 @@ use super::certificates::{CertificateInfo, CertificateRole};
 use super::healing::{HealingStatus, MaintenanceScope};
 use super::metadata::WallTime;
 use super::service::service;
+use super::stopping::{StopAnswer, StopQuestion};
 use crate::id::{BucketId, DiskId, NodeId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
@@ -494,6 +495,9 @@ service! {
         /// What healing, moves and repairs do now, or why they wait.
         #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
         fn healing_status() -> HealingStatus;
+        /// What it would harm to stop some servers now. Servers of older builds do not know the call.
+        #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
+        fn may_stop(question: StopQuestion) -> StopAnswer;
         /// Declares a maintenance that ends after so many seconds of cluster time, or ends it now.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn set_maintenance(scope: MaintenanceScope, seconds: Option<u64>) -> ();

@@ -68,6 +68,18 @@ pub enum ScrubState {
     Away,
 }
 
+/// What operators should hear of a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ScrubNews {
+    /// It has found its first damaged shard.
+    Damage,
+    Ended {
+        shards: u64,
+        damaged: u64,
+    },
+}
+
 /// Why a scrub did not begin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -9,6 +9,7 @@
 //! GET /scrub                                          a list of DiskScrubStatus
 //! POST /scrub                                         begins to scrub every disk that serves
 //! POST /scrub/DISK                                    begins to scrub this disk
+//! POST /probe/DISK                                    body: one block; returns it as the disk reads it back
 //! ```
 //!
 //! Numbers are decimal, and each has only one spelling. Structured values are encoded by [`crate::codec`]; blocks are
@@ -45,6 +46,7 @@ const SHARDS_PATH: &str = "/shards/";
 const READS_PATH: &str = "/reads";
 const DISKS_PATH: &str = "/disks";
 const SCRUB_PATH: &str = "/scrub";
+const PROBE_PATH: &str = "/probe/";
 const DESCRIPTION_SEGMENT: &str = "description";
 
 /// The resource of a path.
@@ -61,6 +63,8 @@ pub enum Resource {
     /// The scrub of all disks.
     Scrub,
     ScrubOf(DiskId),
+    /// The block of a disk that gateways write to try it.
+    Probe(DiskId),
 }
 
 impl Resource {
@@ -81,6 +85,7 @@ impl Resource {
             Self::Disks => DISKS_PATH.to_owned(),
             Self::Scrub => SCRUB_PATH.to_owned(),
             Self::ScrubOf(disk) => format!("{SCRUB_PATH}/{}", disk.get()),
+            Self::Probe(disk) => format!("{PROBE_PATH}{}", disk.get()),
         }
     }
 
@@ -90,6 +95,9 @@ impl Resource {
             READS_PATH => Self::Reads,
             DISKS_PATH => Self::Disks,
             SCRUB_PATH => Self::Scrub,
+            _ if path.starts_with(PROBE_PATH) => {
+                Self::Probe(DiskId::new(path[PROBE_PATH.len()..].parse().ok()?))
+            }
             _ => match path.strip_prefix(SCRUB_PATH) {
                 Some(disk) => Self::ScrubOf(DiskId::new(disk.strip_prefix('/')?.parse().ok()?)),
                 None => Self::parse_shard(path.strip_prefix(SHARDS_PATH)?)?,

@@ -44,7 +44,13 @@ pub enum PutError {
     DiskUnavailable { disk: DiskId },
     /// The disk has only its reserve left. Use another group. Deletes still work.
     #[error("{disk} is full")]
-    Full { disk: DiskId },
+    Full {
+        disk: DiskId,
+        /// Its own shards fill it, so the cluster is filling up, and no chunk may go without this shard. Otherwise
+        /// another program has taken even its reserve: a fault, which uploads tolerate as they do an absent disk.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        by_shards: bool,
+    },
     /// The group has a newer epoch. Fetch the group table again.
     #[error("epoch {sent:?} of the group is over: this server knows {current:?}")]
     StaleEpoch {

@@ -5,9 +5,11 @@
 //! it was decided, and is refused if the group has changed since (docs/design/placement.md, "Epochs and fencing").
 //! Nothing here contains names of objects or keys.
 
+use super::checkup::Checkup;
 use super::healing::{DiskProgress, HealingStatus, RepairOrders};
 use super::recovery::RecoveryStatus;
 use super::redundancy::{DiskContent, DiskLoss};
+use super::scrub::ScrubNews;
 use super::service::service;
 use super::upkeep_news::{SlotSizes, UpkeepNews};
 use crate::id::{ChunkId, DiskId, GroupId, NodeId};
@@ -95,6 +97,9 @@ pub struct DiskCapacityReport {
     /// Whether it has no room for more shards.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub full: bool,
+    /// For how long it has been open. `None` from earlier builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_seconds: Option<u64>,
 }
 
 /// Consecutive chunk ids.
@@ -138,6 +143,9 @@ pub struct CoveredRun {
     pub last_segments: u32,
     /// Whether its blob is deleted and disks have delete tasks for it. Its shards may be gone.
     pub condemned: bool,
+    /// Whether its blob is deleted, so that its shards are not repaired any more. Earlier builds do not say it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dead: bool,
     /// Slots in which shards of it are known to be missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Slot>,
@@ -147,8 +155,11 @@ pub struct CoveredRun {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterHealth {
     /// How many further disks may fail while all data remains readable. A negative number says how many shards some run
-    /// lacks. `None` while nothing is stored.
+    /// lacks. `None` while no shard is stored.
     pub tolerates: Option<i32>,
+    /// Whether objects are stored though no shard is: small ones lie in the metadata.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_small_objects: bool,
     /// The remaining repairs, for each disk that lacks shards.
     pub repairs: Vec<RepairBacklog>,
     /// How many delete tasks remain.
@@ -257,6 +268,14 @@ service! {
         /// old.
         #[call(Idempotent, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
         fn health(away: Vec<DiskId>) -> ClusterHealth;
+        /// Has every gateway write and read, unless it did within `max_age_ms`, and asks every metadata server how far it
+        /// is. Takes up to three seconds. Servers of older builds do not know the call.
+        #[call(Idempotent, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
+        fn checkup(max_age_ms: u64) -> Checkup;
+        /// Reports what the scrub of a disk has found, for the log of events. Servers of older builds do not know the
+        /// call.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
+        fn note_scrub(disk: DiskId, news: ScrubNews) -> ();
         /// Allocates an id for a disk. It is written on the disk before the disk is admitted.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: none)]
         fn reserve_disk_id() -> DiskId;

@@ -97,6 +97,7 @@ fn metadata_calls(line: &Line) {
     send(line.buckets());
     send(line.feature_level());
     send(line.recode_tasks(super::recoding::request()));
+    send(line.next_probe(NODE, super::checkup::report()));
     send(line.commit_recoded(super::recoding::recoded()));
     send(line.bucket_report(super::trail::bucket_report()));
     let [of_part, _]: [QuotaCheck; 2] = stored("fits");
@@ -309,6 +310,8 @@ fn upkeep_calls(line: &Line) {
     send(line.successor(DISK));
     send(line.admits_empty_disks());
     send(line.note_found_disk(DISK, Some(DISK)));
+    send(line.checkup(1000));
+    send(line.note_scrub(DISK, super::checkup::SCRUB_ENDED));
     send(line.access(Some(7)));
 }
 
@@ -325,6 +328,7 @@ fn member_calls(line: &Line) {
     send(line.let_in(vec![NODE]));
     send(line.set_rack(NODE, Some("a".into())));
     send(line.healing_status());
+    send(line.may_stop(super::checkup::question()));
     send(line.set_maintenance(
         types::wire::healing::MaintenanceScope::Server(NODE),
         Some(3600),

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod calls;
+mod checkup;
 mod datasets;
 mod decoder;
 mod encryption;
@@ -413,7 +414,10 @@ fn messages_of_the_shard_service() {
         "put-errors",
         &vec![
             shard_store::PutError::DiskUnavailable { disk },
-            shard_store::PutError::Full { disk },
+            shard_store::PutError::Full {
+                disk,
+                by_shards: false,
+            },
             shard_store::PutError::StaleEpoch {
                 sent: Epoch(1),
                 current: Epoch(2),

@@ -43,6 +43,7 @@ fn tasks_and_reports() {
     let RunSlot { group, slot, .. } = at;
     golden("move-task", &MoveTask { group, slot, epoch });
     let note = |disk, capacity: Option<u64>, failing_seconds| DiskCapacityReport {
+        open_seconds: None,
         disk: DiskId::new(disk),
         capacity: capacity.map(ByteCount::new),
         failing_seconds,
@@ -74,6 +75,7 @@ fn tasks_and_reports() {
 #[test]
 fn coverage_and_health() {
     let run = |first, last, condemned, missing| CoveredRun {
+        dead: false,
         chunks: range(first, last),
         last_segments: 3,
         condemned,

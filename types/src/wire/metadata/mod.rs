@@ -29,6 +29,7 @@ use crate::id::{BucketId, LeaseId, NodeId, SessionId, VersionId};
 use crate::label::Label;
 use crate::name::{BucketName, ObjectKey};
 use crate::placement::{GroupTable, TableUpdate};
+use crate::wire::checkup::ProbeReport;
 use crate::wire::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
 use crate::wire::service::service;
 use crate::wire::trail::{BucketReport, BucketReportPage};
@@ -414,6 +415,10 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
                scope: own_session(request.session), instead covered_recode_tasks)]
         fn recode_tasks(request: RecodeRequest) -> RecodeOrders;
+        /// Returns the round of probes that the leader wants, as soon as the gateway has not been asked for it, or after
+        /// a few seconds. To be repeated all the time. Servers of older builds do not know the call.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_id(gateway))]
+        fn next_probe(gateway: NodeId, report: ProbeReport) -> Option<u64>;
         /// Switches a blob to the runs that the gateway has written for it. `RunOverlaps` if the call is repeated.
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
                scope: own_session(recoded.session), instead commit_covered_recoded)]

@@ -1,0 +1,1 @@
+¨question„§servers‘ªunreadable‘ªunwritable‘²counts_maintenanceÃ

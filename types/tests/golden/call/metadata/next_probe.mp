@@ -1,0 +1,1 @@
+‚§gateway¦reportƒ¯running_seconds<¥asked¥ended’¦failed£why

@@ -1,0 +1,1 @@
+‚¤disk¤news¥ended‚¦shards	§damaged

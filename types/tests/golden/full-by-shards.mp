@@ -1,0 +1,1 @@
+¤Full‚¤disk©by_shardsÃ

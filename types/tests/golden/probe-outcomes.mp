@@ -1,0 +1,1 @@
+“¦passed§untried£whyªno_service

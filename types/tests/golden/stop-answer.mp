@@ -1,0 +1,1 @@
+ƒ©obstacles”‚¤harmªunreadable§lacking«unavoidableÂ‚¤harm¯uploads_refused§profile…¤code¡k¡m¡s¥class«unavoidableÂ‚¤harm©no_quorum‚¤left¦needed«unavoidableÂ‚¤harmªno_gateway«unavoidableÂ©toleratesÿ®in_maintenance‘

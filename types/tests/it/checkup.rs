@@ -1,0 +1,107 @@
+//! The checkup and the question whether servers may stop, against golden files.
+
+use super::{golden, profile, types};
+use types::wire::checkup::*;
+use types::wire::scrub::ScrubNews;
+use types::wire::shard_store::PutError;
+use types::wire::stopping::*;
+use types::{DiskId, NodeId};
+
+const NODE: NodeId = NodeId::new(2);
+const DISK: DiskId = DiskId::new(4);
+pub(super) const SCRUB_ENDED: ScrubNews = ScrubNews::Ended {
+    shards: 9,
+    damaged: 1,
+};
+
+pub(super) fn report() -> ProbeReport {
+    ProbeReport {
+        running_seconds: 60,
+        asked: Some(8),
+        ended: Some((7, ProbeOutcome::Failed("why".into()))),
+    }
+}
+
+pub(super) fn question() -> StopQuestion {
+    StopQuestion {
+        servers: vec![NODE],
+        unreadable: vec![DISK],
+        unwritable: vec![DiskId::new(5)],
+        counts_maintenance: true,
+    }
+}
+
+#[test]
+fn checkups_stay_the_same() {
+    use FlappingRemedy::{Healed, Healing, Nothing};
+    use GatewayState::{Fails, Silent, Unknown, Works};
+    use ReplicaProgress::{Behind, Current, Restoring};
+    let gateway = |state| GatewayCheck {
+        node: NODE,
+        state,
+        in_maintenance: false,
+    };
+    let replica = |state| ReplicaCheck {
+        node: NODE,
+        voter: true,
+        leader: false,
+        full: false,
+        state,
+    };
+    let flapping = |(part, remedy)| Flapping {
+        part,
+        node: NODE,
+        times: 3,
+        away_seconds: 150,
+        within_seconds: 180,
+        remedy,
+    };
+    let (disk, server) = (Part::Disk(DISK), Part::Server(NODE));
+    let checkup = Checkup {
+        gateways: [Works, Fails("why".into()), Silent, Unknown("why".into())]
+            .map(gateway)
+            .into(),
+        replicas: [Current, Behind(3), Restoring, ReplicaProgress::Silent]
+            .map(replica)
+            .into(),
+        flapping: [(server, Nothing), (disk, Healing), (disk, Healed)]
+            .map(flapping)
+            .into(),
+    };
+    golden("checkup", &checkup);
+    let outcomes = [
+        ProbeOutcome::Passed,
+        ProbeOutcome::Untried("why".into()),
+        ProbeOutcome::NoService,
+    ];
+    golden("probe-outcomes", &outcomes);
+    golden("scrub-damage", &ScrubNews::Damage);
+    golden(
+        "full-by-shards",
+        &PutError::Full {
+            disk: DISK,
+            by_shards: true,
+        },
+    );
+}
+
+#[test]
+fn answers_about_stopping_stay_the_same() {
+    let harms = [
+        StopHarm::Unreadable { lacking: 1 },
+        StopHarm::UploadsRefused { profile: profile() },
+        StopHarm::NoQuorum { left: 1, needed: 2 },
+        StopHarm::NoGateway,
+    ];
+    let answer = StopAnswer {
+        obstacles: harms
+            .map(|harm| StopObstacle {
+                harm,
+                unavoidable: false,
+            })
+            .into(),
+        tolerates: Some(-1),
+        in_maintenance: vec![NODE],
+    };
+    golden("stop-answer", &answer);
+}
