@@ -30,6 +30,7 @@ mod peers;
 mod proposer;
 mod rebuild;
 pub mod replicated_log;
+mod reversion;
 mod runtime;
 mod start_error;
 mod state_machine;

@@ -18,6 +18,7 @@ mod wire_client;
 mod wire_server;
 
 use crate::peers::audit_records::{AuditDigest, AuditRecords};
+use crate::reversion::Reversion;
 use crate::state_machine::{OpenraftSnapshot, StateMachine};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::snapshot::{SnapshotFile, SnapshotStore};
@@ -82,12 +83,16 @@ pub(crate) struct LocalRaft {
     pub(crate) room: Arc<DiskSpace>,
     pub(crate) audits: Arc<AuditRecords>,
     pub(crate) wall_clock: WallClock,
+    pub(crate) reversion: Arc<Reversion>,
 }
 
 impl LocalRaft {
     async fn condition(&self) -> ServerCondition {
+        let room = self.room.fits_proposals().await;
+        let applied = self.raft.metrics().borrow_watched().last_applied;
         ServerCondition {
-            room: self.room.fits_proposals().await,
+            room,
+            applied: Some(applied.map_or(0, |at| at.index)),
             wall: self.wall_clock.now(),
             needs: None,
             anew: None,

@@ -9,6 +9,7 @@ use crate::peers::read_rounds::{ReadIndexSource, ReadRounds};
 use crate::proposer::{Proposer, no_quorum};
 use crate::rebuild;
 use crate::replicated_log::{LogError, ReplicatedLog, RowRead};
+use crate::reversion::{self, REVERTED, Reversion};
 use crate::start_error::{RebuildError, StartError};
 use crate::state_machine::snapshot_schedule::{SnapshotScheduler, take_snapshot};
 use crate::state_machine::{ApplyLock, StateMachine};
@@ -87,6 +88,7 @@ pub struct RaftNode {
     log: LogView,
     pub(crate) patience: Duration,
     pub(crate) peers: Arc<PeerMonitor>,
+    reversion: Arc<Reversion>,
     tasks: Mutex<Option<NodeTasks>>,
 }
 
@@ -138,6 +140,17 @@ impl RaftNode {
             let (disk, verified) = (Arc::clone(&disk), Arc::clone(&verified));
             log::open(disk, sizes, sealing.clone(), verified)
         };
+        if reversion::is_marked(&*disk)
+            .await
+            .map_err(LogOpenError::Disk)?
+        {
+            rebuild::replace_damaged_log(LogOpenError::Reverted, &disk, &sizes, &sealing, network)
+                .await?;
+            reversion::remove_mark(&*disk)
+                .await
+                .map_err(LogOpenError::Disk)?;
+        }
+        let reversion = Arc::new(Reversion::new(Arc::clone(&disk)));
         let opened = match open().await {
             Err(LogOpenError::Unreadable { .. }) => {
                 tokio::time::sleep(READ_AGAIN).await;
@@ -178,6 +191,7 @@ impl RaftNode {
                 room: Arc::clone(&room),
                 audits: Arc::clone(&audits),
                 wall_clock: config.wall_clock.clone(),
+                reversion: Arc::clone(&reversion),
             };
             network.join(id, peer);
             raft.run();
@@ -246,6 +260,7 @@ impl RaftNode {
                 peers: tokio::spawn(essential("health of peers", Arc::clone(&peers).run())),
             })),
             peers,
+            reversion,
         };
         node.lead_if_alone().await;
         Ok(node)
@@ -419,18 +434,30 @@ impl RaftNode {
         })
     }
 
-    /// Waits until Raft has stopped on this server, and returns the reason. The process exits then.
+    /// Waits until Raft has stopped on this server, or takes no more part, and returns the reason.
     pub fn stopped(&self) -> BoxFuture<'_, String> {
         Box::pin(async move {
             // These change with the leader and the members, and end with Raft. All metrics together change with every
             // read, and would wake this task for each.
             let mut servers = self.raft.server_metrics();
-            while servers.changed().await.is_ok() {}
+            tokio::select! {
+                biased;
+                () = self.reversion.until_found() => {
+                    self.reversion.leave_mark().await;
+                    return REVERTED.into();
+                }
+                () = async { while servers.changed().await.is_ok() {} } => {}
+            }
             match &self.raft.metrics().borrow_watched().running_state {
                 Err(why) => why.to_string(),
                 Ok(()) => "Raft has ended".into(),
             }
         })
+    }
+
+    /// Whether it has stopped because it was started from an older copy of its folder. Its next start mends that.
+    pub fn is_reverted(&self) -> bool {
+        self.reversion.is_found()
     }
 
     /// Waits until this server knows a leader.

@@ -6,6 +6,7 @@
 //!
 //! The log says which servers are members. A server that has joined waits until an operator adds it. On shutdown it
 //! hands over leadership first. If its part in Raft stops for good, the process ends, so that systemd starts it again.
+//! A server that is found reverted starts again within the process, and gets everything from the leader.
 
 use super::audit_sinks::{ArchiveConfig, ArchiveSink, S3TrailStore, SyslogConfig, SyslogSink};
 use super::metadata_args::MetadataArgs;
@@ -369,16 +370,36 @@ pub(crate) fn run(options: Options) -> Result<()> {
 async fn serve(options: Options) -> Result<()> {
     // First, so that a signal during the start is not lost.
     let mut stop = ShutdownSignal::new()?;
-    let config = MetadataSettings::read(options.config.as_deref(), options.keys)
-        .context("reading the configuration")?;
+    let read = || {
+        MetadataSettings::read(options.config.as_deref(), options.keys.clone())
+            .context("reading the configuration")
+    };
+    let mut config = read()?;
     // Before anything is counted: counters that exist earlier are never shown.
     let metrics = MetricsRecorder::install();
+    while serve_once(config, metrics.clone(), &mut stop).await? == Ending::Reverted {
+        config = read()?;
+    }
+    Ok(())
+}
+
+#[derive(PartialEq, Eq)]
+enum Ending {
+    Stopped,
+    Reverted,
+}
+
+async fn serve_once(
+    config: MetadataSettings,
+    metrics: MetricsRecorder,
+    stop: &mut ShutdownSignal,
+) -> Result<Ending> {
     let (admin, health) = (config.admin.clone(), config.health.clone());
     let running = tokio::select! {
         started = RunningMetadataServer::start(config, SharedProcess::default()) => {
             started.context("starting the metadata server")?
         }
-        () = stop.received() => return Ok(()),
+        () = stop.received() => return Ok(Ending::Stopped),
     };
     let drain = DrainSignal::default();
     let report = Arc::new(running.report(metrics, drain.clone()));
@@ -393,19 +414,25 @@ async fn serve(options: Options) -> Result<()> {
     ];
     let endpoints = endpoints.into_iter().chain(health.endpoint());
     write_endpoints(&endpoints.collect::<Vec<_>>())?;
-    tokio::select! {
-        () = stop.received() => {}
-        written = running.write_marker_once_member() => written?,
-        why = running.replica.node().stopped() => bail!("the metadata server has stopped: {why}"),
-    }
+    let ending = tokio::select! {
+        () = stop.received() => Ending::Stopped,
+        written = running.write_marker_once_member() => written.map(|()| Ending::Stopped)?,
+        why = running.replica.node().stopped() => {
+            ensure!(running.replica.node().is_reverted(), "the metadata server has stopped: {why}");
+            Ending::Reverted
+        }
+    };
     let stopping = async {
         health.drain();
         health.shutdown().await;
         admin.shutdown().await;
         running.stop().await;
     };
-    stop.wait_for(stopping).await;
-    Ok(())
+    match ending {
+        Ending::Stopped => stop.wait_for(stopping).await,
+        Ending::Reverted => stopping.await,
+    }
+    Ok(ending)
 }
 
 /// Refuses every operation on disks: a metadata server has none.

@@ -68,6 +68,9 @@ pub(crate) struct AppendCall {
     pub(crate) behind: Option<LogPosition>,
     pub(crate) entries: Vec<StoredEntry>,
     pub(crate) committed: Option<LogPosition>,
+    /// The receiver has acknowledged the entry `behind` to this leader. If it lacks that entry, it was reverted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) acknowledged: bool,
 }
 
 impl AppendCall {
@@ -84,6 +87,7 @@ impl From<&AppendEntriesRequest<TypeConfig>> for AppendCall {
             behind: positions(request.prev_log_id),
             entries: request.entries.iter().map(StoredEntry::from).collect(),
             committed: positions(request.leader_commit),
+            acknowledged: false,
         }
     }
 }
@@ -299,6 +303,9 @@ pub(crate) struct ServerCondition {
     pub(crate) room: bool,
     /// Its wall clock.
     pub(crate) wall: WallTime,
+    /// The last entry that it has applied. `None` from earlier builds, and while it waits for what it has lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) applied: Option<u64>,
     /// Present if it has lost its state: it needs a snapshot that reaches this entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<u64>,
@@ -374,6 +381,7 @@ mod tests {
                 behind: None,
                 entries: Vec::new(),
                 committed: Some(id(5).into()),
+                acknowledged: false,
             };
             assert_eq!(AppendEntriesRequest::from(call).leader_commit, expected);
         }
@@ -494,11 +502,19 @@ mod tests {
         let well = ServerCondition {
             room: true,
             wall: WallTime(1_700_000_000_000),
+            applied: None,
             needs: None,
             anew: None,
             row_cache: None,
         };
         golden("condition", &well);
+        golden(
+            "condition-applied",
+            &ServerCondition {
+                applied: Some(69),
+                ..well
+            },
+        );
         let lost = ServerCondition {
             room: false,
             needs: Some(70),

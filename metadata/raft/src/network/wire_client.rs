@@ -10,6 +10,7 @@ use super::message::{
 use super::pacing::{Pacing, Traffic, is_full};
 use super::{AppendAnswers, AppendOutcome, LocalRaft, PeerQueries, RaftCallHandler};
 use crate::peers::audit_records::AuditDigest;
+use crate::reversion::Acknowledgements;
 use crate::state_machine::OpenraftSnapshot;
 use crate::storage::snapshot::SnapshotFile;
 use crate::type_config::{LogPosition, TypeConfig, Vote};
@@ -53,6 +54,7 @@ struct SharedChannels {
     /// Records the addresses that the membership contains.
     book: AddressBook,
     channels: Mutex<BTreeMap<u64, Arc<Channel>>>,
+    acknowledged: Arc<Acknowledgements>,
 }
 
 impl WireNetwork {
@@ -71,6 +73,7 @@ impl WireNetwork {
                 addresses: Arc::clone(addresses),
                 book: book.clone(),
                 channels: Mutex::default(),
+                acknowledged: Arc::default(),
             }),
             calls: RaftCallHandler::default(),
         })
@@ -108,6 +111,7 @@ impl WireNetwork {
         WireLink {
             channel: Arc::clone(channel),
             peer: to,
+            acknowledged: Arc::clone(&shared.acknowledged),
             pacing: Arc::clone(&self.calls.pacing),
             traffic: Traffic::Entries,
             last_sent: None,
@@ -119,6 +123,7 @@ impl WireNetwork {
 pub(crate) struct WireLink {
     channel: Arc<Channel>,
     peer: u64,
+    acknowledged: Arc<Acknowledgements>,
     pacing: Arc<Pacing>,
     traffic: Traffic,
     last_sent: Option<Instant>,
@@ -226,7 +231,9 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
             self.pacing.turn(self.traffic, self.peer, last).await;
         }
         let sent = *self.last_sent.insert(Instant::now());
-        let call = AppendCall::from(&rpc);
+        let mut call = AppendCall::from(&rpc);
+        let acknowledged = self.acknowledged.of(self.peer, call.vote);
+        call.acknowledged = call.behind.is_some_and(|at| Some(at.index) <= acknowledged);
         let mut asked = pin!(self.ask::<AppendResult>(APPEND_PATH, &call, ANSWER_TIMEOUT));
         let appended = match tokio::time::timeout(option.soft_ttl(), &mut asked).await {
             Ok(appended) => appended,
@@ -236,6 +243,14 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
                 asked.await
             }
         };
+        let stored = match &appended {
+            Ok(AppendResult::All) => call.last(),
+            Ok(AppendResult::UpTo(stored)) => *stored,
+            _ => None,
+        };
+        if let Some(stored) = stored {
+            self.acknowledged.note(self.peer, call.vote, stored.index);
+        }
         let keeps_up = matches!(appended, Ok(AppendResult::All)) && !is_full(&rpc);
         // A commit index alone is answered without a sync, so its time says nothing about entries.
         if !keeps_up || is_heartbeat || !rpc.entries.is_empty() {

@@ -10,6 +10,7 @@ use super::message::{
 };
 use super::pacing::Pacing;
 use super::{FULL, LocalRaft, read_index};
+use crate::reversion::REVERTED;
 use crate::state_machine::OpenraftSnapshot;
 use crate::storage::snapshot::{SnapshotError, SnapshotStore};
 use crate::time::wall_now;
@@ -70,6 +71,8 @@ enum RaftCallError {
     NotRunning,
     #[error("{FULL}")]
     Full,
+    #[error("{REVERTED}")]
+    Reverted,
     #[error("the snapshot does not reach entry {0}")]
     Early(u64),
     #[error("this server waits for something else, or for nothing any more")]
@@ -91,6 +94,7 @@ impl RaftCallError {
             Self::Long | Self::Malformed(_) | Self::Part(_) => StatusCode::BAD_REQUEST,
             Self::NotRunning
             | Self::Full
+            | Self::Reverted
             | Self::Early(_)
             | Self::NotAsked
             | Self::Raft(_)
@@ -166,6 +170,9 @@ impl RaftCallHandler {
             return waiting.handle_call(path, body).await;
         }
         let own = self.own()?;
+        if own.reversion.is_found() {
+            return Err(RaftCallError::Reverted);
+        }
         let (server, snapshots, audits) = (&own.raft, &own.snapshots, &own.audits);
         match path {
             CONDITION_PATH => encode_answer(&own.condition().await),
@@ -174,9 +181,15 @@ impl RaftCallHandler {
                 if !own.takes(append.entries.len()).await {
                     return Err(RaftCallError::Full);
                 }
-                let last = append.last();
+                let (last, acknowledged) = (append.last(), append.acknowledged);
                 let appended = server.append_entries(append.into()).await;
-                encode_answer(&AppendResult::new(&appended.map_err(raft)?, last))
+                let result = AppendResult::new(&appended.map_err(raft)?, last);
+                // The leader's Raft must not hear of this conflict: it counts on what was acknowledged.
+                if acknowledged && result == AppendResult::Conflict {
+                    own.reversion.note_found();
+                    return Err(RaftCallError::Reverted);
+                }
+                encode_answer(&result)
             }
             VOTE_PATH => {
                 let ballot: VoteCall = read(body).await?;
@@ -272,6 +285,7 @@ impl PendingRestore {
                 encode_answer(&ServerCondition {
                     room: true,
                     wall: wall_now(),
+                    applied: None,
                     needs,
                     anew,
                     row_cache: None,

@@ -6,3 +6,4 @@ mod members;
 pub(crate) mod membership;
 pub(crate) mod peer_health;
 pub(crate) mod read_rounds;
+mod replica_checks;

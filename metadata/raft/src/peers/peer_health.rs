@@ -15,7 +15,9 @@
 //! clock is wrong. So the leader compares clocks, and the majority is right. A voter that does not answer counts against
 //! the majority.
 
-use crate::network::{LogRestart, LostData, PeerLinks, RaftHandle, ServerCondition, read_index};
+use crate::network::{
+    LogRestart, LostData, PeerLink, PeerLinks, RaftHandle, ServerCondition, read_index,
+};
 use crate::peers::members::{best_successor, current_members};
 use crate::state_machine::snapshot_schedule::take_snapshot;
 use crate::storage::disk_space::DiskSpace;
@@ -136,6 +138,8 @@ pub(crate) struct PeerMonitor {
     /// All servers, including this one. Empty while another server leads.
     known: Mutex<BTreeMap<u64, PeerHealth>>,
     most_are_full: AtomicBool,
+    /// The servers that were sent what they had lost, until the log of events has taken them.
+    restored: Mutex<BTreeSet<u64>>,
 }
 
 impl PeerMonitor {
@@ -156,6 +160,7 @@ impl PeerMonitor {
             wall_clock,
             known: Mutex::default(),
             most_are_full: AtomicBool::new(false),
+            restored: Mutex::default(),
         }
     }
 
@@ -167,6 +172,14 @@ impl PeerMonitor {
     /// Whether this leader knows that most disks are almost full.
     pub(crate) fn most_are_full(&self) -> bool {
         self.most_are_full.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn link_to(&self, id: u64, address: &str) -> PeerLink {
+        self.links.to(id, address)
+    }
+
+    pub(super) fn take_restored(&self) -> BTreeSet<u64> {
+        std::mem::take(&mut self.restored.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn held(&self) -> MutexGuard<'_, BTreeMap<u64, PeerHealth>> {
@@ -331,7 +344,13 @@ impl PeerMonitor {
     /// Sends a peer what it has lost.
     async fn restore(self: Arc<Self>, peer: u64, address: String, lost: LostData) {
         match self.restored(peer, &address, lost).await {
-            Ok(()) => tracing::warn!(peer, ?lost, "a server was sent what it had lost"),
+            Ok(()) => {
+                tracing::warn!(peer, ?lost, "a server was sent what it had lost");
+                self.restored
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(peer);
+            }
             Err(error) => tracing::warn!(peer, ?lost, error, "a server's state was not restored"),
         }
     }

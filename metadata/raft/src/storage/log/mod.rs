@@ -115,6 +115,9 @@ pub enum LogOpenError {
         /// Its name.
         file: String,
     },
+    /// The log is an older copy.
+    #[error("the log is an older copy of this server's: {MUST_NOT_VOTE}")]
+    Reverted,
     /// Entries are missing that were not purged.
     #[error("entry {index} of the log is missing: {MUST_NOT_VOTE}")]
     Hole {
@@ -136,6 +139,7 @@ impl LogOpenError {
             | Self::Damaged { .. }
             | Self::Header { .. }
             | Self::Missing { .. }
+            | Self::Reverted
             | Self::Hole { .. } => true,
             Self::Disk(_) | Self::Version { .. } | Self::DoesNotOpen { .. } => false,
         }

@@ -1,0 +1,95 @@
+//! Asks each member now whether it has applied what its leader has. A server that answers heartbeats may still be of
+//! no use to a quorum.
+
+use crate::node::RaftNode;
+use crate::peers::members::entries_behind;
+use futures::future::{BoxFuture, join_all};
+use openraft::async_runtime::watch::WatchReceiver;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use types::NodeId;
+use types::wire::admin::MetadataMember;
+use types::wire::checkup::{ReplicaCheck, ReplicaProgress};
+
+/// Between two questions to a server that is behind. A commit reaches a sound follower within this time.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+impl RaftNode {
+    /// The voters and readers, as this leader finds them. Each has `limit` to catch up.
+    pub fn check_replicas(&self, limit: Duration) -> BoxFuture<'_, Vec<ReplicaCheck>> {
+        Box::pin(async move {
+            let wanted = self.status().applied.unwrap_or(0);
+            let mut members = self.members();
+            members.retain(|member| member.voter || member.reader);
+            join_all(
+                members
+                    .iter()
+                    .map(|member| self.check_replica(member, wanted, limit)),
+            )
+            .await
+        })
+    }
+
+    /// The servers that this leader has sent what they had lost, since the last call.
+    pub fn take_restored(&self) -> Vec<NodeId> {
+        self.peers
+            .take_restored()
+            .into_iter()
+            .map(NodeId::new)
+            .collect()
+    }
+
+    async fn check_replica(
+        &self,
+        member: &MetadataMember,
+        wanted: u64,
+        limit: Duration,
+    ) -> ReplicaCheck {
+        let mut check = ReplicaCheck {
+            node: member.node,
+            voter: member.voter,
+            leader: member.leader,
+            full: member.full,
+            state: ReplicaProgress::Silent,
+        };
+        let id = member.node.get();
+        if id == self.id {
+            (check.full, check.state) =
+                (!self.room.fits_proposals().await, ReplicaProgress::Current);
+            return check;
+        }
+        let (link, deadline) = (
+            self.peers.link_to(id, &member.address),
+            Instant::now() + limit,
+        );
+        while let Ok(condition) = link
+            .condition(deadline.saturating_duration_since(Instant::now()))
+            .await
+        {
+            let applied = condition.applied.unwrap_or_else(|| self.stored_by(id));
+            check.full = !condition.room;
+            check.state = match (condition.lost(), wanted.saturating_sub(applied)) {
+                (Some(_), _) => ReplicaProgress::Restoring,
+                (None, 0) => ReplicaProgress::Current,
+                (None, lacking) => ReplicaProgress::Behind(lacking),
+            };
+            if !matches!(check.state, ReplicaProgress::Behind(_))
+                || Instant::now() + POLL_INTERVAL >= deadline
+            {
+                break;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        check
+    }
+
+    /// The last entry that a server has acknowledged. Earlier builds do not say what they have applied.
+    fn stored_by(&self, id: u64) -> u64 {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics
+            .last_log_index
+            .unwrap_or(0)
+            .saturating_sub(entries_behind(&metrics, id))
+    }
+}
