@@ -11,7 +11,7 @@ use crate::disks::fencing::EpochFences;
 use crate::disks::identify::DiskSource;
 use crate::disks::manager::{AdmitError, DiskManager, WatchConfig};
 use crate::disks::open_disk::DiskHandle;
-use crate::disks::open_disk::queue::DeleteError;
+use crate::disks::open_disk::queue::{Allowance, DeleteError};
 use crate::disks::open_disk::throttle::BackgroundThrottle;
 use crate::disks::registry::{DiskLocation, DiskRegistry};
 use crate::disks::suspects::SuspectShards;
@@ -34,6 +34,7 @@ use tokio::sync::watch;
 use types::placement::{GroupTable, Slot};
 use types::shard::ChunkDescription;
 use types::wire::ShardStore;
+use types::wire::checkup::DiskProbes;
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::wire::upkeep::DiskCapacityReport;
 use types::{ByteCount, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, ShardKey, block};
@@ -395,7 +396,7 @@ impl Node {
         buffer: FilledRecordBuffer,
     ) -> Result<(), PutError> {
         self.throttle().count_foreground_request();
-        self.put_shard(put, Some(buffer)).await
+        self.put_shard(put, Some(buffer), Allowance::Free).await
     }
 
     /// Like [`ShardStore::put`], but does not count as a client request.
@@ -403,6 +404,7 @@ impl Node {
         &self,
         put: PutShard,
         buffer: Option<FilledRecordBuffer>,
+        allowance: Allowance,
     ) -> Result<(), PutError> {
         let PutShard { disk, key, .. } = put;
         let open_disk = self
@@ -421,14 +423,14 @@ impl Node {
                 current,
             });
         }
-        open_disk.put(put, buffer).await
+        open_disk.put(put, buffer, allowance).await
     }
 }
 
 impl ShardStore for Node {
     fn put(&self, request: PutShard) -> BoxFuture<'_, Result<(), PutError>> {
         self.throttle().count_foreground_request();
-        self.put_shard(request, None).boxed()
+        self.put_shard(request, None, Allowance::Free).boxed()
     }
 
     fn read(&self, request: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>> {
@@ -451,6 +453,18 @@ impl ShardStore for Node {
             report.node = Some(self.manager.node);
         }
         std::future::ready(reports).boxed()
+    }
+}
+
+impl DiskProbes for Node {
+    fn probe(&self, disk: DiskId, block: Bytes) -> BoxFuture<'_, Result<Option<Bytes>, PutError>> {
+        async move {
+            let open_disk = self
+                .open_disk(disk)
+                .ok_or(PutError::DiskUnavailable { disk })?;
+            open_disk.probe(&block).await.map(Some)
+        }
+        .boxed()
     }
 }
 

@@ -228,6 +228,7 @@ impl DiskRegistry {
                 capacity: serves.then(|| used + free),
                 failing_seconds: failure.map(|failure| failure.first_at.elapsed().as_secs()),
                 content: Some(DiskContent { shards, bytes }),
+                open_seconds: Some(open_disk.opened_at.elapsed().as_secs()),
                 full,
             }
         };

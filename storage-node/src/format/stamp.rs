@@ -17,7 +17,7 @@ use types::{ByteCount, ByteOffset, ClusterId, DiskId, NodeId};
 pub const VERSION: u16 = 1;
 
 const MAGIC: &[u8; 8] = b"STRSTAMP";
-const FILE_NAME: &str = "stamp";
+pub(crate) const FILE_NAME: &str = "stamp";
 /// A stamp that is not finished. It has no meaning before it is renamed.
 const TEMPORARY_NAME: &str = "stamp.new";
 /// An engine or [`probe_write`] may leave this file behind. It has no meaning either.

@@ -22,6 +22,7 @@ use std::any::Any;
 use std::sync::Arc;
 use tokio::time::timeout;
 use types::block::FRAMED_BLOCK_BYTES;
+use types::wire::checkup::{DiskProbes, PROBE_BYTES};
 use types::wire::shard_http::{self, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
 use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use types::wire::{ShardStore, shard_reads};
@@ -137,10 +138,25 @@ impl RequestHandler {
             (Method::GET, Resource::Disks) => encoded(StatusCode::OK, &self.shards.report().await),
             (method, Resource::Scrub) => self.scrub(&method, None).await,
             (method, Resource::ScrubOf(disk)) => self.scrub(&method, Some(disk)).await,
+            (Method::POST, Resource::Probe(disk)) => self.probe(disk, body).await,
             _ => make_response(
                 StatusCode::METHOD_NOT_ALLOWED,
                 "this method is not supported here",
             ),
+        }
+    }
+
+    async fn probe(&self, disk: DiskId, body: Incoming) -> CallResponse {
+        let Some(node) = &self.node else {
+            return make_response(StatusCode::NOT_FOUND, "this server has no probes");
+        };
+        let block = match timeout(self.bulk.idle, read_body(body, PROBE_BYTES)).await {
+            Ok(Ok(block)) if block.len() == PROBE_BYTES => block,
+            _ => return make_response(StatusCode::BAD_REQUEST, "the body is not one block"),
+        };
+        match node.probe(disk, block).await {
+            Ok(read) => make_response(StatusCode::OK, read.unwrap_or_default()),
+            Err(error) => put_error(&error),
         }
     }
 
@@ -320,7 +336,7 @@ async fn receive_record(
 fn is_for_gateways(method: &Method, resource: Resource) -> bool {
     match resource {
         Resource::Shard(..) => method == Method::PUT,
-        Resource::Scrub | Resource::ScrubOf(_) => true,
+        Resource::Scrub | Resource::ScrubOf(_) | Resource::Probe(_) => true,
         Resource::Description(..) | Resource::Reads | Resource::Disks => false,
     }
 }

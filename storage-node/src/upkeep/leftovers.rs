@@ -200,6 +200,7 @@ mod tests {
             last: ChunkId::new(last),
         };
         let run = |first, last, condemned, missing| CoveredRun {
+            dead: false,
             chunks: range(first, last),
             last_segments: 1,
             condemned,

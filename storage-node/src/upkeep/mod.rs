@@ -25,6 +25,7 @@ mod task_hints;
 mod verify;
 mod wall_clock;
 
+use crate::disks::open_disk::queue::Allowance;
 use crate::lock;
 use crate::node::Node;
 use crate::upkeep::reconcile::orphans::OrphanCollectors;
@@ -96,7 +97,7 @@ pub struct BackgroundShardStore(pub Arc<Node>);
 
 impl ShardStore for BackgroundShardStore {
     fn put(&self, request: PutShard) -> BoxFuture<'_, Result<(), PutError>> {
-        self.0.put_shard(request, None).boxed()
+        self.0.put_shard(request, None, Allowance::Free).boxed()
     }
 
     fn read(&self, request: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>> {

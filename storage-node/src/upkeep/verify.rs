@@ -2,6 +2,7 @@
 
 use super::UpkeepWorker;
 use super::reconcile::ReconcileError;
+use super::reconcile::compare::contains;
 use crate::node::Node;
 use futures::StreamExt;
 use std::time::Duration;
@@ -55,6 +56,34 @@ impl UpkeepWorker {
             }
         }
         Ok(corrupt)
+    }
+
+    /// Those of these shards that are kept whole. The others are remains of a failed write, or belong to a deleted object.
+    /// Nothing reads or repairs them, and they may stay until their lease or the reclaim delay has ended.
+    ///
+    /// # Errors
+    /// When the metadata service does not answer.
+    pub async fn needed_among(&self, shards: &[ShardKey]) -> Result<Vec<ShardKey>, ReconcileError> {
+        let mut sorted = shards.to_vec();
+        sorted.sort_by_key(|key| (key.group, key.chunk));
+        let (mut needed, mut left) = (Vec::new(), &sorted[..]);
+        while let Some(first) = left.first() {
+            let covered = self.upkeep.covered(first.group, first.chunk).await?;
+            let is_answered = |key: &ShardKey| {
+                key.group == first.group && covered.up_to.is_none_or(|last| key.chunk <= last)
+            };
+            let is_needed = |key: &&ShardKey| {
+                let mut living = covered
+                    .runs
+                    .iter()
+                    .filter(|run| !run.condemned && !run.dead);
+                living.any(|run| contains(&run.chunks, key.chunk))
+            };
+            let (answered, rest) = left.split_at(left.partition_point(is_answered).max(1));
+            needed.extend(answered.iter().filter(is_needed));
+            left = rest;
+        }
+        Ok(needed)
     }
 
     /// Whether a shard is damaged. A shard that was deleted meanwhile is not. Waits while the disk has too

@@ -66,6 +66,8 @@ pub enum WriteRequest<'a> {
     /// Store a well-formed shard. The location is that of a damaged record under its key. The new record may
     /// replace that one, but no other.
     Put(&'a PutShard, Option<RecordLocation>),
+    /// The same for a shard that an acknowledged chunk lacks. It may take half of the disk's reserve.
+    Repair(&'a PutShard, Option<RecordLocation>),
     /// Write a shard again that lies at this location, and nowhere else.
     Move(&'a PutShard, RecordLocation),
     /// Delete the shards that the tombstone applies to.

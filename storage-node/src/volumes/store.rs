@@ -12,8 +12,8 @@
 //! - A shard is in the index only after its record is durable, and leaves it only after its tombstone is durable.
 //! - No acknowledged position is ever written again.
 //! - No sequence number is used twice, even if a write fails.
-//! - Shards do not get the last twentieth of a disk: tombstones and footers need space.
-//! - Nor do they get the end of the open volume's reserved space. So deletes work even when other programs have filled
+//! - New shards do not get the last twentieth of a disk. Repairs get half of it; tombstones and footers need the rest.
+//! - No shard gets the end of the open volume's reserved space. So deletes work even when other programs have filled
 //!   the file system.
 //! - A shard is only moved while it lies where the mover has read it.
 
@@ -29,6 +29,7 @@ use crate::volumes::plan::{AcknowledgedEnd, OpenVolume};
 pub use crate::volumes::plan::{
     Action, Batch, DeletedShards, RequestDecision, ShardWrite, VolumeLimits, WriteRequest,
 };
+use types::wire::shard_store::PutError;
 use types::{ByteCount, ByteOffset, DiskId, ShardKey};
 
 /// The decisions and the state of one disk.
@@ -58,7 +59,7 @@ pub struct SpaceUsage {
     pub preallocated: ByteCount,
     /// Available to shards.
     pub free: ByteCount,
-    /// Free, but reserved for deletes.
+    /// Free, but reserved for repairs and deletes.
     pub reserved: ByteCount,
 }
 
@@ -356,7 +357,23 @@ impl VolumeStore {
         removed
     }
 
-    /// The twentieth of the disk that is reserved for deletes.
+    /// Bytes that repairs may still use.
+    fn free_for_repairs(&self) -> ByteCount {
+        let kept = ByteCount::new(self.reserved_for_removals() / 2);
+        saturating_difference(self.file_system_free, kept)
+    }
+
+    /// The answer to a shard for which there is no room. Shards never take this much of the reserve, so if less is
+    /// left, another program has filled the file system.
+    pub(crate) fn refusal(&self) -> PutError {
+        let least = self.reserved_for_removals().max(self.limits.allocate.get()) / 4;
+        PutError::Full {
+            disk: self.disk,
+            by_shards: self.file_system_free.get() >= least,
+        }
+    }
+
+    /// The twentieth of the disk that is reserved for repairs and deletes.
     fn reserved_for_removals(&self) -> u64 {
         (self.used() + self.file_system_free).get() / 20
     }

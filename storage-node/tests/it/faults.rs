@@ -199,7 +199,10 @@ fn no_space_is_a_refusal_not_a_failure() {
                 let disk = stamped(chunk).await;
                 let (first, mut puts) = stored(&disk, SMALL, 0..chunk).await;
                 fail_once(&disk, operation, errno);
-                let full = Err(PutError::Full { disk: DISK });
+                let full = Err(PutError::Full {
+                    disk: DISK,
+                    by_shards: false,
+                });
                 for chunk in chunk..20 {
                     let put = shard(DISK, chunk, 5000, 0);
                     let answer = first.put(put.clone()).await;
@@ -239,7 +242,10 @@ fn a_full_disk_forgets_no_volume() {
             let (first, mut puts) = stored(&disk, SMALL, 0..8).await;
             fill(&disk);
             let next = shard(DISK, 8, 5000, 0);
-            let full = Err(PutError::Full { disk: DISK });
+            let full = Err(PutError::Full {
+                disk: DISK,
+                by_shards: false,
+            });
             assert_eq!(first.put(next).await, full);
             first.shutdown().await;
             drop(first);
@@ -310,7 +316,13 @@ fn the_last_twentieth_is_kept_back() {
                 Err(error) => break error,
             }
         };
-        assert_eq!(refusal, PutError::Full { disk: DISK });
+        assert_eq!(
+            refusal,
+            PutError::Full {
+                disk: DISK,
+                by_shards: true
+            }
+        );
         assert_readable(&node, &puts).await;
         let free = disk::DiskIo::free_space(&disk).await.unwrap().get();
         // A footer may use the reserve.

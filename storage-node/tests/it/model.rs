@@ -222,7 +222,7 @@ proptest! {
                                 }
                                 RequestDecision::Delete(_) | RequestDecision::Gone => panic!("nothing is removed or moved"),
                                 RequestDecision::Refuse(error) => {
-                                    let full = *error == PutError::Full { disk: DISK };
+                                    let full = matches!(error, PutError::Full { disk: DISK, .. });
                                     let conflict = *error == PutError::Conflict { key: put.key };
                                     prop_assert!(full || conflict);
                                 }

@@ -117,6 +117,7 @@ async fn deletions_are_no_orphans() {
         };
         (first..first + count).for_each(|chunk| world.service.condemn(chunk));
         world.service.known().runs = vec![CoveredRun {
+            dead: false,
             chunks,
             last_segments: 1,
             condemned: true,

@@ -11,7 +11,7 @@ use strongroom_storage_node::upkeep::{UpkeepConfig, UpkeepWorker, WallClock};
 use tokio::time::{Instant, sleep};
 use types::placement::{Epoch, Slot};
 use types::wire::metadata::WallTime;
-use types::wire::scrub::{DiskScrubStatus, ScrubState};
+use types::wire::scrub::{DiskScrubStatus, ScrubNews, ScrubState};
 use types::wire::{ScrubService, ShardStore};
 use types::{ByteOffset, ChunkId};
 
@@ -479,4 +479,39 @@ async fn a_bookmark_is_a_write_like_any_other() {
             worker.shutdown().await;
         }
     }
+}
+
+/// Damage, and the end of a round that an operator has asked for, are told to the leader. A damaged shard counts as one
+/// to repair only if an object needs it: not if its write was given up, or its object is deleted.
+#[tokio::test(start_paused = true)]
+async fn damage_is_told_and_needed_shards_are_told_from_dead_ones() {
+    let world = World::new().await;
+    // Chunk 500 is on lease.
+    for chunk in [1, 2, 500] {
+        world.store(chunk, 4, &[]).await;
+    }
+    world.service.known().runs.pop();
+    world.service.known().runs[1].dead = true;
+    world.service.idle();
+    for at in records(&world.disks[0]) {
+        world.disks[0].corrupt_byte(VOLUME, ByteOffset::new(at + 2 * BLOCK as u64), 1);
+    }
+    let worker = world.worker_with(never());
+    worker.begin_scrub(Some(disk(0))).await.unwrap();
+    world.until(|known| known.scrub_news.len() == 2).await;
+    let expected = [
+        ScrubNews::Damage,
+        ScrubNews::Ended {
+            shards: 3,
+            damaged: 3,
+        },
+    ];
+    assert_eq!(
+        world.service.known().scrub_news,
+        expected.map(|news| (disk(0), news))
+    );
+    let damaged = worker.verify_all(disk(0), || {}).await.unwrap();
+    assert_eq!(damaged.len(), 3);
+    assert_eq!(worker.needed_among(&damaged).await.unwrap(), [key(1, 0)]);
+    worker.shutdown().await;
 }

@@ -197,7 +197,10 @@ fn a_full_disk_takes_removals() {
             while serving.put(shard(DISK, stored, 5000, 0)).await.is_ok() {
                 stored += 1;
             }
-            let full = Err(PutError::Full { disk: DISK });
+            let full = Err(PutError::Full {
+                disk: DISK,
+                by_shards: true,
+            });
             assert_eq!(serving.put(shard(DISK, 999, 5000, 0)).await, full);
             let mut disk = disk;
             if taken_by_others {

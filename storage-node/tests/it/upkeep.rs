@@ -20,6 +20,7 @@ use types::placement::{Disk, Epoch, Group, GroupMember, GroupState, GroupTable, 
 use types::shard::{ChunkDescription, ShardDigest};
 use types::wire::healing::{DiskProgress, RepairOrders};
 use types::wire::metadata::{MetadataError, MetadataFuture};
+use types::wire::scrub::ScrubNews;
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::wire::upkeep::*;
 use types::wire::upkeep_news::{SlotSizes, UpkeepNews};
@@ -61,6 +62,7 @@ pub(crate) struct Known {
     pub(crate) notes: Vec<DiskCapacityReport>,
     pub(crate) progress: Vec<DiskProgress>,
     pub(crate) orders: RepairOrders,
+    pub(crate) scrub_news: Vec<(DiskId, ScrubNews)>,
     /// The group table, if it has changed.
     pub(crate) table: Option<GroupTable>,
     deaf: bool,
@@ -155,6 +157,15 @@ impl UpkeepService for Service {
 
     fn note_found_disk(&self, _: DiskId, _: Option<DiskId>) -> MetadataFuture<'_, ()> {
         async { Err(MetadataError::NoSuchCall) }.boxed()
+    }
+
+    fn checkup(&self, _: u64) -> MetadataFuture<'_, types::wire::checkup::Checkup> {
+        unreachable!("the upkeep asks for no checkup")
+    }
+
+    fn note_scrub(&self, disk: DiskId, news: ScrubNews) -> MetadataFuture<'_, ()> {
+        self.known().scrub_news.push((disk, news));
+        ready(())
     }
 
     fn note_slot_sizes(&self, _: Vec<SlotSizes>) -> MetadataFuture<'_, u64> {
@@ -373,6 +384,7 @@ impl World {
             last: ChunkId::new(chunk),
         };
         self.service.known().runs.push(CoveredRun {
+            dead: false,
             chunks: range,
             last_segments: u32::try_from(segments).unwrap(),
             condemned: false,
@@ -742,6 +754,7 @@ async fn a_disk_that_lacks_very_many_is_not_settled_by_some() {
     world.service.idle();
     let noted = 1 << 20;
     let all_lack = |slots: std::ops::Range<u8>| CoveredRun {
+        dead: false,
         chunks: ChunkRange {
             first: ChunkId::new(1),
             last: ChunkId::new(noted + 9),

@@ -70,6 +70,9 @@ pub(crate) struct DiskCheckOutcome {
     pub(crate) stray: u64,
     /// Shards whose content is wrong.
     pub(crate) corrupt: u64,
+    /// Shards with wrong content that no object needs. They are not repaired, and go as other dead shards do.
+    #[serde(default)]
+    pub(crate) corrupt_unused: u64,
     /// Extra shards that were removed.
     pub(crate) removed: u64,
     /// Some of all these, as group/chunk/index.
@@ -121,6 +124,7 @@ impl DiskCheckOutcome {
             extra: count(orphans),
             stray: count(never_issued),
             corrupt: count(corrupt),
+            corrupt_unused: 0,
             removed: *removed,
             named: all.take(MAX_NAMED).map(ToString::to_string).collect(),
         }
@@ -211,16 +215,24 @@ async fn check_disk(
     };
     let findings = keeper.reconcile(disk, orphans).await;
     let findings = findings.map_err(|error| error.to_string())?;
-    let mut corrupt = Vec::new();
+    let (mut corrupt, mut corrupt_unused) = (Vec::new(), 0);
     if request.deep {
         let read = || {
             progress.read.fetch_add(1, Ordering::Relaxed);
         };
         let found = keeper.verify_all(disk, read).await;
-        corrupt = found.map_err(|error| error.to_string())?;
+        let found = found.map_err(|error| error.to_string())?;
         if request.repair {
-            keeper.queue_repairs(disk, &corrupt);
+            keeper.queue_repairs(disk, &found);
         }
+        corrupt = keeper
+            .needed_among(&found)
+            .await
+            .map_err(|error| error.to_string())?;
+        corrupt_unused = (found.len() - corrupt.len()) as u64;
     }
-    Ok(DiskCheckOutcome::found(disk, &findings, &corrupt))
+    Ok(DiskCheckOutcome {
+        corrupt_unused,
+        ..DiskCheckOutcome::found(disk, &findings, &corrupt)
+    })
 }

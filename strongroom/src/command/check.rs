@@ -140,6 +140,12 @@ fn show(outcome: &CheckOutcome) -> Result<()> {
         rows.push([id.number()].into_iter().chain(numbers).collect());
     }
     write_line(&display::table(&rows))?;
+    for disk in outcome.disks.iter().filter(|disk| disk.corrupt_unused > 0) {
+        let (name, count) = (DiskId::new(disk.disk), disk.corrupt_unused);
+        write_line(&format!(
+            "{name}: {count} damaged shards belong to no object; they need no repair, and are removed later"
+        ))?;
+    }
     for disk in outcome.disks.iter().filter(|disk| !disk.named.is_empty()) {
         write_line(&format!(
             "{}: {}",

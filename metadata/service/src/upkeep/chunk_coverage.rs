@@ -6,6 +6,7 @@
 
 use crate::server::MetadataServer;
 use metadata_state::apply::first_unissued_id;
+use metadata_state::queries::recoding::is_kept_whole;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -71,6 +72,7 @@ fn read_covered(
             },
             last_segments: last_segments(store, row.blob, group, row.first)?,
             condemned: row.condemned,
+            dead: !row.condemned && is_dead(store, row.blob)?,
             missing: Vec::new(),
         });
     }
@@ -79,6 +81,13 @@ fn read_covered(
         run.missing = missing.remove(&run.chunks.first).unwrap_or_default();
     }
     Ok(Some(covered))
+}
+
+fn is_dead(store: &Store, blob: BlobId) -> Result<bool, StoreError> {
+    match BLOBS.get(store, &blob)? {
+        Some(row) => Ok(!is_kept_whole(store, blob, &row)?),
+        None => Ok(true),
+    }
 }
 
 /// Segments in the last chunk of a run. The last chunk of a blob may be shorter. 0 for a blob that is gone.

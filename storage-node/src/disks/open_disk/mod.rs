@@ -11,6 +11,7 @@
 pub(crate) mod disk_metrics;
 mod health;
 pub(crate) mod latency;
+mod probe;
 pub(crate) mod queue;
 pub(crate) mod read_errors;
 mod reads;
@@ -42,7 +43,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLo
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use types::background::essential;
 use types::wire::shard_store::{DiskReport, DiskState, ReadError};
 use types::{ByteCount, ChunkId, DiskId, GroupId};
@@ -99,6 +100,9 @@ pub(crate) struct DiskHandle {
     reclaiming: ReclaimState,
     /// Checks that have started and may still run.
     checks: tokio::sync::Mutex<JoinSet<()>>,
+    /// Held by the probe that uses the disk's one block for probes.
+    probing: tokio::sync::Mutex<()>,
+    pub(crate) opened_at: Instant,
 }
 
 impl DiskHandle {
@@ -184,6 +188,8 @@ impl DiskHandle {
             writer: Mutex::new(writer),
             reclaiming: ReclaimState::default(),
             checks: tokio::sync::Mutex::default(),
+            probing: tokio::sync::Mutex::default(),
+            opened_at: Instant::now(),
         }
     }
 
@@ -401,7 +407,10 @@ mod tests {
                 let disk = Arc::new(SimDisk::new(1));
                 let serving = DiskHandle::open(disk, id, VolumeLimits::default(), None).await;
                 let serving = serving.unwrap();
-                serving.put(shard(id), None).await.unwrap();
+                serving
+                    .put(shard(id), None, queue::Allowance::Free)
+                    .await
+                    .unwrap();
                 serving.shutdown().await;
                 recorder.handle().render()
             })
@@ -448,7 +457,10 @@ mod tests {
         let disk = Arc::new(SimDisk::new(1));
         let serving = DiskHandle::open(disk, id, VolumeLimits::default(), None).await;
         let serving = serving.unwrap();
-        serving.put(shard(id), None).await.unwrap();
+        serving
+            .put(shard(id), None, queue::Allowance::Free)
+            .await
+            .unwrap();
         {
             let all = u32::try_from(MAX_READS).unwrap();
             let _reads = serving
@@ -457,9 +469,15 @@ mod tests {
                 .try_acquire_many(all)
                 .unwrap();
             let busy = PutError::Busy { disk: id };
-            assert_eq!(serving.put(shard(id), None).await, Err(busy));
+            assert_eq!(
+                serving.put(shard(id), None, queue::Allowance::Free).await,
+                Err(busy)
+            );
         }
-        assert_eq!(serving.put(shard(id), None).await, Ok(()));
+        assert_eq!(
+            serving.put(shard(id), None, queue::Allowance::Free).await,
+            Ok(())
+        );
         serving.shutdown().await;
     }
 }

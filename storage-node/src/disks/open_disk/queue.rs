@@ -55,6 +55,14 @@ pub enum DeleteError {
     DiskFailed { disk: DiskId },
 }
 
+/// Which space of the disk a shard may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Allowance {
+    Free,
+    /// Also a part of the reserve: the shard restores the redundancy of an acknowledged chunk.
+    Reserve,
+}
+
 enum QueueError {
     Busy,
     Stopped,
@@ -66,6 +74,7 @@ impl DiskHandle {
         &self,
         mut put: PutShard,
         mut buffer: Option<FilledRecordBuffer>,
+        allowance: Allowance,
     ) -> Result<(), PutError> {
         let open_disk = &*self.open_disk;
         let disk = open_disk.id;
@@ -80,11 +89,17 @@ impl DiskHandle {
             }
             let (answer, stored) = oneshot::channel();
             // The payload moves into the request. If others still held it, the writer would have to copy it.
-            self.send(QueuedRequest::Put(put, buffer.take(), damaged, answer))
-                .map_err(|unsent| match unsent {
-                    QueueError::Busy => PutError::Busy { disk },
-                    QueueError::Stopped => PutError::DiskUnavailable { disk },
-                })?;
+            self.send(QueuedRequest::Put(
+                put,
+                buffer.take(),
+                damaged,
+                allowance,
+                answer,
+            ))
+            .map_err(|unsent| match unsent {
+                QueueError::Busy => PutError::Busy { disk },
+                QueueError::Stopped => PutError::DiskUnavailable { disk },
+            })?;
             let began = Instant::now();
             let stored = stored.await;
             let stored = stored.unwrap_or(Err(PutError::DiskUnavailable { disk }))?;
@@ -231,6 +246,7 @@ pub(crate) enum QueuedRequest {
         PutShard,
         Option<FilledRecordBuffer>,
         Option<RecordLocation>,
+        Allowance,
         oneshot::Sender<Result<PutOutcome, PutError>>,
     ),
     /// A shard that the writer moves to the open volume, and its present place. The answer says whether it
@@ -277,7 +293,10 @@ impl QueuedRequest {
 
     pub(crate) fn request(&self) -> WriteRequest<'_> {
         match self {
-            Self::Put(put, _, damaged, _) => WriteRequest::Put(put, *damaged),
+            Self::Put(put, _, damaged, Allowance::Free, _) => WriteRequest::Put(put, *damaged),
+            Self::Put(put, _, damaged, Allowance::Reserve, _) => {
+                WriteRequest::Repair(put, *damaged)
+            }
             Self::Move(put, from, _) => WriteRequest::Move(put, *from),
             Self::Delete(tombstone, _) => WriteRequest::Delete(*tombstone),
             Self::CleanUp(_) => unreachable!("a clean-up writes nothing"),
@@ -307,7 +326,11 @@ impl QueuedRequest {
         match self {
             Self::Put(.., answer) => {
                 let error = match why {
-                    WriteRefusal::Full => PutError::Full { disk },
+                    // The file system had less room than the store knew of.
+                    WriteRefusal::Full => PutError::Full {
+                        disk,
+                        by_shards: false,
+                    },
                     WriteRefusal::Busy => PutError::Busy { disk },
                     WriteRefusal::Failed => PutError::DiskFailed { disk },
                 };

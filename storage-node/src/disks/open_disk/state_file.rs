@@ -56,7 +56,7 @@ pub(crate) fn is_valid(half: &[u8], disk: DiskId) -> bool {
 }
 
 /// Both halves of a file. Empty if there is no file of the right length.
-async fn read_halves(device: &dyn DiskIo, name: &str) -> io::Result<Bytes> {
+pub(super) async fn read_halves(device: &dyn DiskIo, name: &str) -> io::Result<Bytes> {
     let file = match device.open(name).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Bytes::new()),
         other => other?,
@@ -67,7 +67,7 @@ async fn read_halves(device: &dyn DiskIo, name: &str) -> io::Result<Bytes> {
     file.read(ByteOffset::ZERO, HALF_BYTES + HALF_BYTES).await
 }
 
-async fn write_file(
+pub(super) async fn write_file(
     device: &dyn DiskIo,
     name: &str,
     sequence: u64,

@@ -110,6 +110,7 @@ mod tests {
                 let first = at + gap;
                 at = first + length;
                 covered.push(CoveredRun {
+                    dead: false,
                     chunks: range(first, at - 1),
                     last_segments,
                     condemned,

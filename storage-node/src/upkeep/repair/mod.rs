@@ -11,6 +11,7 @@ mod vote;
 
 use super::pace::{CONCURRENT_SHARDS, Purpose};
 use super::{POLL_INTERVAL, RETRY_INTERVAL, UpkeepWorker};
+use crate::disks::open_disk::queue::Allowance;
 use crate::node::Node;
 use decode::RebuildError;
 use futures::StreamExt;
@@ -213,7 +214,14 @@ impl UpkeepWorker {
             chunk: rebuilt.chunk,
             payload: rebuilt.payload,
         };
-        let stored = throttle.run_piece(node.put_shard(put, None)).await;
+        // A slot that moves here can go to another disk.
+        let allowance = match group.contains_disk(disk) {
+            true => Allowance::Reserve,
+            false => Allowance::Free,
+        };
+        let stored = throttle
+            .run_piece(node.put_shard(put, None, allowance))
+            .await;
         stored.map(|()| length).map_err(|error| error.to_string())
     }
 }

@@ -35,6 +35,7 @@ use tokio::time::{Instant, sleep, timeout};
 use types::background::essential;
 use types::placement::Slot;
 use types::wire::metadata::WallTime;
+use types::wire::scrub::ScrubNews;
 use types::wire::shard_store::ReadError;
 use types::{DiskId, GroupId, ShardKey};
 
@@ -44,6 +45,9 @@ const HURRIED_CONCURRENCY: usize = 2;
 const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the scrub of a resting disk checks whether there is more to do.
 const MAX_WAIT: Duration = Duration::from_secs(60);
+
+/// How long a scrub waits for the log of events.
+const NEWS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The scrubs of a storage server's disks.
 #[derive(Default)]
@@ -187,6 +191,7 @@ impl UpkeepWorker {
 
     async fn end_round(&self, disk: DiskId, scrub: &ScrubTask) {
         let now = self.config.clock.now();
+        let was_requested = lock(&scrub.schedule).bookmark.phase == ScrubPhase::Hurried;
         let ScrubBookmark {
             shards,
             bytes,
@@ -200,6 +205,27 @@ impl UpkeepWorker {
         tracing::info!(%disk, shards, bytes, found, "the scrub has read and verified every shard");
         record_round_end(disk, now);
         self.save_bookmark(disk, scrub).await;
+        // The weekly rounds of a thousand sound disks would push everything else out of the log of events.
+        if was_requested || found > 0 {
+            self.tell(
+                disk,
+                ScrubNews::Ended {
+                    shards,
+                    damaged: found,
+                },
+            )
+            .await;
+        }
+    }
+
+    /// Repairs do not depend on this.
+    async fn tell(&self, disk: DiskId, news: ScrubNews) {
+        if !matches!(
+            timeout(NEWS_TIMEOUT, self.upkeep.note_scrub(disk, news)).await,
+            Ok(Ok(()))
+        ) {
+            tracing::debug!(%disk, ?news, "the log of events lacks news of the scrub");
+        }
     }
 
     /// Reads all shards after the bookmark.
@@ -303,6 +329,10 @@ impl UpkeepWorker {
             if found {
                 self.node.suspects().add([(disk, key)]);
                 meters.found.increment(1);
+                let is_first = lock(&scrub.schedule).bookmark.damaged == 1;
+                if is_first {
+                    self.tell(disk, ScrubNews::Damage).await;
+                }
             }
             meters.shards.increment(1);
             meters.bytes.increment(bytes);

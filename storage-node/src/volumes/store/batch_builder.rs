@@ -26,9 +26,20 @@ impl VolumeStore {
         );
         for (position, request) in waiting.iter().enumerate() {
             let step = match request {
-                WriteRequest::Put(put, damaged) => {
-                    self.plan_put(&mut builder, position, put, *damaged, waiting)
-                }
+                WriteRequest::Put(put, damaged) => self.plan_put(
+                    &mut builder,
+                    position,
+                    (put, Purpose::Shard),
+                    *damaged,
+                    waiting,
+                ),
+                WriteRequest::Repair(put, damaged) => self.plan_put(
+                    &mut builder,
+                    position,
+                    (put, Purpose::Repair),
+                    *damaged,
+                    waiting,
+                ),
                 WriteRequest::Move(put, from) => self.plan_move(&mut builder, position, put, *from),
                 WriteRequest::Delete(tombstone) => self.plan_delete(&mut builder, tombstone),
             };
@@ -61,7 +72,7 @@ impl VolumeStore {
                 WriteRequest::Put(put, None) if !pends(put) => put,
                 _ => break,
             };
-            match self.plan_put(&mut builder, position, put, None, waiting) {
+            match self.plan_put(&mut builder, position, (put, Purpose::Shard), None, waiting) {
                 RequestStep::Decision(decision @ RequestDecision::Append(_)) => {
                     builder.batch.decisions.push(decision)
                 }
@@ -81,7 +92,7 @@ impl VolumeStore {
         &self,
         builder: &mut BatchBuilder,
         request: usize,
-        put: &PutShard,
+        (put, purpose): (&PutShard, Purpose),
         damaged: Option<RecordLocation>,
         waiting: &[WriteRequest<'_>],
     ) -> RequestStep {
@@ -95,7 +106,7 @@ impl VolumeStore {
         }
         if let Some(&write) = builder.keys.get(&key) {
             return match waiting[builder.batch.writes[write].request] {
-                WriteRequest::Put(first, _) => {
+                WriteRequest::Put(first, _) | WriteRequest::Repair(first, _) => {
                     RequestStep::Decision(decide_duplicate(first, put, write))
                 }
                 // Later it is compared with the moved record.
@@ -108,7 +119,7 @@ impl VolumeStore {
             }
             _ => {}
         }
-        self.place_record(builder, request, put)
+        self.place_record(builder, request, put, purpose)
     }
 
     /// Plans to move the shard that lies at `from` to the open volume.
@@ -129,7 +140,7 @@ impl VolumeStore {
         if self.index.get(put.key) != Some(from) {
             return RequestStep::Decision(RequestDecision::Gone);
         }
-        self.place_record(builder, request, put)
+        self.place_record(builder, request, put, Purpose::Shard)
     }
 
     fn place_record(
@@ -137,9 +148,10 @@ impl VolumeStore {
         builder: &mut BatchBuilder,
         request: usize,
         put: &PutShard,
+        purpose: Purpose,
     ) -> RequestStep {
         let length = record::length(ByteCount::of(&put.payload));
-        match self.find_room(builder, length, Purpose::Shard) {
+        match self.find_room(builder, length, purpose) {
             Room::Here(open) => {
                 if self.is_full_batch(builder, length) && !builder.is_empty() {
                     return RequestStep::Later;
@@ -155,9 +167,7 @@ impl VolumeStore {
                 builder.end = builder.end + length;
                 RequestStep::Decision(RequestDecision::Append(write))
             }
-            Room::None => {
-                RequestStep::Decision(RequestDecision::Refuse(PutError::Full { disk: self.disk }))
-            }
+            Room::None => RequestStep::Decision(RequestDecision::Refuse(self.refusal())),
             Room::After(action) => RequestStep::First(action),
         }
     }
@@ -262,7 +272,7 @@ impl VolumeStore {
         };
         let new_length = (builder.end_with_tombstones() + length) - ByteOffset::ZERO;
         let spare = match purpose {
-            Purpose::Shard => self.limits.tombstone_spare(),
+            Purpose::Shard | Purpose::Repair => self.limits.tombstone_spare(),
             Purpose::Tombstone => ByteCount::ZERO,
         };
         let reserved = new_length <= open.allocated;
@@ -304,9 +314,11 @@ impl VolumeStore {
     ) -> Room<'_> {
         let step = missing.max(self.limits.allocate);
         match purpose {
-            Purpose::Shard if self.free() < step => Room::None,
-            Purpose::Tombstone if self.free() < step => Room::After(action(missing)),
-            _ => Room::After(action(step)),
+            _ if self.free() >= step => Room::After(action(step)),
+            Purpose::Shard => Room::None,
+            Purpose::Repair if self.free_for_repairs() < missing => Room::None,
+            // Only what is missing, or new shards would get the rest of the step.
+            Purpose::Repair | Purpose::Tombstone => Room::After(action(missing)),
         }
     }
 
@@ -366,6 +378,7 @@ enum RequestStep {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Shard,
+    Repair,
     Tombstone,
 }
 
