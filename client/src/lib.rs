@@ -12,6 +12,7 @@
 //! | `write/` | from a client's bytes to a committed blob |
 //! | `read/` | from an object's range to verified plaintext |
 //! | `recode/` | gives stored blobs another profile, as the leader asks |
+//! | `probe.rs` | tries a write and a read when the leader asks whether this gateway works |
 //! | `session/` | the metadata service: the session, what is reserved in it, and the way to the leader |
 //! | `nodes/` | the storage servers: where each disk is, which group takes a chunk, how fast disks answer |
 //! | `fair/` | who is served next when memory, disks or links are short |
@@ -46,6 +47,7 @@ mod label;
 mod lock;
 mod nodes;
 mod object_lock;
+mod probe;
 mod read;
 mod recode;
 mod release;

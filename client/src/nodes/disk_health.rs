@@ -36,6 +36,8 @@ struct UnhealthyDisk {
     until: Instant,
     /// Whether it refused, or was late more than once. Then it was probably not just slow for a moment.
     suspect: bool,
+    /// Whether its last answer was that its shards have filled it.
+    filled: bool,
 }
 
 impl DiskHealth {
@@ -48,8 +50,26 @@ impl DiskHealth {
         let unhealthy = UnhealthyDisk {
             until: Instant::now() + UNHEALTHY_FOR,
             suspect: true,
+            filled: false,
         };
         self.of(purpose).insert(disk, unhealthy);
+    }
+
+    /// Notes that a disk has refused a shard because its shards have filled it.
+    pub(crate) fn mark_filled(&self, disk: DiskId) {
+        let filled = UnhealthyDisk {
+            until: Instant::now() + UNHEALTHY_FOR,
+            suspect: true,
+            filled: true,
+        };
+        self.of(DiskUse::Write).insert(disk, filled);
+    }
+
+    /// Whether that was the disk's last answer.
+    pub(crate) fn was_filled(&self, disk: DiskId) -> bool {
+        self.of(DiskUse::Write)
+            .get(&disk)
+            .is_some_and(|unhealthy| unhealthy.filled)
     }
 
     /// Notes that a disk did not answer in time a request that was `sent` then. If it was already unhealthy at that
@@ -65,6 +85,7 @@ impl DiskHealth {
         let late = UnhealthyDisk {
             until: Instant::now() + time,
             suspect: again,
+            filled: false,
         };
         disks.insert(disk, late);
     }

@@ -36,6 +36,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::placement::{Disk, GroupTable, TableUpdate};
 use types::shard::ChunkDescription;
+use types::wire::checkup::DiskProbes;
 use types::wire::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
 use types::wire::upkeep_news::UpkeepNews;
 use types::wire::{ShardStore, UpkeepService};
@@ -59,6 +60,7 @@ pub struct StorageNodes {
     limits: PoolLimits,
     upkeep: Arc<dyn UpkeepService>,
     own: Option<(NodeId, Arc<dyn ShardStore>)>,
+    own_probes: Option<Arc<dyn DiskProbes>>,
     others: RwLock<BTreeMap<NodeId, Arc<RemoteStorageNode>>>,
     known: RwLock<DiskDirectory>,
     looked: tokio::sync::Mutex<Option<Instant>>,
@@ -87,6 +89,7 @@ impl StorageNodes {
             limits,
             upkeep,
             own: None,
+            own_probes: None,
             others: RwLock::default(),
             known: RwLock::default(),
             looked: tokio::sync::Mutex::default(),
@@ -99,6 +102,15 @@ impl StorageNodes {
     pub fn with_own(self, node: NodeId, shards: Arc<dyn ShardStore>) -> Self {
         Self {
             own: Some((node, shards)),
+            ..self
+        }
+    }
+
+    /// The same, where the disks of that server can be probed.
+    #[must_use]
+    pub fn with_own_probes(self, probes: Arc<dyn DiskProbes>) -> Self {
+        Self {
+            own_probes: Some(probes),
             ..self
         }
     }
@@ -263,6 +275,22 @@ impl StorageNodes {
         if !answers && silent.insert(node) {
             tracing::warn!(%node, "a storage server does not answer: its disks are away");
         }
+    }
+}
+
+impl DiskProbes for StorageNodes {
+    fn probe(&self, disk: DiskId, block: Bytes) -> BoxFuture<'_, Result<Option<Bytes>, PutError>> {
+        async move {
+            let away = PutError::DiskUnavailable { disk };
+            // This fetches a newer table if the disk is unknown, or has left its server.
+            self.store_of_disk(disk).await.ok_or(away.clone())?;
+            let node = self.node_of_disk(disk).ok_or(away.clone())?;
+            match (&self.own, &self.own_probes) {
+                (Some((own, _)), Some(probes)) if *own == node => probes.probe(disk, block).await,
+                _ => self.remote_node(node).ok_or(away)?.probe(disk, block).await,
+            }
+        }
+        .boxed()
     }
 }
 

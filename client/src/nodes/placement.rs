@@ -58,6 +58,8 @@ pub(crate) struct FailedPlacements {
     pub(crate) groups: Vec<(GroupId, Epoch)>,
     /// Disks that did not store their shard.
     pub(crate) disks: HashSet<DiskId>,
+    /// Those of them that their shards have filled. No group with such a disk takes the chunk.
+    pub(crate) filled: HashSet<DiskId>,
 }
 
 impl PlacementCache {
@@ -275,7 +277,11 @@ impl IndexedTable {
         }
         let is_untried = |at: &usize| {
             let group = &self.table.groups[*at];
-            !tried.groups.contains(&(group.id, group.epoch))
+            let has_filled = group
+                .members
+                .iter()
+                .any(|it| tried.filled.contains(&it.disk));
+            !has_filled && !tried.groups.contains(&(group.id, group.epoch))
         };
         open.iter().copied().filter(is_untried).collect()
     }

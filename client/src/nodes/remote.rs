@@ -151,6 +151,28 @@ impl RemoteStorageNode {
         }
     }
 
+    /// As [`DiskProbes::probe`](types::wire::checkup::DiskProbes::probe).
+    pub(super) async fn probe(
+        &self,
+        disk: DiskId,
+        block: Bytes,
+    ) -> Result<Option<Bytes>, PutError> {
+        let request = BulkRequest {
+            method: Method::POST,
+            target: Resource::Probe(disk).path(),
+            body: vec![block],
+        };
+        match self.pool.call(&request, MAX_RESPONSE_BYTES).await {
+            Ok((StatusCode::OK, read)) => Ok(Some(read)),
+            Ok((status, body)) => match codec::decode(&body) {
+                Ok(refused) => Err(refused),
+                Err(_) if status == StatusCode::NOT_FOUND => Ok(None),
+                Err(_) => Err(PutError::Unanswered { disk }),
+            },
+            Err(_) => Err(PutError::DiskUnavailable { disk }),
+        }
+    }
+
     /// Logs an answer that this build does not understand. The server runs another build.
     fn log_unexpected_status(&self, status: StatusCode, body: &[u8]) {
         let text = String::from_utf8_lossy(&body[..body.len().min(200)]).into_owned();

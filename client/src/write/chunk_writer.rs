@@ -5,6 +5,9 @@
 //! meaning. A chunk that only reached the minimum quorum somewhere is kept there if no other group does better: neither
 //! one that was tried, nor one whose disks are known to be unhealthy.
 //!
+//! A chunk is never kept without the shard of a disk that its shards have filled. That disk would refuse the next chunks
+//! as well, and could not repair them all.
+//!
 //! If a server is away that every group of the blob's profile needs, the chunk is coded by a fallback profile, whose
 //! groups do not need it.
 //!
@@ -55,8 +58,10 @@ struct WriteAttempt {
     shards: Vec<ShardState>,
     /// A storage server knows a newer epoch of the group.
     stale: bool,
-    /// So many disks are full that the others could not reach the minimum quorum.
+    /// Full disks rule out the group: one is in `filled`, or the others could not reach the minimum quorum.
     is_full: bool,
+    /// The disks that their shards have filled.
+    filled: Vec<DiskId>,
 }
 
 /// Writes a chunk. `first_segment` counts from the blob's first segment.
@@ -110,16 +115,19 @@ pub(crate) async fn write_chunk(
                 failed_groups: tried.groups.clone(),
             }
         };
-        if let WriteDecision::Written(missing) = decide(&attempt.shards, wanted) {
+        let may_stay = attempt.filled.is_empty();
+        if may_stay && let WriteDecision::Written(missing) = decide(&attempt.shards, wanted) {
             return Ok(written(missing));
         }
         tracing::debug!(group = %target.group.id, chunk = %target.chunk, durable, "a chunk did not reach its write quorum");
-        if let WriteDecision::Written(missing) = decide(&attempt.shards, least)
+        if may_stay
+            && let WriteDecision::Written(missing) = decide(&attempt.shards, least)
             && best.as_ref().is_none_or(|(most, _)| *most < durable)
         {
             best = Some((durable, written(missing)));
         }
         tried.groups.push(place);
+        tried.filled.extend(attempt.filled);
         tried
             .disks
             .extend(refusing_disks(&attempt.shards, &target.group));
@@ -236,6 +244,7 @@ async fn send_shards(
     };
     let disk_of = |slot: usize| target.group.members[slot].disk;
     let (mut stale, mut full) = (false, 0);
+    let mut filled = Vec::new();
     let is_full = |full| full > profile.total_shards() - profile.min_write_quorum();
     let mut suspects = 0;
     let mut shards = vec![ShardState::Empty; profile.total_shards()];
@@ -270,7 +279,14 @@ async fn send_shards(
         Redundancy::Full => profile.total_shards(),
     };
     loop {
+        let may_be_filled = |slot: usize| {
+            shards[slot] == ShardState::Sent && groups.disks.was_filled(disk_of(slot))
+        };
         match decide(&shards, needed) {
+            // Its answer decides whether the chunk may stay in this group.
+            WriteDecision::QuorumReached if (0..shards.len()).any(may_be_filled) => {
+                limit = limit.min(Instant::now() + SILENT_AFTER);
+            }
             // The minimum quorum is reached, or a fallback profile does not need the disks that this group waits for. A
             // disk that says nothing for this long is silent, and another group may do better.
             WriteDecision::Wait if quorum::count_durable(&shards) >= enough_elsewhere => {
@@ -305,6 +321,12 @@ async fn send_shards(
             let disk = disk_of(index);
             let answer = answer.unwrap_or(Err(shard_store::PutError::Unanswered { disk }));
             full += usize::from(matches!(answer, Err(shard_store::PutError::Full { .. })));
+            if let Err(shard_store::PutError::Full {
+                by_shards: true, ..
+            }) = answer
+            {
+                filled.push(disk);
+            }
             shards[index] = record_answer(context, disk, answer, &mut stale);
             if request.shows_slow_disk(&target.group) {
                 groups.disks.mark_unhealthy(disk, DiskUse::Write);
@@ -330,7 +352,8 @@ async fn send_shards(
     WriteAttempt {
         shards,
         stale,
-        is_full: is_full(full),
+        is_full: is_full(full) || !filled.is_empty(),
+        filled,
     }
 }
 
@@ -355,6 +378,9 @@ fn record_answer(
     match error {
         shard_store::PutError::StaleEpoch { .. } => *stale = true,
         shard_store::PutError::Conflict { .. } | shard_store::PutError::Damaged { .. } => {}
+        shard_store::PutError::Full {
+            by_shards: true, ..
+        } => context.groups.disks.mark_filled(disk),
         // Such a disk may still be readable. Reads find that out.
         shard_store::PutError::Full { .. }
         | shard_store::PutError::Busy { .. }

@@ -118,6 +118,31 @@ async fn full_disks_are_told_from_absent_ones() {
     }
 }
 
+/// No object is acknowledged without the shard of a disk that its shards have filled, however often it is tried. Other
+/// groups take it if there are any.
+#[tokio::test(start_paused = true)]
+async fn a_filling_cluster_acknowledges_only_whole_objects() {
+    let bytes = noise(3 << 20, 1);
+    let world = World::new("4+2");
+    world.disks.fault(3, Fault::Filled);
+    for _ in 0..3 {
+        assert_eq!(
+            world.put("object", &bytes, 1 << 20).await.unwrap_err(),
+            PutError::Full
+        );
+    }
+    world.disks.heal();
+    world.put("object", &bytes, 1 << 20).await.unwrap();
+    assert_eq!(runs(&world, "object")[0].missing, []);
+
+    let world = World::with("4+2", 2, config());
+    world.disks.fault(3, Fault::Filled);
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        world.put(name, &bytes, 1 << 20).await.unwrap();
+        assert_eq!(runs(&world, name)[0].missing, []);
+    }
+}
+
 /// A chunk that one group refuses is written to another one, with a new id. It ends the run before it, and the chunks
 /// after it form a new run. Method: 2+1 acknowledges no chunk without all its shards, so that one refused shard is
 /// enough.

@@ -322,6 +322,7 @@ impl RunningGateway {
         );
         if let Some(local) = &local {
             nodes = nodes.with_own(process.node, Arc::clone(&local.storage.node) as _);
+            nodes = nodes.with_own_probes(Arc::clone(&local.storage.node) as _);
         }
         nodes.update_table(&table);
         let nodes = Arc::new(nodes);
@@ -385,8 +386,10 @@ impl RunningGateway {
             })
         });
         let operators = process.credentials.mutual_tls_server(OPERATORS)?;
+        let serves_s3 = s3.is_some() || s3_tls.is_some();
         let part = GatewayPartConfig {
             client,
+            probes: serves_s3.then(|| Arc::clone(&nodes) as _),
             s3,
             behind_tls_proxy: config.behind_tls_proxy,
             s3_tls: s3_tls.transpose()?,

@@ -13,6 +13,7 @@ use rustls::ServerConfig;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use types::wire::ShardStore;
+use types::wire::checkup::DiskProbes;
 
 /// The running part.
 pub(crate) struct GatewayPart {
@@ -23,6 +24,8 @@ pub(crate) struct GatewayPart {
 
 pub(crate) struct GatewayPartConfig {
     pub(crate) client: ClientConfig,
+    /// `None` if the process serves no S3.
+    pub(crate) probes: Option<Arc<dyn DiskProbes>>,
     pub(crate) s3: Option<SocketAddr>,
     pub(crate) behind_tls_proxy: bool,
     pub(crate) s3_tls: Option<S3Tls>,
@@ -85,6 +88,7 @@ impl GatewayPart {
         };
         let client = Client::start(config.client, Arc::clone(&servers) as _, shards);
         client.start_recoding();
+        client.start_probes(config.probes);
         let (s3_tls, certificate) = match config.s3_tls {
             Some(tls) => (Some(tls.endpoint), tls.certificate),
             None => (None, None),

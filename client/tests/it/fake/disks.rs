@@ -23,6 +23,8 @@ pub(crate) enum Fault {
     Absent,
     /// It accepts no more shards.
     Full,
+    /// The same, because of its own shards.
+    Filled,
     /// It never answers.
     Silent,
     /// It takes about twice as long as the others.
@@ -137,7 +139,10 @@ impl State {
         }
         match self.faults.get(&disk) {
             Some(Fault::Absent) => return Err(PutError::DiskUnavailable { disk }),
-            Some(Fault::Full) => return Err(PutError::Full { disk }),
+            Some(fault @ (Fault::Full | Fault::Filled)) => {
+                let by_shards = matches!(fault, Fault::Filled);
+                return Err(PutError::Full { disk, by_shards });
+            }
             Some(Fault::Busy) => return Err(PutError::Busy { disk }),
             _ => {}
         }
