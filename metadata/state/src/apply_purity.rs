@@ -43,6 +43,7 @@ const CLUSTER_TABLES: &[&str] = &[
     "GROUP_MEMBERS",
     "GROUP_TABLE_VERSION",
     "INCARNATION",
+    "INTERRUPTIONS",
     "KEKS",
     "LABEL_NAMES",
     "LAYOUTS",

@@ -198,6 +198,8 @@ pub const TRANSFERS: u32 = types::wire::metadata::TRANSFER_LEVEL;
 pub const EXACT_ERASURES: u32 = types::wire::metadata::EXACT_ERASURE_LEVEL;
 /// Mirrors do not go back unasked, and keep all replaced objects. Replication may leave objects out.
 pub const GUARDED_MIRRORS: u32 = 9;
+/// It is recorded when disks and servers were away, so that those that flap are found.
+pub const INTERRUPTIONS: u32 = 9;
 
 /// The level of the cluster half.
 ///

@@ -205,14 +205,15 @@ impl DiskReports {
         drains.chain(balance).collect()
     }
 
-    /// Disks that have refused writes for a long time but can be read, according to their storage servers.
+    /// Disks that have refused writes for a long time but can be read, according to their storage servers, and those
+    /// that flap.
     pub(super) fn dying(&self) -> BTreeSet<DiskId> {
         let disks = self.failing.keys().copied();
         let dying = disks.filter(|disk| {
             self.fails_since(*disk)
                 .is_some_and(|since| since >= DYING_AFTER)
         });
-        dying.collect()
+        dying.chain(self.healing.flapping.iter().copied()).collect()
     }
 
     /// How long a disk has refused writes, if its storage server still reports it.

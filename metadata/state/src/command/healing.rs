@@ -1,6 +1,8 @@
 //! Commands about healing, and about the pace of moves and repairs.
 
+use crate::tables::Interruption;
 use serde::{Deserialize, Serialize};
+use types::wire::checkup::Part;
 use types::wire::healing::MaintenanceScope;
 use types::{ByteCount, DiskId};
 
@@ -29,5 +31,11 @@ pub enum HealingCommand {
     /// Sets or removes the most bytes that moves and repairs write to one disk in a second.
     Limit {
         limit: Option<ByteCount>,
+    },
+    /// Forgets the histories of some parts, and adds to those of others: at most [`crate::apply::MAX_ABSENCES`] in all.
+    /// Needs level 9.
+    Interruptions {
+        forgotten: Vec<Part>,
+        ended: Vec<(Part, Interruption)>,
     },
 }

@@ -48,6 +48,7 @@ use types::name::{BucketName, ObjectKey};
 use types::placement::{Disk, Group, Slot};
 use types::profile::Profile;
 use types::wire::certificates::{CertificateRole, KeyDigest};
+use types::wire::checkup::Part;
 use types::wire::events::LoggedEvent;
 use types::wire::healing::RepairPace;
 use types::wire::policies::PolicyHolder;
@@ -67,7 +68,7 @@ pub use dataset::{DatasetRow, DescriptionRow, GuardsRow, KeptHeadRow, NamedRevis
 pub use disk_classes::{SharedBlobRow, StagedBlobRow, StagingRow};
 pub use disk_content::DiskContentRow;
 pub use erasure::{OutcomeRow, QueueEnd, QueueKey, QueueStage, QueuedRow};
-pub use healing::{AbsenceRow, MaintenanceRow};
+pub use healing::{AbsenceRow, Interruption, KEPT_INTERRUPTIONS, MaintenanceRow};
 pub use key::{
     ClusterIdKind, Descending, KEY_END, NamespaceIdKind, ReadKey, SweepKind, TableKey,
     decode_object_key, escape, prefix_end,
@@ -194,6 +195,8 @@ pub const CLUSTER_SETTINGS: Table<(), SettingValues> = Table::new(0x35, "cluster
 pub const SHARE_RULES: Table<ShareHolder, ShareRule> = Table::new(0x36, "share rules");
 /// Disks that the leader does not hear from.
 pub const ABSENCES: Table<DiskId, AbsenceRow> = Table::new(0x37, "absences");
+/// When disks and servers were away lately, the oldest first.
+pub const INTERRUPTIONS: Table<Part, Vec<Interruption>> = Table::new(0x27, "interruptions");
 /// What is in maintenance. Some of it may have ended.
 pub const MAINTENANCE: Table<(), Vec<MaintenanceRow>> = Table::new(0x38, "maintenance");
 /// Present if moves and repairs are paused or limited.

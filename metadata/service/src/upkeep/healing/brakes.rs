@@ -17,7 +17,7 @@ use types::wire::healing::HealingState;
 
 /// Nothing is healed while more than one in this many disks is away. Disks do not die together like that: a switch or
 /// a power supply has failed, and the disks will be back.
-const LARGE_SHARE: usize = 4;
+pub(super) const LARGE_SHARE: usize = 4;
 /// Healing fills the other disks up to this share on average. Above it, disks have too little room to get slots.
 pub(crate) const MAX_FILL_PERCENT: u8 = 85;
 

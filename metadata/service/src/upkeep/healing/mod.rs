@@ -14,10 +14,13 @@
 //! | `outages` | reads the rows that healing goes by |
 //! | `brakes` | decides which absent disks may be healed |
 //! | `plan` | decides which slots move now |
+//! | `flapping`, `flap_pattern` | finds parts that go away again and again, and heals such disks |
 //! | `status`, `controls` | what operators see, and what they set |
 
 mod brakes;
 mod controls;
+mod flap_pattern;
+mod flapping;
 mod outages;
 mod plan;
 mod status;
@@ -40,6 +43,7 @@ use types::wire::healing::HealingState;
 use types::wire::metadata::MetadataError;
 
 pub(crate) use brakes::MAX_FILL_PERCENT;
+pub(crate) use outages::Maintenances;
 
 /// A disk that has been silent for this long is absent. It has missed two reports.
 pub(super) const ABSENT_AFTER: Duration = Duration::from_secs(15);
@@ -55,6 +59,10 @@ pub(crate) struct HealingMemory {
     pub(super) healed: BTreeSet<DiskId>,
     /// Lost disks whose slots `disk_replacement.rs` is giving to their successors.
     pub(super) swapping: BTreeSet<DiskId>,
+    /// Disks that flap, and give up their slots for it.
+    pub(super) flapping: BTreeSet<DiskId>,
+    /// Disks whose present absence has fallen into a maintenance, which may have ended since.
+    excused: BTreeSet<DiskId>,
     /// As in the last plan.
     spare: BTreeMap<GroupId, i32>,
     blocked: BTreeMap<DiskId, BlockedSlots>,
@@ -101,6 +109,7 @@ impl MetadataServer {
             return Ok(HealingPlan::default());
         }
         let has_changed = self.note_absences(&placement, &mut outages).await?;
+        self.flapping_round(&placement, &outages).await?;
         let is_needed = {
             let reports = &mut *lock(&self.disk_reports);
             let memory = &mut reports.healing;

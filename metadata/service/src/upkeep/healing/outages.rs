@@ -5,11 +5,14 @@ use metadata_state::feature_level;
 use metadata_state::placement::racks::{Rack, Racks};
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{ABSENCES, DISKS, MAINTENANCE, REPAIR_PACE, REPLACEMENTS};
+use metadata_state::tables::{
+    ABSENCES, DISKS, INTERRUPTIONS, Interruption, MAINTENANCE, REPAIR_PACE, REPLACEMENTS,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::id::{DiskId, NodeId};
-use types::wire::healing::{Maintenance, RepairPace};
+use types::wire::checkup::Part;
+use types::wire::healing::{Maintenance, MaintenanceScope, RepairPace};
 
 /// What is away, and what operators have set, at one moment.
 #[derive(Debug, Default)]
@@ -27,13 +30,18 @@ pub(super) struct Outages {
     /// Only those that have not ended.
     pub(super) maintenance: Vec<Maintenance>,
     pub(super) pace: RepairPace,
+    /// Whether the feature level allows `histories`.
+    pub(super) keeps_histories: bool,
+    pub(super) histories: BTreeMap<Part, Vec<Interruption>>,
 }
 
 impl Outages {
     pub(super) fn read(store: &Store, _: &PlacementIndex) -> Result<Self, StoreError> {
         let now_ms = cluster_time_ms(store)?;
+        let level = feature_level::of_cluster(store)?;
         let mut outages = Self {
-            may_heal: feature_level::of_cluster(store)? >= feature_level::HEALING,
+            may_heal: level >= feature_level::HEALING,
+            keeps_histories: level >= feature_level::INTERRUPTIONS,
             now_ms,
             pace: REPAIR_PACE.get(store, &())?.unwrap_or_default(),
             ..Self::default()
@@ -49,14 +57,10 @@ impl Outages {
                 outages.replaced.insert(disk);
             }
         }
-        for row in MAINTENANCE.get(store, &())?.unwrap_or_default() {
-            if row.until_ms > now_ms {
-                outages.maintenance.push(Maintenance {
-                    scope: row.scope,
-                    seconds_left: (row.until_ms - now_ms).div_ceil(1000),
-                });
-            }
-        }
+        outages.maintenance = running_maintenances(store, now_ms)?;
+        outages.histories = INTERRUPTIONS
+            .entries(store, &[])
+            .collect::<Result<_, _>>()?;
         Ok(outages)
     }
 
@@ -68,12 +72,62 @@ impl Outages {
 
     /// The maintenance that includes a server and ends last.
     pub(super) fn maintenance_of(&self, node: NodeId, racks: &Racks) -> Option<&Maintenance> {
-        let rack = match racks.of(node) {
-            Rack::Named(name) => Some(name),
-            Rack::Server(_) => None,
-        };
+        let rack = rack_of(node, racks);
         let all = self.maintenance.iter();
         all.filter(|it| it.scope.covers(node, rack))
             .max_by_key(|it| it.seconds_left)
+    }
+}
+
+/// Which servers are in maintenance.
+#[derive(Default)]
+pub(crate) struct Maintenances {
+    running: Vec<Maintenance>,
+    racks: Racks,
+}
+
+impl Maintenances {
+    pub(crate) fn read(store: &Store) -> Result<Self, StoreError> {
+        let running = running_maintenances(store, cluster_time_ms(store)?)?;
+        if running.is_empty() {
+            return Ok(Self::default());
+        }
+        Ok(Self {
+            running,
+            racks: Racks::read(store)?,
+        })
+    }
+
+    pub(crate) fn cover(&self, node: NodeId) -> bool {
+        self.scopes_of(node).next().is_some()
+    }
+
+    /// Whether the server or its rack is named. A maintenance of the whole cluster does not say which servers stop.
+    pub(crate) fn single_out(&self, node: NodeId) -> bool {
+        self.scopes_of(node)
+            .any(|scope| *scope != MaintenanceScope::Cluster)
+    }
+
+    fn scopes_of(&self, node: NodeId) -> impl Iterator<Item = &MaintenanceScope> {
+        let scopes = self.running.iter().map(|it| &it.scope);
+        scopes.filter(move |scope| scope.covers(node, rack_of(node, &self.racks)))
+    }
+}
+
+fn running_maintenances(store: &Store, now_ms: u64) -> Result<Vec<Maintenance>, StoreError> {
+    let rows = MAINTENANCE.get(store, &())?.unwrap_or_default().into_iter();
+    let running = rows
+        .filter(|row| row.until_ms > now_ms)
+        .map(|row| Maintenance {
+            seconds_left: (row.until_ms - now_ms).div_ceil(1000),
+            scope: row.scope,
+        });
+    Ok(running.collect())
+}
+
+fn rack_of(node: NodeId, racks: &Racks) -> Option<&str> {
+    match racks.of(node) {
+        Rack::Named(name) => Some(name),
+        Rack::Server(_) => None,
     }
 }

@@ -2,14 +2,21 @@
 
 use super::Samples;
 use strongroom_metadata::command::{ClusterCommand, HealingCommand};
-use strongroom_metadata::tables::{ABSENCES, AbsenceRow, MAINTENANCE, MaintenanceRow, REPAIR_PACE};
+use strongroom_metadata::tables::{
+    ABSENCES, AbsenceRow, INTERRUPTIONS, Interruption, MAINTENANCE, MaintenanceRow, REPAIR_PACE,
+};
+use types::wire::checkup::Part;
 use types::wire::healing::{MaintenanceScope, RepairPace};
 use types::{ByteCount, DiskId, NodeId};
 
 const DISK: DiskId = DiskId::new(3);
+const AWAY: Interruption = Interruption {
+    from_ms: 1001,
+    until_ms: 2001,
+};
 const LIMIT: Option<ByteCount> = Some(ByteCount::new(200 << 20));
 
-pub(super) fn commands() -> [(&'static str, ClusterCommand); 5] {
+pub(super) fn commands() -> [(&'static str, ClusterCommand); 6] {
     let (disks, now_ms) = (vec![DISK], 2001);
     let maintenance = HealingCommand::Maintenance {
         scope: MaintenanceScope::Rack("a".into()),
@@ -27,12 +34,25 @@ pub(super) fn commands() -> [(&'static str, ClusterCommand); 5] {
         ("maintenance", maintenance),
         ("pause repairs", HealingCommand::Pause { paused: true }),
         ("limit repairs", HealingCommand::Limit { limit: LIMIT }),
+        (
+            "interruptions",
+            HealingCommand::Interruptions {
+                forgotten: vec![Part::Server(NodeId::new(2))],
+                ended: vec![(Part::Disk(DISK), AWAY)],
+            },
+        ),
     ]
     .map(|(name, command)| (name, ClusterCommand::Healing(command)))
 }
 
 pub(super) fn rows(g: &mut Samples) {
     g.check_row("absence", &ABSENCES, &DISK, &AbsenceRow { since_ms: 2001 });
+    g.check_row(
+        "interruptions",
+        &INTERRUPTIONS,
+        &Part::Disk(DISK),
+        &vec![AWAY],
+    );
     let scopes = [
         MaintenanceScope::Cluster,
         MaintenanceScope::Rack("a".into()),

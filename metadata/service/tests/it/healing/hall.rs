@@ -219,6 +219,7 @@ impl Hall {
         };
         self.server.note_progress(vec![progress]).await.unwrap();
         let capacity = DiskCapacityReport {
+            open_seconds: None,
             disk,
             capacity: Some(ByteCount::new(100 * GIB)),
             failing_seconds: None,

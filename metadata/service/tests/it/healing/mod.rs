@@ -4,6 +4,7 @@ mod brakes;
 mod classes;
 mod cost;
 mod events;
+mod flapping;
 mod hall;
 
 use crate::fixture::{Machine, OverMemoryLog};

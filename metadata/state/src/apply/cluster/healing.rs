@@ -9,7 +9,11 @@ use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use crate::tables::{ABSENCES, AbsenceRow, DISKS, MAINTENANCE, MaintenanceRow, REPAIR_PACE};
+use crate::tables::{
+    ABSENCES, AbsenceRow, DISKS, INTERRUPTIONS, Interruption, KEPT_INTERRUPTIONS, MAINTENANCE,
+    MaintenanceRow, REPAIR_PACE,
+};
+use types::wire::checkup::Part;
 use types::wire::healing::{MAX_MAINTENANCES, RepairPace};
 
 /// Most disks that one command records as away or back.
@@ -50,13 +54,39 @@ pub(super) fn apply(txn: &mut Txn<'_>, command: &HealingCommand) -> ApplyResult 
         }
         HealingCommand::Pause { paused } => change_pace(txn, |pace| pace.paused = *paused)?,
         HealingCommand::Limit { limit } => change_pace(txn, |pace| pace.limit = *limit)?,
+        HealingCommand::Interruptions { forgotten, ended } => {
+            require_cluster_level(txn, feature_level::INTERRUPTIONS)?;
+            if forgotten.len() + ended.len() > MAX_ABSENCES {
+                return Err(Refusal::TooLarge.into());
+            }
+            forgotten
+                .iter()
+                .for_each(|part| INTERRUPTIONS.delete(txn, part));
+            for (part, interruption) in ended {
+                add_interruption(txn, part, *interruption)?;
+            }
+        }
     }
     Ok(Reply::Done)
+}
+
+/// No time counts twice, so repeating this changes nothing.
+fn add_interruption(txn: &mut Txn<'_>, part: &Part, new: Interruption) -> Result<(), StoreError> {
+    let mut history = INTERRUPTIONS.get(txn, part)?.unwrap_or_default();
+    let known_until = history.last().map_or(0, |last| last.until_ms);
+    if new.until_ms > known_until {
+        let from_ms = new.from_ms.clamp(known_until, new.until_ms);
+        history.push(Interruption { from_ms, ..new });
+        history.drain(..history.len().saturating_sub(KEPT_INTERRUPTIONS));
+        INTERRUPTIONS.put(txn, part, &history);
+    }
+    Ok(())
 }
 
 /// For a restore. What was away, in maintenance or paused when the backup was made says nothing about today.
 pub(crate) fn forget_outages(txn: &mut Txn<'_>) -> Result<(), StoreError> {
     ABSENCES.clear(txn)?;
+    INTERRUPTIONS.clear(txn)?;
     MAINTENANCE.delete(txn, &());
     change_pace(txn, |pace| pace.paused = false)
 }
