@@ -1,6 +1,6 @@
 //! `strongroom recode`: gives stored objects another coding, or moves them to another class of disks.
 
-use super::bucket::{bucket_name, find_bucket};
+use super::bucket::{all_buckets, bucket_name, find_bucket};
 use super::output::display::{date, size, table};
 use super::{write_json, write_line};
 use crate::admin::recoding;
@@ -8,6 +8,7 @@ use crate::command::client::cluster::Cluster;
 use anyhow::{Context, Result, ensure};
 use client::RemoteMetadata;
 use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use types::profile::DiskClass;
 use types::server_names::ServerNames;
@@ -108,11 +109,20 @@ async fn start(
     wait: bool,
 ) -> Result<()> {
     let only = buckets.one(servers).await?;
+    let before = all_buckets(servers).await?;
     let begun = match only {
         Some(bucket) => servers.recode_bucket(bucket, goal).await.map(|()| 1),
         None => servers.recode_all(goal).await,
     };
     let count = begun.context("starting to recode")?;
+    let after = all_buckets(servers).await?;
+    let after: BTreeMap<BucketId, Profile> = after.iter().map(|it| (it.id, it.profile)).collect();
+    let meant = before
+        .iter()
+        .filter(|it| only.is_none_or(|only| it.id == only));
+    for warning in parity_warnings(meant.filter_map(|it| Some((it.profile, *after.get(&it.id)?)))) {
+        eprintln!("WARNING: {warning}");
+    }
     if names.is_some() {
         write_line(&match &buckets.name {
             Some(name) => format!("bucket {name} is being recoded to {goal}"),
@@ -150,6 +160,22 @@ async fn start(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// One for each change of a bucket's profile after which fewer disks may fail.
+fn parity_warnings(changes: impl Iterator<Item = (Profile, Profile)>) -> Vec<String> {
+    let weaker = changes.filter(|(old, new)| new.parity_shards() < old.parity_shards());
+    let warning = |(old, new): (Profile, Profile)| {
+        format!(
+            "{new} has less parity than {old}: objects then survive the loss of {} disks, not of {}. To go back, recode to {old}",
+            new.parity_shards(),
+            old.parity_shards()
+        )
+    };
+    BTreeSet::from_iter(weaker)
+        .into_iter()
+        .map(warning)
+        .collect()
 }
 
 async fn status(servers: &RemoteMetadata) -> Result<RecodingStatus> {
@@ -232,5 +258,26 @@ impl Goal {
         let parts = self.profile.map(RecodeGoal::coding).into_iter();
         let goal = parts.chain(class).reduce(RecodeGoal::then);
         goal.context("give --profile, --class or both")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_less_parity_is_a_warning() {
+        let changes = [
+            ("4+2", "2+1"),
+            ("4+2", "2+1"),
+            ("4+2", "8+2"),
+            ("4+2", "8+3"),
+        ];
+        let changes = changes.map(|(old, new)| (old.parse().unwrap(), new.parse().unwrap()));
+        let warnings = parity_warnings(changes.into_iter());
+        assert!(
+            matches!(&warnings[..], [one] if one.starts_with("2+1 has less parity than 4+2")),
+            "{warnings:?}"
+        );
     }
 }

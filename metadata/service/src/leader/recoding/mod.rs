@@ -6,11 +6,13 @@
 //! | `rounds.rs` | drives the walks, prunes the queue, and looks what the disks can take |
 //! | `tasks.rs` | hands blobs to gateways, and takes their results |
 //! | `retention.rs` | releases the old locations that no backup names |
+//! | `endings.rs` | records the end of each recoding in the log of events |
 //! | `status.rs` | progress for operators |
 //!
 //! Everything that matters is in rows. A new leader knows nothing of the tasks under way, and learns of them when their
 //! gateways ask again. If two gateways recode one blob, the first switch counts.
 
+mod endings;
 mod requests;
 mod retention;
 mod rounds;
@@ -27,9 +29,10 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{Table, TableKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
-use types::id::BlobId;
+use types::id::{BlobId, BucketId};
 use types::wire::metadata::MetadataError;
 
 /// What a server remembers about recoding.
@@ -38,6 +41,8 @@ pub(crate) struct RecodingMemory {
     dispatcher: Arc<Mutex<tasks::Dispatcher>>,
     retention: Mutex<retention::Retention>,
     census: Mutex<Option<Arc<dyn BackupCensus>>>,
+    /// The recodings that this leader has seen running.
+    running: Mutex<BTreeSet<BucketId>>,
     /// A recoding has begun or stopped.
     pub(crate) changed: Notify,
 }

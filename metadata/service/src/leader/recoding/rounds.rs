@@ -62,6 +62,7 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
             interval = BUSY_INTERVAL;
             if !server.log.leads() {
                 *lock(&server.recoding.dispatcher) = Dispatcher::default();
+                lock(&server.recoding.running).clear();
                 continue;
             }
             match server.recoding_round(&mut cursors).await {
@@ -97,6 +98,7 @@ impl MetadataServer {
         if sums.failed.blobs > 0 {
             has_pruned |= self.inspect(RECODE_FAILURES, &mut cursors.failures).await?;
         }
+        self.note_ended_recodings().await?;
         let outlook = match sums.queued.blobs + sums.failed.blobs {
             0 => None,
             _ => Some(self.disk_outlook().await?),

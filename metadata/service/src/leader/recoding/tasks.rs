@@ -41,6 +41,8 @@ const FAILURE_REST: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 /// The rate is the mean over this time.
 const RATE_WINDOW: Duration = Duration::from_secs(60);
+/// The disks report their space every five seconds. After this long their reports include what was written.
+const REPORTED_WITHIN: Duration = Duration::from_secs(12);
 /// Most rows of a table that one request looks at.
 const PAGE_ROWS: usize = 512;
 
@@ -71,6 +73,8 @@ pub(super) struct Dispatcher {
     paced_until: Option<Instant>,
     /// Bytes of the blobs that were switched, with an entry for each second.
     switched: VecDeque<(Instant, u64)>,
+    /// The space of finished tasks that the reports of the disks may still lack, with an entry for each second and class.
+    unreported: VecDeque<(Instant, DiskClass, u64)>,
     /// Since when blobs have waited.
     busy_since: Option<Instant>,
     /// When a gateway last had a blob, or could have had one but for the limit.
@@ -203,8 +207,14 @@ fn covers(store: &Store, label: Option<&Label>, row: &QueuedBlobRow) -> Result<b
 impl Dispatcher {
     /// Takes what a round has found. `None`: no blob is queued, and none has failed.
     pub(super) fn update(&mut self, outlook: Option<DiskOutlook>, has_queued: bool) {
+        self.unreported
+            .retain(|(at, ..)| at.elapsed() < REPORTED_WITHIN);
         let Some(outlook) = outlook else {
-            *self = Self::default();
+            let unreported = std::mem::take(&mut self.unreported);
+            *self = Self {
+                unreported,
+                ..Self::default()
+            };
             return;
         };
         self.outlook = outlook;
@@ -215,6 +225,24 @@ impl Dispatcher {
             .retain(|_, (_, at)| at.elapsed() < 12 * RETRY_INTERVAL);
         for (class, bytes) in self.handed.values().filter_map(|handed| handed.takes) {
             *self.outlook.room.entry(class).or_default() -= i128::from(bytes.get());
+        }
+        for (_, class, bytes) in &self.unreported {
+            *self.outlook.room.entry(*class).or_default() -= i128::from(*bytes);
+        }
+    }
+
+    /// Ends a task. Its shards are on the disks, also if it has failed.
+    fn finish(&mut self, blob: BlobId) {
+        let Some((class, bytes)) = self.handed.remove(&blob).and_then(|handed| handed.takes) else {
+            return;
+        };
+        match self.unreported.back_mut() {
+            Some((at, of, sum)) if *of == class && at.elapsed() < Duration::from_secs(1) => {
+                *sum += bytes.get()
+            }
+            _ => self
+                .unreported
+                .push_back((Instant::now(), class, bytes.get())),
         }
     }
 
@@ -250,7 +278,7 @@ impl Dispatcher {
             if self.handed.get(blob).is_none_or(|it| it.session != session) {
                 continue;
             }
-            self.handed.remove(blob);
+            self.finish(*blob);
             let attempts = self.attempts.remove(blob).map_or(0, |(count, _)| count) + 1;
             if attempts < MAX_ATTEMPTS {
                 self.attempts.insert(*blob, (attempts, now));
@@ -277,7 +305,7 @@ impl Dispatcher {
 
     fn note_switch(&mut self, blob: BlobId, length: ByteCount) {
         let now = Instant::now();
-        self.handed.remove(&blob);
+        self.finish(blob);
         self.attempts.remove(&blob);
         self.worked_at = Some(now);
         match self.switched.back_mut() {
@@ -386,5 +414,38 @@ impl Dispatcher {
             is_retry: row.failure.is_some() || self.attempts.contains_key(&id),
         });
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Space that recoding has taken counts against its brake before the disks have reported it.
+    #[tokio::test(start_paused = true)]
+    async fn the_brake_counts_what_the_disks_have_not_reported() {
+        let (class, blob) = (DiskClass::Flash, BlobId::new(1));
+        let reported = || {
+            Some(DiskOutlook {
+                room: [(class, 1000)].into(),
+                ..DiskOutlook::default()
+            })
+        };
+        let mut dispatcher = Dispatcher::default();
+        let takes = Some((class, ByteCount::new(900)));
+        dispatcher.handed.insert(
+            blob,
+            HandedBlob {
+                session: SessionId::new(1),
+                named_at: Instant::now(),
+                takes,
+            },
+        );
+        dispatcher.note_switch(blob, ByteCount::new(600));
+        dispatcher.update(reported(), true);
+        assert_eq!(dispatcher.outlook.room[&class], 100);
+        tokio::time::advance(REPORTED_WITHIN).await;
+        dispatcher.update(reported(), true);
+        assert_eq!(dispatcher.outlook.room[&class], 1000);
     }
 }

@@ -355,3 +355,18 @@ async fn a_bucket_moves_to_fewer_disks_of_another_class() {
     let goal = server.recoding_of(bucket).await.unwrap().unwrap().goal;
     assert_eq!(goal.applied_to(gateway.bucket.profile), narrow);
 }
+
+/// The end of a recoding is one event.
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_recoding_is_an_event() {
+    let site = Site::new().await;
+    site.put(MIB).await;
+    site.begin().await;
+    site.until(|status| status.recodings[0].has_ended).await;
+    sleep(Duration::from_secs(30)).await;
+    let events = site.gateway.server.events(None, 100).await.unwrap();
+    let ends = events
+        .iter()
+        .filter(|it| it.event.text.starts_with("the recoding of the bucket"));
+    assert_eq!(ends.map(|it| it.times).sum::<u64>(), 1, "{events:?}");
+}

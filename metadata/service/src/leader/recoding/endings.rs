@@ -1,0 +1,55 @@
+//! Records the end of each recoding in the log of events. One that ends just as the leader changes has no event.
+
+use crate::server::{MetadataServer, lock};
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{RECODINGS, RecodingRow};
+use std::collections::BTreeSet;
+use types::id::BucketId;
+use types::wire::events::EventKind;
+use types::wire::metadata::MetadataError;
+
+impl MetadataServer {
+    /// Recodings that end in the same round share an event.
+    pub(super) async fn note_ended_recodings(&self) -> Result<(), MetadataError> {
+        let known = lock(&self.recoding.running).clone();
+        let read = |store: &Store| {
+            RECODINGS
+                .entries(store, &[])
+                .collect::<Result<Vec<_>, StoreError>>()
+        };
+        let rows: Vec<(BucketId, RecodingRow)> = self.read(read).await?;
+        let running: BTreeSet<BucketId> = rows
+            .iter()
+            .filter(|(_, row)| !row.has_ended())
+            .map(|(id, _)| *id)
+            .collect();
+        {
+            let mut remembered = lock(&self.recoding.running);
+            remembered.retain(|id| !known.contains(id));
+            remembered.extend(running);
+        }
+        let ended: Vec<_> = rows
+            .iter()
+            .filter(|(id, row)| row.has_ended() && known.contains(id))
+            .collect();
+        let what = match &ended[..] {
+            [] => return Ok(()),
+            [(id, row)] => format!(
+                "the recoding of the bucket with id {} to {}",
+                id.number(),
+                row.goal
+            ),
+            several => format!("the recoding of {} buckets", several.len()),
+        };
+        let (kind, rest) = match ended.iter().map(|(_, row)| row.failed.blobs).sum::<u64>() {
+            0 => (EventKind::Action, String::new()),
+            failed => (
+                EventKind::Failure,
+                format!("; {failed} blobs could not be recoded, and are tried again"),
+            ),
+        };
+        self.record_event(kind, &format!("{what} has ended{rest}"))
+            .await;
+        Ok(())
+    }
+}
