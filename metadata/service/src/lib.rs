@@ -22,6 +22,7 @@
 //! | `named_keys` | keys to which clients bind objects |
 //! | `audit` | records who asks for what, before it is answered |
 //! | `events` | the log of events; what is lost with disks that are away |
+//! | `checkup` | whether gateways and replicas work now; whether servers may stop |
 //! | `cluster_settings` | the settings that this server runs with; how operators change them |
 //! | `leader` | what the leader does each second: clock, sweeps, key rotation |
 //! | `registrar` | what operators ask; how servers join; certificates, ring keys, backups |
@@ -32,6 +33,7 @@
 
 mod accounts;
 mod audit;
+mod checkup;
 mod cluster_keys;
 mod cluster_settings;
 mod disk_classes;

@@ -19,6 +19,7 @@ use crate::upkeep::disk_reports::DiskReports;
 use crate::upkeep::placement_index::PlacementIndex;
 use crate::upkeep::repair_tally::RepairTally;
 use ca::Credentials;
+use metadata_raft::RaftNode;
 use metadata_raft::replicated_log::{LogError, ReplicatedLog};
 use metadata_state::command::{Command, Proposal};
 use metadata_state::feature_level;
@@ -131,6 +132,8 @@ pub struct MetadataServer {
     pub(crate) shares: ShareReports,
     pub(crate) recoding: RecodingMemory,
     pub(crate) sightings: Mutex<Sightings>,
+    /// Ends the open questions of all gateways, so that each shows that it is there.
+    pub(crate) roll_call: tokio::sync::Notify,
     /// Held while the list is read again.
     pub(crate) access: tokio::sync::Mutex<Option<CachedAccessList>>,
     /// The state of this server's backups. None if it has no folder for them.
@@ -179,6 +182,7 @@ impl MetadataServer {
             shares: ShareReports::default(),
             recoding: RecodingMemory::default(),
             sightings: Mutex::default(),
+            roll_call: tokio::sync::Notify::new(),
             access: tokio::sync::Mutex::default(),
             backups: Mutex::default(),
             clock: Mutex::default(),
@@ -201,6 +205,11 @@ impl MetadataServer {
     /// The log under the service, for tests that look into theirs. `None`: it is of another type.
     pub fn log_as<L: ReplicatedLog>(&self) -> Option<&L> {
         (&*self.log as &dyn Any).downcast_ref()
+    }
+
+    /// `None` if the log is not that of a replica.
+    pub(crate) fn raft_node(&self) -> Option<&RaftNode> {
+        self.log_as::<Arc<RaftNode>>().map(|node| &**node)
     }
 
     /// This server, for work that goes on in a task of its own.

@@ -9,9 +9,11 @@
 //! Recording never fails a caller: an event that cannot be written is only in the server's own log. Below its feature
 //! level there is no log of events.
 
+mod checks;
 mod healing_waits;
 mod observations;
 mod operator_changes;
+mod scrubs;
 pub(crate) mod sightings;
 mod transitions;
 pub(crate) mod watch;

@@ -42,6 +42,8 @@ pub(super) enum Presence {
     /// Nothing, but it has not listened for long enough.
     Unknown,
     Silent,
+    /// A metadata server that answers, but does not catch up.
+    Behind,
     ReadOnly,
     Full,
     Well,
@@ -144,7 +146,7 @@ impl Scene {
             }
             Presence::ReadOnly => failed("read-only", "takes no writes"),
             Presence::Full => failed("full", "is full").lasting(WORK_SETTLES),
-            Presence::Well => {
+            Presence::Well | Presence::Behind => {
                 Observation::normal(disk, Recovery, &format!("{disk} of {node} serves again"))
             }
         }
@@ -207,6 +209,10 @@ fn member_state(node: NodeId, presence: Presence) -> Observation {
         Presence::Unknown => Observation::unknown(subject),
         Presence::Silent => {
             Observation::in_state(subject, "away", Failure, &text("does not answer"))
+        }
+        Presence::Behind => {
+            Observation::in_state(subject, "behind", Failure, &text("does not catch up"))
+                .lasting(WORK_SETTLES)
         }
         Presence::Full | Presence::ReadOnly => {
             Observation::in_state(subject, "full", Failure, &text("has an almost full disk"))

@@ -2,6 +2,7 @@
 //!
 //! While nothing is wrong and the group table stays, a round reads a few rows and proposes nothing.
 
+use super::checks;
 use super::observations::{DiskPlace, Presence, Scene, layout_events};
 use super::sightings::{Sighting, Sightings};
 use super::transitions::UnsettledStates;
@@ -21,12 +22,19 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::wire::admin::MetadataMember;
+use types::wire::checkup::{Part, ReplicaProgress};
+use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 use types::{DiskId, NodeId};
 
 const ROUND: Duration = Duration::from_secs(2);
 /// A disk or a metadata server is away after this long. A disk has missed three reports by then.
 const SILENT_AFTER: Duration = Duration::from_secs(16);
+/// A metadata server that has not answered for this long was away. It has missed 15 heartbeats.
+const MEMBER_GAP: Duration = Duration::from_secs(3);
+/// A metadata server that lacks this many entries is asked whether it catches up, and has so long for that.
+const SUSPECT_BEHIND: u64 = 10;
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The content of a disk that reports is written again when it differs by this fraction.
 const CONTENT_FRACTION: u64 = 100;
 
@@ -82,6 +90,8 @@ struct Watch {
     /// Since when this leader knows each disk and each metadata server. It cannot have missed them for longer.
     known_disks: BTreeMap<DiskId, Instant>,
     known_members: BTreeMap<NodeId, Instant>,
+    /// The last answers of the metadata servers that are away.
+    away_members: BTreeMap<NodeId, Instant>,
     /// The rows of the disks' contents.
     contents: BTreeMap<DiskId, DiskContentRow>,
     unsettled: UnsettledStates,
@@ -184,9 +194,13 @@ impl Watch {
             let away = scene.silent_disks().into_iter().collect();
             scene.health = server.with_losses(scene.health, away).await?;
         }
-        let transitions =
-            self.unsettled
-                .transitions(Instant::now(), rows.states, scene.observations());
+        note_lag(server, &mut scene).await;
+        let mut observations = scene.observations();
+        observations.extend(server.known_gateways().await?.iter().map(checks::gateway));
+        observations.extend(checks::flapping(&server.flapping().await?, &rows.states));
+        let transitions = self
+            .unsettled
+            .transitions(Instant::now(), rows.states, observations);
         for some in transitions.chunks(MAX_NOTED) {
             let events = some.iter().filter_map(|one| one.event.clone()).collect();
             let states = some
@@ -196,6 +210,16 @@ impl Watch {
             server
                 .propose_cluster_change(ClusterCommand::RecordEvents { events, states })
                 .await?;
+        }
+        for node in server
+            .raft_node()
+            .map(RaftNode::take_restored)
+            .unwrap_or_default()
+        {
+            let text = format!(
+                "the metadata server {node} was damaged, or started from an older copy of its folder; the leader has sent it everything"
+            );
+            server.record_event(EventKind::Failure, &text).await;
         }
         Ok(())
     }
@@ -244,6 +268,21 @@ impl Watch {
                 Some(_) => Presence::Well,
                 None => unheard(now - known_since),
             };
+            match member.silent_ms.map(Duration::from_millis) {
+                Some(silent) if silent >= MEMBER_GAP => {
+                    self.away_members
+                        .entry(member.node)
+                        .or_insert(now.checked_sub(silent).unwrap_or(now));
+                }
+                Some(_) => {
+                    let absence = self
+                        .away_members
+                        .remove(&member.node)
+                        .map(|since| since..now);
+                    sightings.note_interruption(Part::Server(member.node), absence);
+                }
+                None => {}
+            }
             if presence == Presence::Silent && (member.voter || member.reader) {
                 sightings.silent_members.push(member.node);
             }
@@ -287,6 +326,25 @@ impl Watch {
             }
         }
         Ok(())
+    }
+}
+
+/// Under load a sound follower lacks some entries, too. It has them a moment later.
+async fn note_lag(server: &MetadataServer, scene: &mut Scene) {
+    let is_suspect = |(member, presence): &(MetadataMember, Presence)| {
+        *presence == Presence::Well && member.behind >= SUSPECT_BEHIND
+    };
+    if !scene.members.iter().any(is_suspect) {
+        return;
+    }
+    let checks = server.check_replicas(CATCH_UP_TIMEOUT).await;
+    for (member, presence) in scene.members.iter_mut().filter(|it| is_suspect(it)) {
+        if checks
+            .iter()
+            .any(|it| it.node == member.node && matches!(it.state, ReplicaProgress::Behind(_)))
+        {
+            *presence = Presence::Behind;
+        }
     }
 }
 

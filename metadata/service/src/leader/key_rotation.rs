@@ -33,6 +33,7 @@ use seal::wrap;
 use std::collections::{BTreeMap, VecDeque};
 use tokio::time::Instant;
 use types::id::BucketId;
+use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 use types::wire::usage::BucketKeyVersions;
 
@@ -218,10 +219,22 @@ impl MetadataServer {
     async fn destroy_before(&self, bucket: BucketId, before: u32) -> Result<(), MetadataError> {
         let mut old = self.read(move |store| versions(store, bucket)).await?;
         old.retain(|version| *version < before);
+        let has_old = !old.is_empty();
         for version in old {
             let destroy = ClusterCommand::DestroyKek { bucket, version };
             self.propose(Command::Cluster(destroy)).await?;
             tracing::info!(%bucket, version, "an old key of the bucket is destroyed");
+        }
+        if has_old
+            && self
+                .read(move |store| BUCKETS.contains(store, &bucket))
+                .await?
+        {
+            let text = format!(
+                "the key rotation of the bucket with id {} has ended: its old keys are destroyed",
+                bucket.number()
+            );
+            self.record_event(EventKind::Action, &text).await;
         }
         Ok(())
     }

@@ -15,6 +15,7 @@ use types::wire::admin::{
 use types::wire::certificates::CertificateInfo;
 use types::wire::healing::{HealingStatus, MaintenanceScope};
 use types::wire::metadata::MetadataError;
+use types::wire::stopping::{StopAnswer, StopQuestion};
 use types::{BucketId, ByteCount, DiskId, Label, NodeId, ObjectKey, Profile};
 
 types::admin_calls!(answered by Registrar);
@@ -111,6 +112,10 @@ impl Registrar {
 
     async fn healing_status(&self) -> Result<HealingStatus, MetadataError> {
         self.server.healing_status().await
+    }
+
+    async fn may_stop(&self, question: StopQuestion) -> Result<StopAnswer, MetadataError> {
+        self.server.may_stop(question).await
     }
 
     async fn set_maintenance(

@@ -21,6 +21,7 @@ use types::NodeId;
 use types::codec;
 use types::wire::admin::ServerRole;
 use types::wire::destruction::ErasedBy;
+use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::KeptKeys;
 
@@ -132,6 +133,9 @@ impl Registrar {
             let end = DestructionCommand::End { number };
             self.server.propose_destruction(end).await?;
             tracing::warn!(number, "what was deleted is destroyed");
+            self.server
+                .record_event(EventKind::Action, &format!("destruction {number} is done"))
+                .await;
         }
         Ok(())
     }

@@ -30,6 +30,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::NodeId;
 use types::wire::certificates::{CertificateRole, KeyDigest};
+use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -111,6 +112,9 @@ impl Registrar {
                 version,
                 "a new ring key is in use: copies of key files open no later backup; see `strongroom recovery status`"
             );
+            let text =
+                format!("the rotation of the ring key has ended: version {version} is in use");
+            self.server.record_event(EventKind::Action, &text).await;
         }
         Ok(())
     }

@@ -9,12 +9,17 @@
 use crate::server::{MetadataServer, run_to_completion};
 use crate::upkeep::disks_of_servers::disks_of_removed_servers;
 use crate::upkeep::repair_tally::{RepairTally, TallyBuilder};
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::BLOBS;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::cluster_settings::Setting;
 use types::id::DiskId;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::ClusterHealth;
+
+/// If this many blobs in a row are dead, there may be a living one. That errs on the safe side.
+const BLOBS_LOOKED_AT: usize = 1024;
 
 impl MetadataServer {
     pub(crate) async fn health(&self, away: Vec<DiskId>) -> Result<ClusterHealth, MetadataError> {
@@ -29,12 +34,14 @@ impl MetadataServer {
             let mut away = BTreeSet::from_iter(away);
             // The caller may not know these yet.
             away.extend(disks_of_removed_servers(store)?);
+            let health = tally.health(placement, &away);
             Ok(ClusterHealth {
+                only_small_objects: health.tolerates.is_none() && has_living_blob(store)?,
                 recovery,
                 sites,
                 profile,
                 class_profiles,
-                ..tally.health(placement, &away)
+                ..health
             })
         });
         let mut health = health.await?;
@@ -77,4 +84,13 @@ impl MetadataServer {
         tally.took = tally.counted.elapsed();
         Ok(tally)
     }
+}
+
+fn has_living_blob(store: &Store) -> Result<bool, StoreError> {
+    for (seen, row) in BLOBS.scan(store, &[]).enumerate() {
+        if row?.1.references > 0 || seen == BLOBS_LOOKED_AT {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

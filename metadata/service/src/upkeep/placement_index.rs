@@ -22,7 +22,7 @@ pub(crate) struct PlacementIndex {
     pub(crate) moving: Vec<GroupId>,
     /// The same, by the disk that the slot is moving to.
     incoming: BTreeSet<(DiskId, GroupId)>,
-    pub(super) disks: Vec<Disk>,
+    pub(crate) disks: Vec<Disk>,
     pub(super) progress: IndexProgress,
     /// Changes are known from this version on.
     history_from: u64,

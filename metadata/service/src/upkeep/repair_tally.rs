@@ -62,7 +62,7 @@ impl RepairTally {
     }
 
     /// Whether a group has a living run.
-    pub(super) fn is_used(&self, group: GroupId) -> bool {
+    pub(crate) fn is_used(&self, group: GroupId) -> bool {
         self.used.contains(&group)
     }
 

@@ -120,6 +120,7 @@ async fn a_lost_disk_counts_until_its_slots_have_moved() {
     let (shards, bytes) = (250, ByteCount::new(1 << 28));
     let content = Some(DiskContent { shards, bytes });
     let report = DiskCapacityReport {
+        open_seconds: None,
         disk,
         capacity: None,
         failing_seconds: None,

@@ -67,6 +67,7 @@ impl Cluster {
     async fn report(&self, disk: DiskId) {
         let capacity = if self.large.contains(&disk) { 8 } else { 1 };
         let note = DiskCapacityReport {
+            open_seconds: None,
             content: None,
             full: false,
             disk,

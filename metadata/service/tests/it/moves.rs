@@ -309,6 +309,7 @@ async fn disks_are_balanced_by_size() {
     let size = |at: usize| if at == 0 { 20 } else { 60 };
     let disks = gateway.table().await.disks;
     let note = |(at, disk): (usize, &Disk)| DiskCapacityReport {
+        open_seconds: None,
         disk: disk.id,
         capacity: Some(ByteCount::new(size(at) << 30)),
         failing_seconds: None,
@@ -337,6 +338,7 @@ async fn a_dying_disk_is_emptied() {
     gateway.add_disk().await;
     let note = async |failing_seconds| {
         let note = DiskCapacityReport {
+            open_seconds: None,
             disk: old,
             capacity: None,
             failing_seconds,

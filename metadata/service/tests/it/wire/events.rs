@@ -61,6 +61,7 @@ fn a_new_leader_knows_events_and_what_is_lost() {
         second.create_groups(None).await.unwrap();
         let id = disks[0];
         let report = DiskCapacityReport {
+            open_seconds: None,
             disk: id,
             capacity: None,
             failing_seconds: None,

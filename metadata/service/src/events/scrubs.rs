@@ -1,0 +1,35 @@
+//! Events for what the scrubs of storage servers find.
+
+use crate::server::MetadataServer;
+use types::DiskId;
+use types::wire::events::EventKind::{Action, Failure};
+use types::wire::metadata::MetadataError;
+use types::wire::scrub::ScrubNews;
+
+impl MetadataServer {
+    pub(crate) async fn note_scrub(
+        &self,
+        disk: DiskId,
+        news: ScrubNews,
+    ) -> Result<(), MetadataError> {
+        let Some(node) = self.node_of(disk).await? else {
+            return Ok(());
+        };
+        let (kind, what) = match news {
+            ScrubNews::Damage => (
+                Failure,
+                "has found damage; the shards that objects need are repaired".to_owned(),
+            ),
+            ScrubNews::Ended { shards, damaged: 0 } => {
+                (Action, format!("has ended: all {shards} shards are intact"))
+            }
+            ScrubNews::Ended { shards, damaged } => (
+                Failure,
+                format!("has ended: {damaged} of {shards} shards were damaged"),
+            ),
+        };
+        self.record_event(kind, &format!("the scrub of {disk} of {node} {what}"))
+            .await;
+        Ok(())
+    }
+}
