@@ -61,6 +61,36 @@ groups:
           description: '`strongroom status` says why.'
           runbook: docs/operating/monitoring.md#status
 
+      - alert: StrongroomGatewayFails
+        expr: max by (job, server) (strongroom_gateway_works) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The gateway {{ $labels.server }} of {{ $labels.job }} cannot write and read'
+          description: '`strongroom status` says why. If it is gone for good: `strongroom server rm {{ $labels.server }}`.'
+          runbook: docs/operating/monitoring.md#checkup
+
+      - alert: StrongroomReplicaNotCurrent
+        expr: max by (job, server) (strongroom_metadata_replica_current) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The metadata server {{ $labels.server }} of {{ $labels.job }} does not keep up'
+          description: 'Stop no other metadata server. `strongroom metadata status` shows how far it is.'
+          runbook: docs/operating/monitoring.md#checkup
+
+      - alert: StrongroomFlapping
+        expr: max by (job, server) (strongroom_flapping) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.server }} of {{ $labels.job }} goes away again and again'
+          description: '`strongroom status` shows how often, and whether its disks are healed. Check its log and its links.'
+          runbook: docs/operating/monitoring.md#checkup
+
       - alert: StrongroomSpaceLow
         expr: >-
           sum by (job) (strongroom_disk_space_bytes{state="free"})

@@ -54,6 +54,29 @@ tests:
       - expr: ALERTS
         eval_time: 1d
 
+  - name: the checkup finds faults
+    interval: 1m
+    input_series:
+      - series: strongroom_gateway_works{job="strongroom", instance="a", server="server7"}
+        values: 0x20
+      # A restart.
+      - series: strongroom_gateway_works{job="strongroom", instance="a", server="server8"}
+        values: 1x9 0 1x9
+      - series: strongroom_metadata_replica_current{job="strongroom", instance="a", server="server2"}
+        values: 0x20
+      - series: strongroom_flapping{job="strongroom", instance="a", server="server4"}
+        values: 1x20
+    promql_expr_test:
+      - expr: count by (alertname, server) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="StrongroomGatewayFails", server="server7"}'
+            value: 1
+          - labels: '{alertname="StrongroomReplicaNotCurrent", server="server2"}'
+            value: 1
+          - labels: '{alertname="StrongroomFlapping", server="server4"}'
+            value: 1
+
   - name: data is in danger
     interval: 5m
     input_series:

@@ -61,6 +61,18 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "1 while large uploads are refused, and perhaps small ones",
     ),
     (
+        "strongroom_gateway_works",
+        "1 if a gateway has just written and read, 0 if it cannot or does not answer",
+    ),
+    (
+        "strongroom_metadata_replica_current",
+        "1 if a metadata server has applied all that its leader has",
+    ),
+    (
+        "strongroom_flapping",
+        "1 while a server, or a disk of it that has slots, goes away again and again",
+    ),
+    (
         "strongroom_repair_shards_total",
         "Missing shards that this server has rebuilt",
     ),

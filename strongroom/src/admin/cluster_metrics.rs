@@ -6,10 +6,12 @@
 use super::classes::ClassStatus;
 use super::status::ClusterStatus;
 use super::verdict::Verdict;
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
 use std::time::Duration;
 use types::NodeId;
 use types::server_names::ServerNames;
+use types::wire::checkup::{Checkup, FlappingRemedy, GatewayState, ReplicaProgress};
 use types::wire::shard_store::DiskReport;
 use types::wire::shares::{ShareHolder, TrafficRow};
 use types::wire::usage::{BucketUsage, UsageCount};
@@ -79,7 +81,46 @@ impl ClusterMetrics {
             "strongroom_usable_free_bytes",
             space.map(|space| space.usable_free),
         );
+        status
+            .checkup
+            .iter()
+            .for_each(|checkup| self.checkup(checkup));
         self.classes(&status.classes);
+    }
+
+    /// A gateway in maintenance, and one that is not known to work, has no sample.
+    fn checkup(&mut self, checkup: &Checkup) {
+        let mut each = |name, samples: Vec<(NodeId, bool)>| {
+            let samples = samples
+                .into_iter()
+                .map(|(node, value)| ([("server", node.to_string())], u8::from(value)));
+            let samples: Vec<_> = samples.collect();
+            self.metric(
+                name,
+                samples.iter().map(|(labels, value)| (&labels[..], value)),
+            );
+        };
+        let judged = checkup
+            .gateways
+            .iter()
+            .filter(|it| !it.in_maintenance && !matches!(it.state, GatewayState::Unknown(_)));
+        each(
+            "strongroom_gateway_works",
+            judged
+                .map(|it| (it.node, it.state == GatewayState::Works))
+                .collect(),
+        );
+        let replicas = checkup
+            .replicas
+            .iter()
+            .map(|it| (it.node, it.state == ReplicaProgress::Current));
+        each("strongroom_metadata_replica_current", replicas.collect());
+        let flapping = checkup
+            .flapping
+            .iter()
+            .filter(|it| it.remedy != FlappingRemedy::Healed);
+        let flapping: BTreeSet<(NodeId, bool)> = flapping.map(|it| (it.node, true)).collect();
+        each("strongroom_flapping", flapping.into_iter().collect());
     }
 
     fn classes(&mut self, classes: &[ClassStatus]) {

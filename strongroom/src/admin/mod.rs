@@ -2,6 +2,7 @@
 
 pub(crate) mod availability;
 pub(crate) mod capacity;
+pub(crate) mod checkup;
 pub(crate) mod classes;
 pub(crate) mod cluster_metrics;
 pub(crate) mod disk_check;

@@ -132,7 +132,10 @@ pub(crate) fn lines(status: &RecoveryStatus) -> Vec<String> {
     let mut lines = vec![
         format!("backup   {newest}"),
         format!("copies   {copies}"),
-        format!("kept     {}", kept.join("; ")),
+        match kept.is_empty() {
+            true => "kept     nothing: a trial has its keys in its own folder".to_owned(),
+            false => format!("kept     {}", kept.join("; ")),
+        },
     ];
     lines.extend(
         warnings(status)

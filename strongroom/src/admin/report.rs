@@ -1,10 +1,11 @@
 //! What a process says of itself: status, readiness and metrics. One report serves every role and `strongroom dev`.
 //!
-//! The metadata servers are asked for at most [`METADATA_TIMEOUT`]. Without their answer the status says what this
-//! process knows itself.
+//! The metadata servers are asked for a few seconds at most. Without their answer the status says what this process
+//! knows itself.
 
 use crate::admin::availability::{ensure_readable, upload_refusal};
 use crate::admin::capacity::Capacity;
+use crate::admin::checkup;
 use crate::admin::classes::ClassStatus;
 use crate::admin::cluster_metrics::{ClusterMetrics, METADATA_TIMEOUT, TRAFFIC_ROWS};
 use crate::admin::name_cache::NameCache;
@@ -20,10 +21,13 @@ use metadata::raft::RaftNode;
 use metadata::shared_servers::SharedServers;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 use storage_node::upkeep::UpkeepWorker;
 use tokio::time::timeout;
 use types::placement::GroupTable;
 use types::server_names::ServerNames;
+use types::wire::checkup::Checkup;
+use types::wire::metadata::MetadataError;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::upkeep::ClusterHealth;
 use types::wire::upkeep_news::UpkeepNews;
@@ -38,6 +42,12 @@ pub(crate) type MetadataServerAddresses =
 
 /// The profile that a cluster reports before it has groups. Nothing is coded with it.
 const DEFAULT_PROFILE: &str = "4+2";
+
+/// The leader takes up to three seconds for a checkup.
+const CHECKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How old the gateways' probes may be for a status, and for metrics, which every gateway is asked for all the time.
+const STATUS_PROBE_AGE_MS: u64 = 1000;
+const METRICS_PROBE_AGE_MS: u64 = 15_000;
 
 /// The parts of a process that its status, readiness and metrics come from.
 pub(crate) struct Report {
@@ -94,14 +104,35 @@ pub(crate) enum ReadyWhen {
 
 impl Report {
     async fn collect_status(&self) -> ClusterStatus {
-        let (status, server_names) = join(self.status_without_names(), self.names.current()).await;
+        let (status, server_names) = join(
+            self.status_without_names(STATUS_PROBE_AGE_MS),
+            self.names.current(),
+        )
+        .await;
         ClusterStatus {
             server_names,
             ..status
         }
     }
 
-    async fn status_without_names(&self) -> ClusterStatus {
+    async fn status_without_names(&self, probe_age_ms: u64) -> ClusterStatus {
+        let Some(sources) = &self.disks else {
+            return self.status_of_data().await;
+        };
+        let (mut status, checkup) =
+            join(self.status_of_data(), sources.checkup(probe_age_ms)).await;
+        match checkup {
+            Ok(checkup) => status.checkup = checkup,
+            // Without a health, the status says already that the metadata servers do not answer.
+            Err(why) => status.checkup_failure = status.health.is_some().then_some(why),
+        }
+        status.refused = status
+            .refused
+            .or_else(|| checkup::upload_refusal(status.checkup.as_ref()?));
+        status
+    }
+
+    async fn status_of_data(&self) -> ClusterStatus {
         let metadata = self.metadata.as_ref().map(|states| states());
         let mut status = ClusterStatus {
             cluster: self.cluster,
@@ -110,6 +141,8 @@ impl Report {
             disks: Vec::new(),
             all_disks: None,
             health: None,
+            checkup: None,
+            checkup_failure: None,
             upkeep: UpkeepStatus::default(),
             encryption: self.encryption.map(str::to_owned),
             refused: None,
@@ -203,8 +236,13 @@ impl Report {
         };
         let buckets = timeout(METADATA_TIMEOUT, usages.bucket_usages(None));
         let shares = timeout(METADATA_TIMEOUT, usages.shares(TRAFFIC_ROWS));
-        let (names, status, buckets, shares) =
-            join4(names, self.status_without_names(), buckets, shares).await;
+        let (names, status, buckets, shares) = join4(
+            names,
+            self.status_without_names(METRICS_PROBE_AGE_MS),
+            buckets,
+            shares,
+        )
+        .await;
         metrics.server(self.node, &self.role, &names);
         metrics.disks(&status.disks, &names);
         metrics.health(&status);
@@ -278,6 +316,16 @@ impl DiskSources {
         let health = timeout(METADATA_TIMEOUT, health).await.ok()?;
         let health = health.inspect_err(|error| tracing::debug!(%error, "no health"));
         health.ok()
+    }
+
+    /// None if the leader runs an earlier build.
+    async fn checkup(&self, probe_age_ms: u64) -> Result<Option<Checkup>, String> {
+        match timeout(CHECKUP_TIMEOUT, self.upkeep.checkup(probe_age_ms)).await {
+            Ok(Ok(checkup)) => Ok(Some(checkup)),
+            Ok(Err(MetadataError::NoSuchCall)) => Ok(None),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("the leader has not answered in time".to_owned()),
+        }
     }
 
     async fn ensure_complete(&self) -> Result<()> {
@@ -399,7 +447,6 @@ mod tests {
     use tokio::time::Instant;
     use types::shard::ChunkDescription;
     use types::wire::calls::{Call, RemoteServices, Transport};
-    use types::wire::metadata::MetadataError;
     use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
     use types::wire::upkeep::RepairBacklog;
     use types::{DiskId, ShardKey, codec};

@@ -2,15 +2,16 @@
 
 use super::capacity::Capacity;
 use super::classes::ClassStatus;
-use super::recovery;
 use super::verdict::Verdict;
 use super::withheld_events::WithheldAt;
+use super::{checkup, recovery};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage_node::upkeep::UpkeepTotals;
 use types::profile::DiskClass;
 use types::server_names::ServerNames;
-use types::wire::recovery::RecoveryStatus;
+use types::wire::checkup::Checkup;
+use types::wire::recovery::{KeyFilesState, RecoveryStatus};
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::upkeep::ClusterHealth;
 use types::{ClusterId, DiskId, Profile};
@@ -30,6 +31,11 @@ pub(crate) struct ClusterStatus {
     pub(crate) all_disks: Option<Vec<DiskReport>>,
     /// How safe the data is. None while the metadata servers do not answer, and if one of them is asked for the status.
     pub(crate) health: Option<ClusterHealth>,
+    /// What gateways and metadata servers can do now. None from earlier builds, and with a `checkup_failure`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) checkup: Option<Checkup>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) checkup_failure: Option<String>,
     /// The repairs that run.
     pub(crate) upkeep: UpkeepStatus,
     /// The library with which the gateway that answers encrypts object data. None if no gateway answers.
@@ -183,6 +189,8 @@ impl ClusterStatus {
                 self.disks.sort_by_key(|report| report.disk);
                 self.disks.dedup_by_key(|report| report.disk);
                 self.health = self.health.or(earlier.health);
+                self.checkup = self.checkup.or(earlier.checkup);
+                self.checkup_failure = self.checkup_failure.or(earlier.checkup_failure);
             }
         }
         self
@@ -225,7 +233,8 @@ impl ClusterStatus {
         }
         value["whole"] = self.is_whole().into();
         value["verdict"] = json!(Verdict::of(self));
-        let mut warnings = self.recovery().map(recovery::warnings).unwrap_or_default();
+        let mut warnings = Vec::from_iter(checkup::warnings(self));
+        warnings.extend(self.recovery().iter().flat_map(recovery::warnings));
         warnings.extend(self.row_cache_warnings());
         warnings.extend(
             self.health
@@ -236,20 +245,36 @@ impl ClusterStatus {
         value
     }
 
-    pub(super) fn recovery(&self) -> Option<&RecoveryStatus> {
-        self.health.as_ref()?.recovery.as_ref()
+    /// A trial is thrown away with its folder, so nobody keeps copies of its key files.
+    pub(super) fn recovery(&self) -> Option<RecoveryStatus> {
+        let mut recovery = self.health.as_ref()?.recovery.clone()?;
+        if self.trial && recovery.keys.key_files != KeyFilesState::Current {
+            recovery.keys.key_files = KeyFilesState::NotNeeded;
+        }
+        Some(recovery)
     }
 
-    /// Whether nothing is missing: every listed disk and metadata server serves, all data can be read, and uploads
-    /// are accepted.
+    /// Whether nothing is missing: every listed disk and metadata server serves, all data can be read, uploads
+    /// are accepted, and the checkup has found no fault.
     pub(crate) fn is_whole(&self) -> bool {
-        let readable = match &self.health {
+        let serve = self.metadata.iter().all(|server| server.stopped.is_none());
+        let works = checkup::findings(self)
+            .iter()
+            .all(|finding| !finding.is_fault);
+        self.is_readable()
+            && serve
+            && works
+            && self.refused.is_none()
+            && self.serving() == self.disks.len()
+    }
+
+    /// Whether all data can be read.
+    pub(crate) fn is_readable(&self) -> bool {
+        match &self.health {
             Some(health) => health.tolerates.is_none_or(|spare| spare >= 0),
             // A metadata server lists no disks, and does not know.
             None => self.disks.is_empty(),
-        };
-        let serve = self.metadata.iter().all(|server| server.stopped.is_none());
-        readable && serve && self.refused.is_none() && self.serving() == self.disks.len()
+        }
     }
 
     /// The disks that cannot be read.
@@ -267,7 +292,7 @@ impl ClusterStatus {
 }
 
 #[cfg(test)]
-pub(super) mod samples {
+pub(crate) mod samples {
     use super::*;
     use types::wire::redundancy::{DiskContent, DiskLoss};
     use types::{ByteCount, NodeId};
@@ -295,6 +320,8 @@ pub(super) mod samples {
                 tolerates: Some(2),
                 ..ClusterHealth::default()
             }),
+            checkup: None,
+            checkup_failure: None,
             upkeep: UpkeepStatus::default(),
             encryption: None,
             refused: None,

@@ -1,12 +1,13 @@
 //! The status of a cluster as lines for people.
 
 use super::capacity::Capacity;
-use super::recovery;
 use super::status::{ClusterStatus, MetadataStatus, disk_state_text};
 use super::verdict::{AwayServer, Level, Verdict, plural};
+use super::{checkup, recovery};
 use crate::size::size;
 use std::fmt;
 use types::NodeId;
+use types::wire::checkup::GatewayState;
 use types::wire::redundancy::DiskContent;
 use types::wire::shard_store::DiskReport;
 use types::wire::upkeep::RepairBacklog;
@@ -20,6 +21,10 @@ impl ClusterStatus {
             };
         };
         match health.tolerates {
+            None if health.only_small_objects => writeln!(
+                f,
+                "data     whole; all objects are small, and lie on the metadata servers"
+            )?,
             None => writeln!(f, "data     none stored")?,
             Some(0) => writeln!(f, "data     whole, but no further disk may fail")?,
             Some(n @ 1..) => writeln!(f, "data     whole; {n} more disks may fail")?,
@@ -130,13 +135,14 @@ impl fmt::Display for ClusterStatus {
                 writeln!(f, "uploads  REFUSED: {why}")?;
             }
         }
+        self.write_checkup(f)?;
         if let Some(shared) = &self.shared_servers {
             writeln!(f, "layout   {}", names.in_text(&shared.to_string()))?;
         }
         for withheld in &self.withheld_events {
             writeln!(f, "events   {}", withheld.text(names))?;
         }
-        for line in self.recovery().map(recovery::lines).unwrap_or_default() {
+        for line in self.recovery().iter().flat_map(recovery::lines) {
             writeln!(f, "{}", names.in_text(&line))?;
         }
         for line in self
@@ -154,6 +160,36 @@ impl fmt::Display for ClusterStatus {
 }
 
 impl ClusterStatus {
+    fn write_checkup(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.checkup {
+            Some(found) => {
+                let working = found
+                    .gateways
+                    .iter()
+                    .filter(|it| it.state == GatewayState::Works);
+                writeln!(
+                    f,
+                    "gateways {} of {} write and read",
+                    working.count(),
+                    found.gateways.len()
+                )?;
+            }
+            None if self.health.is_some() && self.checkup_failure.is_none() => {
+                writeln!(f, "gateways not tried: servers run an earlier build")?;
+            }
+            None => {}
+        }
+        for finding in checkup::findings(self) {
+            writeln!(
+                f,
+                "{:<8} {}",
+                finding.topic,
+                self.server_names.in_text(&finding.text)
+            )?;
+        }
+        Ok(())
+    }
+
     /// A line for each metadata server, for each storage server that is away, and for each disk of the others.
     fn write_servers(&self, f: &mut fmt::Formatter<'_>, away: &[AwayServer]) -> fmt::Result {
         let names = &self.server_names;
@@ -166,7 +202,10 @@ impl ClusterStatus {
             writeln!(f, "metadata {}  {server}", label(NodeId::new(server.node)))?;
         }
         for node in self.health.iter().flat_map(|health| &health.silent_members) {
-            if self.metadata.iter().all(|listed| listed.node != node.get()) {
+            // The checkup has a line for it, which is more recent.
+            if self.checkup.is_none()
+                && self.metadata.iter().all(|listed| listed.node != node.get())
+            {
                 writeln!(f, "metadata {}  does not answer", label(*node))?;
             }
         }

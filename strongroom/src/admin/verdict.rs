@@ -1,11 +1,14 @@
 //! The one judgement of a cluster's health. `status`, the console and the metrics show it, and judge nothing themselves.
 //!
 //! ```text
-//! bad    objects cannot be read, uploads are refused, or the state is unknown
-//! warn   redundancy is reduced: of the data, or of the metadata servers
-//! good   nothing is missing
+//! bad    objects cannot be read, uploads are refused, no gateway serves, or the state is unknown
+//! warn   redundancy is reduced: of the data, the metadata servers or the gateways; or something flaps
+//! good   nothing is missing, and every gateway has just written and read
 //! ```
+//!
+//! The data is judged here. `checkup.rs` has all other findings, and the worst of both decides.
 
+use super::checkup;
 use super::status::ClusterStatus;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -14,7 +17,7 @@ use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, NodeId};
 
 /// How well a cluster is. The numbers are the values of the metric `strongroom_health`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Level {
     Good = 0,
@@ -53,7 +56,13 @@ impl Verdict {
             .as_ref()
             .and_then(|health| health.content_of(&away));
         let away_shards = out_of_reach.map_or(0, |content| content.shards);
-        let (level, title, mut text) = judge(status, &away);
+        let (mut level, mut title, mut text) = judge(status, &away);
+        if let Some(worse) = checkup::findings(status)
+            .first()
+            .filter(|it| it.level > level)
+        {
+            (level, title) = (worse.level, worse.title);
+        }
         let uncompared = status.disks.iter().filter(|disk| disk.uncompared).count();
         if uncompared > 0 {
             let disks = plural(uncompared as u64, "disk is", "disks are");
@@ -94,6 +103,9 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
     };
     let disks = |count: u32, one, many| plural(count.into(), one, many);
     let spare = match health.tolerates {
+        None if health.only_small_objects => {
+            "All objects are small, and lie on the metadata servers.".to_owned()
+        }
         None => "No data is stored yet.".to_owned(),
         Some(..=0) => "Every object can be read, but no further disk may fail.".to_owned(),
         Some(spare) => {
@@ -122,10 +134,12 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
             )
         }
         Redundancy::Reduced(_) => (Level::Warn, "Redundancy is reduced", spare),
-        Redundancy::Full if has_stopped || !health.silent_members.is_empty() => {
+        Redundancy::Full
+            if has_stopped || status.checkup.is_none() && !health.silent_members.is_empty() =>
+        {
             (Level::Warn, "A metadata server is away", spare)
         }
-        Redundancy::Full if health.tolerates.is_none() => (
+        Redundancy::Full if health.tolerates.is_none() && !health.only_small_objects => (
             Level::Good,
             "No data is stored yet",
             "The cluster is empty.".to_owned(),
@@ -231,6 +245,23 @@ mod tests {
             assert!(
                 verdict.level == level && verdict.title.starts_with(title),
                 "{title}: {verdict:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn small_objects_are_data() {
+        for (only_small_objects, title) in [
+            (false, "No data is stored yet"),
+            (true, "All your data is safe"),
+        ] {
+            let mut status = sound();
+            let health = status.health.as_mut().unwrap();
+            (health.tolerates, health.only_small_objects) = (None, only_small_objects);
+            assert_eq!(Verdict::of(&status).title, title);
+            assert_eq!(
+                status.to_string().contains("none stored"),
+                !only_small_objects
             );
         }
     }
