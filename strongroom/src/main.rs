@@ -231,7 +231,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Upgrade(options) => command::upgrade::run(options),
         Command::Metadata(options) => command::metadata::run(options),
         Command::Token(options) => command::token::run(options),
-        Command::Server(options) => command::server::run(options),
+        Command::Server(options) => return command::server::run(options),
         Command::Settings(options) => command::settings::run(options),
         Command::Storage(options) => role::storage::run(options),
         Command::Gateway(options) => role::gateway::run(options),

@@ -1,13 +1,18 @@
-//! Whether a cluster is whole: all its servers answer, every disk serves, and nothing waits to be repaired.
+//! Whether a cluster is whole: all its servers answer, every disk with slots serves, and nothing waits to be repaired.
 
 use super::client::cluster::Cluster;
 use super::client::server_names::server_cell;
+use crate::admin::checkup;
 use crate::admin::status::{ClusterStatus, disk_state_text};
+use crate::admin::verdict::Verdict;
 use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
+use types::DiskId;
 use types::wire::AdminService;
 use types::wire::admin::MetadataMember;
+use types::wire::metadata::MetadataError;
 use types::wire::shard_store::DiskState;
 
 /// Between two looks.
@@ -50,15 +55,31 @@ fn look(cluster: &Cluster) -> Result<Option<String>> {
     if let Some(doubt) = doubt_of_members(&members) {
         return Ok(Some(doubt));
     }
+    let empty = empty_disks(cluster)?;
     for server in cluster.gateways(GATEWAYS_TIMEOUT)? {
         let ready = server.text("/readyz");
         ready.with_context(|| format!("asking whether {} is ready", server.address))?;
         // Each gateway must reach every disk.
-        if let Some(doubt) = doubt_of_status(&server.get("/status")?) {
+        if let Some(doubt) = doubt_of_status(&server.get("/status")?, &empty) {
             return Ok(Some(doubt));
         }
     }
-    Ok(doubt_of_status(&cluster.status()?))
+    Ok(doubt_of_status(&cluster.status()?, &empty))
+}
+
+/// The disks without slots. No data depends on them, whatever their state is.
+pub(super) fn empty_disks(cluster: &Cluster) -> Result<BTreeSet<DiskId>> {
+    let slots = cluster.ask(
+        async |servers: &RemoteMetadata| match servers.slots().await {
+            Err(MetadataError::NoSuchCall) => Ok(Vec::new()),
+            slots => Ok(slots.context("asking for the slots of the disks")?.disks),
+        },
+    )?;
+    Ok(slots
+        .iter()
+        .filter(|it| it.slots == 0)
+        .map(|it| it.disk)
+        .collect())
 }
 
 fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
@@ -83,8 +104,18 @@ fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
     })
 }
 
-fn doubt_of_status(status: &ClusterStatus) -> Option<String> {
-    let disks = status.disks.iter();
+fn doubt_of_status(status: &ClusterStatus, empty: &BTreeSet<DiskId>) -> Option<String> {
+    // A silent server is waited for until the leader has given up its disks: it may just be starting.
+    let healing = status.health.iter().flat_map(|health| &health.healing);
+    let given_up: Vec<DiskId> = healing.flat_map(|it| &it.away).map(|it| it.disk).collect();
+    let silent = Verdict::of(status).servers_away;
+    let is_awaited = |disk: &DiskId| {
+        !given_up.contains(disk) && silent.iter().any(|server| server.disks.contains(disk))
+    };
+    let disks = status
+        .disks
+        .iter()
+        .filter(|it| !empty.contains(&it.disk) || is_awaited(&it.disk));
     let mut away = disks.filter(|disk| disk.state != DiskState::Serving || disk.uncompared);
     if let Some(disk) = away.next() {
         let (state, why) = disk_state_text(disk);
@@ -102,17 +133,43 @@ fn doubt_of_status(status: &ClusterStatus) -> Option<String> {
     let missing: u64 = health.map_or(0, |health| {
         health.repairs.iter().map(|one| one.shards).sum()
     });
-    match (missing, status.is_whole()) {
-        (0, true) => None,
-        (0, false) => Some("some data cannot be read".to_owned()),
-        (missing, _) => Some(format!("{missing} shards wait for repair")),
+    if missing > 0 {
+        return Some(format!("{missing} shards wait for repair"));
     }
+    if !status.is_readable() {
+        return Some("some data cannot be read".to_owned());
+    }
+    if let Some(stopped) = status
+        .metadata
+        .iter()
+        .find_map(|server| server.stopped.as_ref())
+    {
+        return Some(format!("a metadata server has stopped: {stopped}"));
+    }
+    let fault = checkup::findings(status)
+        .into_iter()
+        .find(|finding| finding.is_fault);
+    fault.map(|it| format!("{} {}", it.topic, it.text))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use types::NodeId;
+
+    /// A dead disk holds nothing up once other disks have its slots.
+    #[test]
+    fn a_healed_disk_is_not_doubted() {
+        use crate::admin::status::samples::{lose, sound};
+        let mut status = sound();
+        lose(&mut status, 0, "it is empty", 0);
+        let disk = status.disks[0].disk;
+        assert_eq!(doubt_of_status(&status, &[disk].into()), None);
+        assert_eq!(
+            doubt_of_status(&status, &[].into()).unwrap(),
+            "disk1 is absent: it is empty"
+        );
+    }
 
     /// A metadata server that is away, behind or waiting for its vote is a reason to wait.
     #[test]

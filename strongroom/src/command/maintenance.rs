@@ -1,5 +1,6 @@
 //! `strongroom maintenance`: keeps servers that are away on purpose from being healed, for a while.
 
+use super::may_stop::{self, InMaintenance};
 use super::{write_json, write_line};
 use crate::command::client::cluster::Cluster;
 use crate::command::client::server_names::{Among, ServerArg};
@@ -7,6 +8,7 @@ use crate::command::downtime::parse_duration;
 use crate::command::output::display;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
+use std::time::Duration;
 use types::wire::AdminService;
 use types::wire::admin::ServerRole;
 use types::wire::healing::{Maintenance, MaintenanceScope, Seconds};
@@ -21,13 +23,17 @@ pub(crate) struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Declare a maintenance, or change its end. Its disks are not healed while they are away
+    /// Declare a maintenance, or change its end. Its disks are not healed while they are away. It is refused if
+    /// the servers may not stop now, as `server may-stop` says
     Start {
         #[command(flatten)]
         scope: Scope,
         /// When it ends by itself, such as 90m, 4h or 2d; at most 30 days
         #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
         length_ms: u64,
+        /// Declare it even if the servers may not stop now
+        #[arg(long)]
+        force: bool,
     },
     /// End a maintenance now
     End {
@@ -41,7 +47,7 @@ enum Action {
 #[derive(clap::Args)]
 #[group(required = true, multiple = false)]
 struct Scope {
-    /// One server, as `server ls` shows it
+    /// One server, as `server ls` shows it; the name of a machine stands for its storage server, if it has one
     #[arg(long, value_name = "SERVER")]
     server: Option<ServerArg>,
     /// All servers of a rack
@@ -56,7 +62,8 @@ impl Scope {
     fn resolve(self, cluster: &Cluster) -> Result<MaintenanceScope> {
         Ok(match (self.server, self.rack) {
             (Some(server), _) => {
-                MaintenanceScope::Server(server.resolve(cluster, Among::Role(ServerRole::Storage))?)
+                let storage = server.resolve(cluster, Among::Role(ServerRole::Storage));
+                MaintenanceScope::Server(storage.or_else(|_| server.resolve(cluster, Among::All))?)
             }
             (_, Some(rack)) => MaintenanceScope::Rack(rack),
             (None, None) => MaintenanceScope::Cluster,
@@ -67,8 +74,16 @@ impl Scope {
 pub(crate) fn run(options: Options) -> Result<()> {
     let cluster = &options.cluster;
     let change = match options.action {
-        Action::Start { scope, length_ms } => {
-            Some((scope.resolve(cluster)?, Some(length_ms / 1000)))
+        Action::Start {
+            scope,
+            length_ms,
+            force,
+        } => {
+            let scope = scope.resolve(cluster)?;
+            if !force {
+                check_scope(cluster, &scope)?;
+            }
+            Some((scope, Some(length_ms / 1000)))
         }
         Action::End { scope } => Some((scope.resolve(cluster)?, None)),
         Action::Ls => None,
@@ -97,4 +112,33 @@ pub(crate) fn run(options: Options) -> Result<()> {
     let mut rows = vec![vec!["IN MAINTENANCE".to_owned(), "ENDS IN".to_owned()]];
     rows.extend(status.maintenance.iter().map(row));
     write_line(&display::table(&rows))
+}
+
+/// Fails if the servers of a new maintenance may not stop now.
+fn check_scope(cluster: &Cluster, scope: &MaintenanceScope) -> Result<()> {
+    let servers = match scope {
+        MaintenanceScope::Server(server) => vec![*server],
+        MaintenanceScope::Rack(rack) => may_stop::servers_of_rack(cluster, rack)?,
+        MaintenanceScope::Cluster => {
+            eprintln!(
+                "note: this only holds healing back. Before you stop servers, ask `strongroom server may-stop`"
+            );
+            return Ok(());
+        }
+    };
+    let status = cluster.ask(async |servers: &RemoteMetadata| {
+        servers
+            .healing_status()
+            .await
+            .context("asking what is in maintenance")
+    })?;
+    if status
+        .maintenance
+        .iter()
+        .any(|running| running.scope == *scope)
+    {
+        return Ok(());
+    }
+    let allowed = may_stop::insist(cluster, &servers, InMaintenance::Stopped, Duration::ZERO);
+    allowed.context("no maintenance was declared")
 }

@@ -25,6 +25,7 @@ pub(crate) mod key;
 pub(crate) mod kms_key;
 pub(crate) mod label;
 pub(crate) mod maintenance;
+mod may_stop;
 pub(crate) mod metadata;
 pub(crate) mod metrics;
 pub(crate) mod operator;

@@ -1,6 +1,7 @@
-//! `strongroom server`: lists servers, names them, says where they stand, removes them, admits them after a restore, and revokes them.
+//! `strongroom server`: lists servers, names them, says where they stand and whether they may stop, removes them,
+//! admits them after a restore, and revokes them.
 
-use super::{write_done, write_json, write_line};
+use super::{may_stop, write_done, write_json, write_line};
 use crate::command::client::cluster::{Cluster, is_role_refused};
 use crate::command::client::label_names::names_at;
 use crate::command::client::server_names::{Among, ServerArg, known, named};
@@ -9,6 +10,7 @@ use crate::command::output::json_text::write_json_with_names;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use serde_json::json;
+use std::process::ExitCode;
 use types::server_names::{SERVER_NAME_RULE, is_server_name};
 use types::wire::AdminService;
 use types::wire::admin::{DiskSlots, ServerInfo, UnreadableObject};
@@ -45,6 +47,8 @@ enum Action {
         /// The rack, such as a3. Leave it out to remove the rack
         rack: Option<String>,
     },
+    /// Say whether these servers may stop now without harm to clients; exit with 3 if not
+    MayStop(may_stop::Servers),
     /// Remove a server and its disks for good, once nothing is stored on them
     Rm {
         /// The server, as `server ls` shows it
@@ -73,9 +77,10 @@ fn server_name(text: &str) -> Result<String, &'static str> {
         .ok_or(SERVER_NAME_RULE)
 }
 
-pub(crate) fn run(options: Options) -> Result<()> {
+pub(crate) fn run(options: Options) -> Result<ExitCode> {
     let cluster = &options.cluster;
-    match options.action {
+    let done = match options.action {
+        Action::MayStop(servers) => return may_stop::run(cluster, &servers),
         Action::Ls => {
             let (servers, names) = cluster.ask(async |servers: &RemoteMetadata| {
                 let all = AdminService::servers(servers).await;
@@ -87,7 +92,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
                 }
             })?;
             if cluster.json {
-                return write_json_with_names(&servers, &names);
+                return write_json_with_names(&servers, &names).map(|()| ExitCode::SUCCESS);
             }
             let heading = [
                 "server", "name", "role", "rack", "keys", "address", "since", "",
@@ -152,7 +157,8 @@ pub(crate) fn run(options: Options) -> Result<()> {
         Action::Revoke { node, dry_run } => {
             revoke(cluster, node.resolve(cluster, Among::All)?, dry_run)
         }
-    }
+    };
+    done.map(|()| ExitCode::SUCCESS)
 }
 
 /// Prints how many access keys a removed gateway knows, and how to replace them.

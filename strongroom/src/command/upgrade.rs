@@ -1,8 +1,8 @@
 //! `strongroom upgrade`: restarts the servers one after the other, so that they run a new version.
 //!
 //! ```text
-//! whole? --restart--> the process is a new one? --> whole again? --> the next server
-//!    `------- no: stop with the reason; the servers after it still run --------'
+//! whole? --> may it stop? --restart--> the process is a new one? --> whole again? --> the next server
+//!    `--------------- no: stop with the reason; the servers after it still run ------------'
 //! ```
 //!
 //! Metadata servers come first, their leader last of them, then storage servers, then gateways. The program must be
@@ -15,17 +15,19 @@ use super::deploy::description::{ClusterDescription, CommandTemplates, ROLES, fi
 use super::deploy::perform::run_there;
 use super::deploy::read;
 use super::deploy::replication::machine::{Service, wanted_services};
+use super::may_stop::{self, InMaintenance};
 use super::metrics::server_name;
 use super::{health, write_json, write_line};
+use crate::admin::verdict::Verdict;
 use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use types::HostAddress;
 use types::wire::AdminService;
 use types::wire::admin::{FeatureLevels, MetadataMember, ServerInfo, ServerRole};
+use types::{HostAddress, NodeId};
 
 /// Between two looks at a process that restarts.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -47,6 +49,9 @@ pub(crate) struct Options {
     /// Restart the storage servers one at a time, also where a whole rack may be away
     #[arg(long)]
     one_by_one: bool,
+    /// Restart servers even if they may not stop, as `server may-stop` says. The cluster must still be whole
+    #[arg(long)]
+    force: bool,
     /// Only show the order of the restarts
     #[arg(long)]
     dry_run: bool,
@@ -57,6 +62,8 @@ pub(crate) struct Options {
 /// One server, and how it is restarted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Restart {
+    /// `None` if the cluster knows no server at that address.
+    node: Option<NodeId>,
     role: ServerRole,
     /// As it is recorded in the cluster.
     address: HostAddress,
@@ -91,6 +98,7 @@ pub(crate) fn run(options: Options) -> Result<()> {
     let leader = members.iter().find(|member| member.leader);
     let leader = leader.and_then(|leader| leader.address.parse().ok());
     note_racks(&mut restarts, &servers);
+    note_ids(&mut restarts, &servers);
     put_in_order(&mut restarts, leader.as_ref());
     // The answer may change on the way: slots move, and metadata servers of earlier builds name no rack.
     let dispensable_racks = || match options.one_by_one {
@@ -126,9 +134,19 @@ pub(crate) fn run(options: Options) -> Result<()> {
     if let Some(doubt) = health::doubt(cluster) {
         bail!("nothing was restarted, because the cluster is not whole: {doubt}");
     }
+    leave_out_dead_servers(&mut restarts, cluster)?;
     let mut done = 0;
     while done < restarts.len() {
         let batch = next_batch(&restarts[done..], dispensable_racks)?;
+        if !options.force {
+            let nodes: Vec<NodeId> = batch.iter().filter_map(|restart| restart.node).collect();
+            may_stop::insist(cluster, &nodes, InMaintenance::Running, timeout).with_context(
+                || {
+                    let (name, left) = (batch[0].name_in(batch), restarts.len() - done);
+                    format!("the upgrade stopped before {name}; {left} servers were not restarted")
+                },
+            )?;
+        }
         for restart in batch {
             done += 1;
             if !cluster.json {
@@ -218,6 +236,7 @@ fn restarts_of_file(wanted: &ClusterDescription, command: Option<&str>) -> Vec<R
                 None => (filled(&wanted.commands.shell), &*wanted.commands.restart),
             };
             restarts.push(Restart {
+                node: None,
                 role,
                 address: machine.recorded(role),
                 admin: Some(machine.at(ports(role).admin)),
@@ -261,6 +280,7 @@ fn restarts_of_cluster(
         })?;
         let host = address.host();
         restarts.push(Restart {
+            node: Some(node),
             role,
             admin: listed.or_else(|| is_gateway.then(|| address.clone())),
             address,
@@ -282,6 +302,36 @@ fn note_racks(restarts: &mut [Restart], servers: &[ServerInfo]) {
             restart.rack.clone_from(&server.rack);
         }
     }
+}
+
+fn note_ids(restarts: &mut [Restart], servers: &[ServerInfo]) {
+    for restart in restarts.iter_mut().filter(|restart| restart.node.is_none()) {
+        let is_meant = |server: &&ServerInfo| {
+            let address: Option<HostAddress> =
+                server.address.as_deref().and_then(|at| at.parse().ok());
+            !server.removed
+                && server.role == Some(restart.role)
+                && address.as_ref() == Some(&restart.address)
+        };
+        restart.node = servers.iter().find(is_meant).map(|server| server.node);
+    }
+}
+
+/// A storage server that does not answer in a whole cluster is healed, and holds nothing.
+fn leave_out_dead_servers(restarts: &mut Vec<Restart>, cluster: &Cluster) -> Result<()> {
+    let empty = health::empty_disks(cluster)?;
+    for away in Verdict::of(&cluster.status()?).servers_away {
+        let is_dead = |restart: &mut Restart| {
+            restart.node == Some(away.node) && away.disks.iter().all(|disk| empty.contains(disk))
+        };
+        for restart in restarts.extract_if(.., is_dead) {
+            eprintln!(
+                "note: {} is away and holds nothing, so it is not restarted",
+                restart.name()
+            );
+        }
+    }
+    Ok(())
 }
 
 /// The next servers, which restart together: all of a rack that may be away, or else one.
@@ -372,7 +422,6 @@ impl Restart {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::NodeId;
     use types::wire::metadata::WallTime;
 
     fn server(node: u64, role: ServerRole, address: Option<&str>) -> ServerInfo {

@@ -138,7 +138,8 @@ fn any_one_server_is_enough(cluster: &mut Joined) {
         fs::write(&file, text).unwrap();
         let arguments = [arguments, &["--json", "--cluster", file.to_str().unwrap()]].concat();
         let output = place::output(&place::program().unwrap(), &arguments).unwrap();
-        match output.status.success() {
+        // Without a gateway, `status` exits with 3.
+        match matches!(output.status.code(), Some(0 | 3)) {
             true => Ok(serde_json::from_slice::<Value>(&output.stdout).unwrap()),
             false => Err(String::from_utf8(output.stderr).unwrap()),
         }
@@ -172,10 +173,9 @@ fn any_one_server_is_enough(cluster: &mut Joined) {
         "{down}"
     );
 
-    assert_eq!(
-        ask("monitor", &storage, &["status"]).unwrap()["whole"],
-        true
-    );
+    let status = ask("monitor", &storage, &["status"]).unwrap();
+    assert_eq!(status["verdict"]["title"], "No gateway serves", "{status}");
+    assert_eq!(status["whole"], false);
     ask("monitor", &storage, &["server", "ls"]).unwrap();
     for command in [
         &["user", "ls"][..],

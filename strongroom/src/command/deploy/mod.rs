@@ -64,6 +64,9 @@ enum Action {
         /// Minutes after which a cluster that is not whole counts as failed
         #[arg(long, value_name = "MINUTES", default_value_t = 10)]
         minutes: u64,
+        /// Restart and remove servers even if they may not stop, as `server may-stop` says
+        #[arg(long)]
+        force: bool,
     },
     /// Print the servers' addresses as a file of targets for Prometheus
     Targets {
@@ -118,8 +121,19 @@ pub(crate) fn run(options: Options) -> Result<()> {
             }
             Ok(())
         }
-        Action::Apply { file, minutes } => {
-            let (wanted, plan) = make_plan(&file, target)?;
+        Action::Apply {
+            file,
+            minutes,
+            force,
+        } => {
+            let (wanted, mut plan) = make_plan(&file, target)?;
+            plan.steps.retain_mut(|step| match &mut step.action {
+                steps::Action::MayStop { patience, .. } => {
+                    *patience = Duration::from_secs(60 * minutes);
+                    !force
+                }
+                _ => true,
+            });
             warn(&wanted.warnings);
             perform::perform(&plan.steps, target, "apply the file again")?;
             health::wait(target, Duration::from_secs(60 * minutes))?;

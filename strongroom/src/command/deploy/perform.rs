@@ -3,6 +3,7 @@
 use super::replication::keys;
 use super::steps::{Action, Input, NUMBER, Step};
 use crate::command::client::cluster::Cluster;
+use crate::command::may_stop::{self, InMaintenance};
 use crate::command::write_line;
 use crate::connection_file::ConnectionFile;
 use crate::files::{self, FileAccess};
@@ -78,6 +79,9 @@ pub(super) fn do_step(
             admin,
             ..
         } => fetch_operator(shell, print, admin, target),
+        Action::MayStop { node, patience } => {
+            may_stop::insist(target, &[*node], InMaintenance::Running, *patience)
+        }
         Action::SetAdmin(gateways) => {
             let profile = ConnectionFile {
                 admin: gateways.clone(),

@@ -19,6 +19,7 @@ use super::{classes, settings};
 use metadata::feature_level;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 use types::profile::DiskClass;
 use types::wire::admin::ServerRole;
 use types::{HostAddress, NodeId};
@@ -121,6 +122,12 @@ impl Planner<'_> {
     fn step(&mut self, about: impl Into<String>, action: Action) {
         let about = about.into();
         self.plan.steps.push(Step { about, action });
+    }
+
+    /// `apply` says how long this may wait.
+    fn may_stop(&mut self, machine: &Machine, node: NodeId) {
+        let (about, patience) = (format!("{}: {node} may stop", machine.name), Duration::ZERO);
+        self.step(about, Action::MayStop { node, patience });
     }
 
     fn here(&mut self, about: impl Into<String>, arguments: &[&str]) {
@@ -326,6 +333,7 @@ impl Planner<'_> {
         if new.is_empty() {
             return false;
         }
+        self.may_stop(machine, node);
         let config = format!("{}/storage.toml", self.commands.data(machine, role));
         let [flash, spinning] = DiskClass::ALL.map(|class| {
             let folders = machine.folders(class).into_iter();
@@ -434,6 +442,10 @@ impl Planner<'_> {
                     machine.name
                 ));
                 continue;
+            }
+            // A storage server has no slots by now.
+            if role != ServerRole::Storage {
+                self.may_stop(machine, server.node);
             }
             if state.members.contains(&server.node) {
                 let about = format!("{}: is no metadata server any more", machine.name);

@@ -3,9 +3,10 @@
 use super::replication::keys::{SOURCE_PROFILE, TARGET_PROFILE};
 use std::fmt;
 use std::path::PathBuf;
-use types::HostAddress;
+use std::time::Duration;
 pub(in crate::command) use types::server_names::shell_word as quoted;
 use types::wire::admin::ServerRole;
+use types::{HostAddress, NodeId};
 
 /// Stands in a command for the number that `join` has printed.
 pub(super) const NUMBER: &str = "NUMBER";
@@ -36,6 +37,8 @@ pub(super) enum Action {
         print: String,
         admin: HostAddress,
     },
+    /// Waits, for so long at most, until a server may stop.
+    MayStop { node: NodeId, patience: Duration },
     /// Writes the admin addresses into the operator's profile.
     SetAdmin(Vec<HostAddress>),
 }
@@ -99,6 +102,9 @@ impl fmt::Display for Step {
                     f,
                     "here: save these files, and let `ca` and `operator` in profile.toml name them"
                 )
+            }
+            Action::MayStop { node, .. } => {
+                write!(f, "here: strongroom server may-stop {}", node.number())
             }
             Action::SetAdmin(gateways) => {
                 let gateways: Vec<String> =
