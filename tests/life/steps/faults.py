@@ -93,6 +93,35 @@ def kill_all(life: Life, name: str) -> None:
     must_tolerate(life, name)
 
 
+def steady(life: Life) -> Iterator[tuple[str, str]]:
+    return (it for it in servers(life, "storage") if not life.halls[it[0]].troubles)
+
+
+@step("servers", 1, steady)
+def flap(life: Life, name: str, server: str) -> None:
+    """The server is away most of the time, and never for long enough to be healed."""
+    site = life.sites[name]
+    life.await_good(name)
+
+    def is_flagged() -> bool:
+        return bool(site.status().get("checkup", {}).get("flapping"))
+
+    for _ in range(8):
+        site.service("kill", server)
+        time.sleep(8)
+        site.service("start", server)
+        if until(is_flagged, 4):
+            break
+    else:
+        life.report(Promise.TRUE, "a server that flaps is flagged", site.ask("status").text)
+    status = site.status()
+    has_slots = any(it["remedy"] != "healed" for it in status["checkup"]["flapping"])
+    if has_slots and status["verdict"]["level"] == "good":
+        life.report(Promise.TRUE, "good means that nothing flaps", site.ask("status").text)
+    life.halls[name].is_recovering = True
+    must_tolerate(life, name)
+
+
 def replaceable(life: Life) -> Iterator[tuple[str, str]]:
     """The first machine makes the operators' certificates."""
     return (it for it in servers(life, "metadata") if it[1] != "node1/metadata")
@@ -188,8 +217,12 @@ def damage_disk(life: Life, name: str, disk: str) -> None:
 
     def scrub() -> None:
         # It exits with 1 if it finds damage.
-        site.run(f"scrub start {site.disk_id(disk)} --wait")
+        number = site.disk_id(disk)
+        found = site.run(f"scrub start {number} --wait")
         site.run("check --deep --repair")
+        told = f"scrub of {number} .*" + ("are intact" if found.ok else "were damaged")
+        if "ROUND" in found.out and not until(lambda: re.search(told, site.ask("events").out), 20):
+            life.report(Promise.TRUE, "the end of a scrub is an event", site.ask("events").text)
 
     break_(life, name, f"{disk} is damaged", "storage", scrub)
     dice = random.Random(life.moment)
@@ -312,14 +345,20 @@ def troubled(life: Life) -> list[str]:
 
 @step("objects", 3, troubled)
 def ask_status(life: Life, name: str) -> None:
-    """While `status` says "good", a write works."""
+    """While `status` says "good", a write works, and no server is down."""
     site, hall = life.sites[name], life.halls[name]
     hall.asked_about |= set(hall.troubles)
 
-    def is_true() -> bool:
-        is_good = site.status().get("verdict", {}).get("level") == "good"
-        return not is_good or life.probe(name, 0).ok
+    def is_good() -> bool:
+        return site.status().get("verdict", {}).get("level") == "good"
 
+    def is_true() -> bool:
+        return not is_good() or life.probe(name, 0).ok
+
+    # A storage server may be down and healed.
+    down = [it for it in hall.troubles if re.search("(metadata|gateway) is (down|lost)", it)]
+    if down and is_good():
+        life.report(Promise.TRUE, "good means that no server is down", ", ".join(down))
     if not hall.is_working:
         # A full volume is noticed a little later.
         until(lambda: not life.probe(name, 0).ok, 15)

@@ -1,5 +1,6 @@
 """The operator's work: recoding, drains, healing, maintenance and restarts."""
 
+import itertools
 from collections.abc import Iterator
 
 from ..findings import Promise
@@ -138,7 +139,46 @@ def begin_maintenance(life: Life, name: str, machine: str) -> None:
         "maintenance",
         lambda: site.run(f"maintenance end {server}"),
     )
+    # It is refused if another storage server is away.
     site.run(f"maintenance start {server} --for 2h")
+
+
+def only_in_maintenance(life: Life) -> list[str]:
+    return [it for it in life.working() if list(life.halls[it].troubles) == ["a maintenance runs"]]
+
+
+@step("disks", 3, only_in_maintenance)
+def overreach_maintenance(life: Life, name: str) -> None:
+    """Two of three storage servers leave no group for uploads."""
+    site = life.sites[name]
+    life.await_good(name)
+    listed = site.ask("maintenance ls").out
+    others = [f"--server {it}/storage" for it in MACHINES if it not in listed]
+    answers = [site.run(f"maintenance start {it} --for 2h") for it in others]
+    for server in others:
+        site.run(f"maintenance end {server}")
+    if all(it.ok for it in answers):
+        life.report(Promise.TRUE, "a maintenance leaves enough servers", f"{listed} {others}")
+
+
+def stoppable(life: Life) -> Iterator[tuple[str, str]]:
+    for name in life.working():
+        servers = life.sites[name].servers
+        if not life.halls[name].troubles:
+            yield from each([name], [*servers, *map("+".join, itertools.combinations(servers, 2))])
+
+
+@step("restarts", 3, stoppable)
+def stop_if_allowed(life: Life, name: str, servers: str) -> None:
+    """After a yes of `server may-stop`, everything can be read and written without the servers."""
+    site, stopped = life.sites[name], servers.split("+")
+    life.await_good(name)
+    accepted(site.run(f"server may-stop {' '.join(stopped)}"))
+    site.service("kill", *stopped)
+    must_tolerate(life, name)
+    life.judge()
+    site.service("start", *stopped)
+    life.halls[name].is_recovering = True
 
 
 def replicated(life: Life, is_replicated: bool) -> list[str]:
