@@ -445,7 +445,10 @@ mod tests {
             CallOutcome::Proceed
         });
         let put = PutShard { payload, ..put };
-        open_disk.put(put, Some(received)).await.unwrap();
+        open_disk
+            .put(put, Some(received), queue::Allowance::Free)
+            .await
+            .unwrap();
         assert_eq!(others.load(Ordering::SeqCst), 0);
         open_disk.shutdown().await;
     }

@@ -612,12 +612,12 @@ mod tests {
         };
         let new_disk = change(&|two| two.disks.push("/srv/c".to_owned()));
         let steps = commands(&plan(&new_disk, Some(&present())));
-        assert_eq!(steps.len(), 4, "{steps:#?}");
+        assert_eq!((steps.len(), &*steps[0]), (5, "MayStop"), "{steps:#?}");
         assert!(
-            steps[0].contains(r#"disks = ["/srv/a", "/srv/b", "/srv/c"]"#),
+            steps[1].contains(r#"disks = ["/srv/a", "/srv/b", "/srv/c"]"#),
             "{steps:#?}"
         );
-        assert_eq!(steps[3], "rebalance start");
+        assert_eq!(steps[4], "rebalance start");
 
         let drained = change(&|two| two.drain = vec![with_disk.disks[1].clone()]);
         let mut state = present();
@@ -670,8 +670,8 @@ mod tests {
         let mut state = present();
         let steps = commands(&plan(&mixed, Some(&state)));
         let edit = r#""/srv/b"]\nspinning_disks = ["/srv/s0", "/srv/s1"]"#;
-        assert!(steps[0].contains(edit), "{steps:#?}");
-        assert_eq!(steps[3..], ["group create", "rebalance start"]);
+        assert!(steps[1].contains(edit), "{steps:#?}");
+        assert_eq!(steps[4..], ["group create", "rebalance start"]);
 
         state
             .disks
@@ -709,7 +709,7 @@ mod tests {
         assert!(done.steps.is_empty() && done.notes.is_empty(), "{done:?}");
         let leaving = wanted(&format!("{reader}leaving = true\n"));
         let steps = commands(&plan(&leaving, Some(&state)));
-        assert_eq!(steps[..2], ["metadata remove 9", "server rm 9"]);
+        assert_eq!(steps[..3], ["MayStop", "metadata remove 9", "server rm 9"]);
     }
 
     /// A server that the file does not name stays, and is reported.
