@@ -29,6 +29,7 @@ pub use mover::{Retention, TrailMover};
 pub use store::{StoreFuture, StoredTrail, TrailStore};
 
 use crate::storage::frame_file::{FrameFileKind, FrameSealer};
+use chain::TrailFrame;
 use disk::DiskIo;
 use files::{TrailFile, TrailSealing, file_name, file_numbers};
 use packer::{Packer, PackingOrder};
@@ -38,7 +39,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use types::background::essential;
-use types::wire::trail::TrailHead;
+use types::wire::trail::{TrailHead, TrailPiece, TrailPosition};
 use types::{ByteCount, NodeId};
 
 /// Appends that can wait for the writer. Further ones wait for a place in the queue.
@@ -189,12 +190,51 @@ impl AuditTrail {
         })
     }
 
-    /// The first file that may be kept if records up to this number may go, and the end of the trail before it. `None`:
-    /// no file can be removed.
+    /// The first file to keep if the records up to an earlier end have expired, and the end of the trail before that
+    /// file. `None`: no file can be removed.
+    ///
+    /// A trail that was begun again in an empty folder reaches the same count with younger records. So files may only go
+    /// if this trail had that end, with its hash.
     ///
     /// # Errors
-    /// When the disk fails.
-    pub async fn first_kept(&self, records: u64) -> io::Result<Option<(u32, TrailHead)>> {
+    /// When the disk or the store of moved files fails.
+    pub async fn first_unexpired(
+        &self,
+        expired: TrailHead,
+    ) -> io::Result<Option<(u32, TrailHead)>> {
+        let Some((file, begins)) = self.first_kept(expired.records).await? else {
+            return Ok(None);
+        };
+        let removes_nothing = file_numbers(self.disk.as_ref()).await?.first() == Some(&file);
+        let is_safe = removes_nothing || self.had_end(expired, file).await?;
+        Ok(is_safe.then_some((file, begins)))
+    }
+
+    /// Whether the trail had this end, in this file or a later one.
+    async fn had_end(&self, end: TrailHead, file: u32) -> io::Result<bool> {
+        if self.head() == end {
+            return Ok(true);
+        }
+        let records = end.records;
+        let mut from = Some(TrailPosition { file, records });
+        while from.is_some() {
+            let page = self.read(from).await?;
+            for piece in &page.pieces {
+                if let TrailPiece::Frame(plain) = piece
+                    && let Some(frame) = TrailFrame::parse(plain)
+                    && (frame.before == end || frame.before.records > records)
+                {
+                    return Ok(frame.before == end);
+                }
+            }
+            from = page.next;
+        }
+        Ok(false)
+    }
+
+    /// The last file that begins at or before this number of records, and the end of the trail before it. `None`: that
+    /// is the beginning of the trail.
+    async fn first_kept(&self, records: u64) -> io::Result<Option<(u32, TrailHead)>> {
         let mut first = None;
         for number in file_numbers(self.disk.as_ref()).await? {
             let file = TrailFile::open(self.disk.as_ref(), number, &self.sealing).await;

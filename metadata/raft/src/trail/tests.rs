@@ -224,3 +224,28 @@ async fn old_files_are_removed() {
     }
     assert_eq!(check.finish(), Ok(trail.head()));
 }
+
+/// A trail that was begun again in an empty folder loses no file by the ends of the trail before it.
+/// Method: two trails with different records are asked about each end of the longer one.
+#[tokio::test]
+async fn ends_of_another_trail_expire_nothing() {
+    let mut written = Vec::new();
+    for (first, count) in [(0, 25), (100, 20)] {
+        let disk = SimDisk::new(12);
+        let trail = open_on(&disk).await.unwrap();
+        let mut ends = Vec::new();
+        for number in first..first + count {
+            trail.append(record(number)).await.unwrap();
+            ends.push(trail.head());
+        }
+        trail.close().await;
+        written.push((open_on(&disk).await.unwrap(), ends));
+    }
+    let ((earlier, ends), (begun_again, _)) = (&written[0], &written[1]);
+    for end in ends {
+        let kept = earlier.first_kept(end.records).await.unwrap();
+        assert_eq!(kept.is_some(), end.records >= 3);
+        assert_eq!(earlier.first_unexpired(*end).await.unwrap(), kept);
+        assert_eq!(begun_again.first_unexpired(*end).await.unwrap(), None);
+    }
+}

@@ -163,15 +163,15 @@ impl MetadataServer {
             for row in TRAIL_DAYS.entries(store, &node.bytes()) {
                 let ((_, of), head): ((NodeId, u64), TrailHead) = row?;
                 if of <= day {
-                    last = Some(head.records);
+                    last = Some(head);
                 }
             }
             Ok(last)
         });
-        let Some(records) = old.await? else {
+        let Some(expired) = old.await? else {
             return Ok(());
         };
-        let first = audit.trail.first_kept(records).await;
+        let first = audit.trail.first_unexpired(expired).await;
         let failed = |error: std::io::Error| MetadataError::Unavailable(error.to_string());
         let Some((file, begins)) = first.map_err(failed)? else {
             return Ok(());
