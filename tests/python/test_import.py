@@ -135,6 +135,27 @@ def test_a_second_run_sends_only_differences(s3, bucket, tmp_path):
     assert len(contents(s3, bucket)) == len(SMALL) + 1
 
 
+def test_objects_below_an_empty_folder_are_not_deleted(s3, bucket, tmp_path):
+    """The folder may be a mount point whose disk is not mounted."""
+    kept = ["disk/a", "disk/deep/b", "disk/z", "set/disk/c"]
+    gone = ["disk.txt", "disk2/a", "set/old"]
+    for key in kept + gone:
+        s3.put_object(Bucket=bucket, Key=key, Body=b"1")
+    folder = write(tmp_path / "in", {"set/new": b"2"})
+    (folder / "disk/deep").mkdir(parents=True)
+    (folder / "set/disk").mkdir()
+    (folder / "unused").mkdir()
+    _, findings = run_import(folder, bucket, "--delete", code=1)
+    assert findings == dict.fromkeys(kept, "only_in_bucket") | dict.fromkeys(gone, "deleted")
+    assert set(contents(s3, bucket)) == {*kept, "set/new"}
+    assert "remove the folder" in dataset("import", folder, bucket, "--delete", code=1)
+
+    for empty in ("disk/deep", "disk", "set/disk"):
+        (folder / empty).rmdir()
+    _, findings = run_import(folder, bucket, "--delete")
+    assert findings == dict.fromkeys(kept, "deleted")
+
+
 def test_an_import_goes_on_after_kill(s3, bucket, tmp_path):
     folder = write(tmp_path, {"large": LARGE, "small": b"1", "smaller": b""})
     foreign = s3.create_multipart_upload(Bucket=bucket, Key="large")["UploadId"]

@@ -13,6 +13,7 @@
 //!
 //! - A file that differs from its listed checksum never becomes an object.
 //! - Nothing is deleted, and no version stays named, unless every file was found right.
+//! - An object is not deleted if the source may have its file where the scan could not look.
 
 mod carry_over;
 mod erased;
@@ -356,7 +357,10 @@ fn settle_leftovers(
     }
     // An empty folder may be a disk that is not mounted.
     let is_safe = findings.problems() == 0 && round.files > 0;
-    run_all(round.leftovers.iter()?, import.jobs, |(name, ())| {
+    run_all(round.leftovers()?, import.jobs, |(name, unknown)| {
+        if let Some(why) = unknown {
+            return findings.add(Kind::OnlyInBucket, &name, why);
+        }
         match (deletes, is_safe) {
             (true, true) if import.is_dry => {
                 findings.add(Kind::ToDelete, &name, "the source does not have it")

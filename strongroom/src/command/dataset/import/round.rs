@@ -28,8 +28,10 @@ pub(super) struct Round {
     pub(super) source_digest: u128,
     pub(super) totals: Totals,
     /// The objects that the source does not have.
-    pub(super) leftovers: Sorted<()>,
+    leftovers: Sorted<()>,
     pub(super) leftover_count: u64,
+    /// As in [`Scan::unknown`].
+    unknown: Sorted<String>,
     /// The SHA-256 of each file that the bucket has now.
     arrived: Sorted<String>,
 }
@@ -85,6 +87,7 @@ impl Import<'_> {
             totals,
             leftovers: batches.leftovers.finish()?,
             leftover_count: batches.leftover_count,
+            unknown: scan.unknown,
             arrived,
         })
     }
@@ -125,6 +128,31 @@ impl Import<'_> {
 }
 
 impl Round {
+    /// The objects that the scan has not found, each with the reason why the source may have it all the same.
+    pub(super) fn leftovers(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<(String, Option<String>)>> + Send> {
+        let mut unknown = self.unknown.iter()?;
+        let mut last: Option<(String, String)> = None;
+        let with_reason =
+            move |leftover: Result<(String, ())>| -> Result<(String, Option<String>)> {
+                let (name, ()) = leftover?;
+                // Both are sorted, so an entry that is passed covers no later name.
+                loop {
+                    if let Some((entry, why)) = &last
+                        && covers(entry, &name)
+                    {
+                        return Ok((name, Some(why.clone())));
+                    }
+                    if unknown.peek_text().is_none_or(|next| next > name.as_str()) {
+                        return Ok((name, None));
+                    }
+                    last = unknown.next().transpose()?;
+                }
+            };
+        Ok(self.leftovers.iter()?.map(with_reason))
+    }
+
     /// Notes where a bucket or a version differs from what this round has left in the bucket.
     pub(super) fn compare_with(&self, target: &Target<'_>, findings: &Findings) -> Result<()> {
         const MEANWHILE: &str = "somebody else has changed it in the bucket during the import";
@@ -141,6 +169,14 @@ impl Round {
             }
         }
         objects.advance(None, &mut intruder).map(drop)
+    }
+}
+
+/// Whether an entry of [`Scan::unknown`] stands for this name.
+fn covers(entry: &str, name: &str) -> bool {
+    match entry.ends_with('/') {
+        true => name.len() > entry.len() && name.starts_with(entry),
+        false => name == entry,
     }
 }
 

@@ -28,13 +28,18 @@ impl Folder {
         })
     }
 
+    /// `unknown` gets the entries of [`super::Scan::unknown`].
     pub(super) fn walk(
         &self,
         findings: &Findings,
         each: &mut dyn FnMut(SourceFile) -> Result<()>,
+        unknown: &mut dyn FnMut(String, String) -> Result<()>,
     ) -> Result<()> {
         let relative = |path: &Path| path.strip_prefix(&self.path).unwrap_or(path).to_owned();
-        for entry in WalkDir::new(&self.path).follow_links(self.follows_links) {
+        // A folder follows its contents. So it has a file only if it has the last one.
+        let mut last_file = PathBuf::new();
+        let entries = WalkDir::new(&self.path).contents_first(true);
+        for entry in entries.follow_links(self.follows_links) {
             let (path, metadata) =
                 match entry.and_then(|it| Ok((relative(it.path()), it.metadata()?))) {
                     Ok(found) => found,
@@ -47,6 +52,16 @@ impl Folder {
                         continue;
                     }
                 };
+            if !metadata.is_dir() {
+                last_file.clone_from(&path);
+            } else if !last_file.starts_with(&path)
+                && let Some(name) = path.to_str()
+            {
+                let why = format!(
+                    "the folder {name} has no files, so its disk may not be mounted. To delete its objects, remove the folder"
+                );
+                unknown(format!("{name}/"), why)?;
+            }
             let special = |kind| {
                 if self.skips_special {
                     Kind::Skipped

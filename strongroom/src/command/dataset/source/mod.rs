@@ -71,6 +71,9 @@ pub(super) struct Scan {
     pub(super) bytes: u64,
     /// Of all names and revisions, in whatever order they were found.
     pub(super) digest: u128,
+    /// Where the source may have files that the scan has not seen, each with the reason. A name that ends with `/` stands
+    /// for everything below it.
+    pub(super) unknown: Sorted<String>,
 }
 
 /// A range of a file.
@@ -155,15 +158,21 @@ impl Source {
 
     pub(super) fn scan(&self, findings: &Findings) -> Result<Scan> {
         let (mut spool, mut files, mut bytes) = (Spool::new()?, 0, 0_u64);
-        let digest = self.walk(findings, &mut |file| {
-            (files, bytes) = (files + 1, bytes.saturating_add(file.length));
-            spool.push(fold(&file.name), &file)
-        })?;
+        let mut unknown: Spool<String> = Spool::new()?;
+        let digest = self.walk_with_unknown(
+            findings,
+            &mut |file| {
+                (files, bytes) = (files + 1, bytes.saturating_add(file.length));
+                spool.push(fold(&file.name), &file)
+            },
+            &mut |name, why| unknown.push(name, &why),
+        )?;
         Ok(Scan {
             by_folded_name: spool.finish()?,
             files,
             bytes,
             digest,
+            unknown: unknown.finish()?,
         })
     }
 
@@ -203,6 +212,15 @@ impl Source {
         findings: &Findings,
         each: &mut dyn FnMut(SourceFile) -> Result<()>,
     ) -> Result<u128> {
+        self.walk_with_unknown(findings, each, &mut |_, _| Ok(()))
+    }
+
+    fn walk_with_unknown(
+        &self,
+        findings: &Findings,
+        each: &mut dyn FnMut(SourceFile) -> Result<()>,
+        unknown: &mut dyn FnMut(String, String) -> Result<()>,
+    ) -> Result<u128> {
         let mut digest = 0_u128;
         let mut each = |file: SourceFile| {
             let hash =
@@ -212,7 +230,7 @@ impl Source {
             each(file)
         };
         match self {
-            Self::Folder(folder) => folder.walk(findings, &mut each)?,
+            Self::Folder(folder) => folder.walk(findings, &mut each, unknown)?,
             Self::Bucket(bucket) => bucket.walk(findings, &mut each)?,
         }
         Ok(digest)
