@@ -156,6 +156,18 @@ def test_objects_below_an_empty_folder_are_not_deleted(s3, bucket, tmp_path):
     assert findings == dict.fromkeys(kept, "deleted")
 
 
+def test_objects_at_or_below_what_is_skipped_are_not_deleted(s3, bucket, tmp_path):
+    kept, gone = ["link", "link/a", "pipe"], ["link.txt", "links/a"]
+    for key in kept + gone:
+        s3.put_object(Bucket=bucket, Key=key, Body=b"1")
+    folder = write(tmp_path / "in", {"file": b"2"})
+    (folder / "link").symlink_to(write(tmp_path / "elsewhere", {"a": b"1"}))
+    os.mkfifo(folder / "pipe")
+    said = dataset("import", folder, bucket, "--skip-special", "--delete", code=1)
+    assert "link/a: link was skipped" in said
+    assert set(contents(s3, bucket)) == {*kept, "file"}
+
+
 def test_an_import_goes_on_after_kill(s3, bucket, tmp_path):
     folder = write(tmp_path, {"large": LARGE, "small": b"1", "smaller": b""})
     foreign = s3.create_multipart_upload(Bucket=bucket, Key="large")["UploadId"]

@@ -91,6 +91,14 @@ impl Folder {
                 }
             };
             findings.add(kind, &path.to_string_lossy(), why)?;
+            // A link may stand for a file or for a folder.
+            if let (Kind::Skipped, Some(name)) = (kind, path.to_str()) {
+                let why = format!(
+                    "{name} was skipped. To delete the object, remove {name} from the source"
+                );
+                unknown(format!("{name}/"), why.clone())?;
+                unknown(name.to_owned(), why)?;
+            }
         }
         Ok(())
     }
