@@ -8,8 +8,8 @@ use super::target::Target;
 use crate::command::client::s3_client::refusal;
 use crate::command::dataset::source::{Source, SourceFile};
 use anyhow::{Context, Result};
-use md5::{Digest, Md5};
 use reqwest::Method;
+use seal::md5::Md5;
 use serde::Deserialize;
 use std::collections::{BTreeSet, HashMap};
 use types::attributes::ChecksumAlgorithm::Sha256;
@@ -138,27 +138,27 @@ impl Etags {
             for (length, part, all) in &mut self.in_parts {
                 part.update(bytes);
                 if self.offset.is_multiple_of(*length) {
-                    all.update(part.finalize_reset());
+                    all.update(&std::mem::take(part).finalize());
                 }
             }
         }
     }
 
     fn finish(self) -> Vec<String> {
+        let offset = self.offset;
         let of_parts = |(length, part, mut all): (u64, Md5, Md5)| {
-            if !self.offset.is_multiple_of(length) {
-                all.update(part.finalize());
+            if !offset.is_multiple_of(length) {
+                all.update(&part.finalize());
             }
             format!(
                 "{}-{}",
                 hex::encode(all.finalize()),
-                self.offset.div_ceil(length)
+                offset.div_ceil(length)
             )
         };
-        let whole = hex::encode(self.whole.clone().finalize());
+        let whole = hex::encode(self.whole.finalize());
         self.in_parts
-            .iter()
-            .cloned()
+            .into_iter()
             .map(of_parts)
             .chain([whole])
             .collect()
