@@ -8,6 +8,9 @@
 //! Sealed volumes give space back: holes are punched where dead records lie, and where tombstones lie that are no
 //! longer needed. If only few records of a volume are live, they are moved to the open volume. That requires that
 //! the volume shadows no other.
+//!
+//! A volume is *partly read* if neither its footer nor all its blocks could be read when the disk opened. It may hold
+//! shards that its account lacks, and the next opening may find them. So its file stays until the disk lacks no shard.
 
 use crate::format::tombstone;
 use crate::format::volume::VolumeId;
@@ -68,6 +71,8 @@ pub struct VolumeAccounts {
     /// Whether a volume may have become removable since the last check.
     has_new_candidates: bool,
     cannot_punch_holes: bool,
+    /// Volumes that may hold more live shards than their accounts say.
+    partly_read: BTreeSet<VolumeId>,
 }
 
 impl VolumeAccounts {
@@ -112,16 +117,31 @@ impl VolumeAccounts {
         self.has_new_candidates = true;
     }
 
-    /// Volumes that can be deleted, in order. They are sealed, or open while nobody writes to them; they have
-    /// no live shards; and they shadow only volumes that are deleted with them.
+    /// Keeps the file of a volume whose records may not all have been found.
+    pub(crate) fn mark_partly_read(&mut self, volume: VolumeId) {
+        self.partly_read.insert(volume);
+    }
+
+    pub(crate) fn has_partly_read(&self) -> bool {
+        !self.partly_read.is_empty()
+    }
+
+    /// The disk has every shard that it should have, so nobody needs the records that were not found.
+    pub(crate) fn release_partly_read(&mut self) {
+        self.partly_read.clear();
+        self.has_new_candidates = true;
+    }
+
+    /// Volumes that can be deleted, in order. They are sealed, or open while nobody writes to them; they are known to
+    /// have no live shards; and they shadow only volumes that are deleted with them.
     pub(crate) fn removable(&mut self, open: Option<VolumeId>) -> Vec<VolumeId> {
         let mut chosen = BTreeSet::new();
         if std::mem::take(&mut self.has_new_candidates) || open.is_some() {
             // A volume only shadows older ones, so one pass in order of ids is enough.
             for (&volume, account) in &self.accounts {
                 let closed = account.sealed_length.is_some() || open == Some(volume);
-                if closed && account.live_shards == 0 && account.shadowed_volumes.is_subset(&chosen)
-                {
+                let is_empty = account.live_shards == 0 && !self.partly_read.contains(&volume);
+                if closed && is_empty && account.shadowed_volumes.is_subset(&chosen) {
                     chosen.insert(volume);
                 }
             }

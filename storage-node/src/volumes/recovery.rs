@@ -6,7 +6,8 @@
 //!
 //! Bad bytes between good records are damage and are reported. Bad bytes at the end were never acknowledged and are
 //! truncated. What cannot be read is never truncated: if that is in the newest volume, the disk does not open for
-//! writing. In other volumes nothing is truncated, and unreadable bytes are damage like any other.
+//! writing. In other volumes nothing is truncated, and unreadable bytes are damage like any other. Such a volume
+//! may hold shards that nobody has counted, so it is not deleted while the disk lacks any (`accounts`).
 //!
 //! A sealed volume may have holes where dead records lay. Without a footer, a hole looks like a lost record. The
 //! comparison with the metadata tells them apart later.
@@ -226,6 +227,9 @@ async fn load_volume(
             opened.damage.push(Damage::Footer(volume));
         }
         store.load_sealed_volume(volume, scan.entries, reader.length);
+        if scan.unreadable_blocks > 0 {
+            store.volumes_mut().mark_partly_read(volume);
+        }
         return Ok(());
     }
     for torn in scan.torn_records {

@@ -45,6 +45,8 @@ pub(crate) struct VolumeScan {
     pub(crate) end: ByteOffset,
     /// Earlier records with a valid header but invalid blocks. Nothing proves that they were ever complete.
     pub(crate) torn_records: Vec<ByteOffset>,
+    /// Blocks that could not be read. Each may be the header of a record.
+    pub(crate) unreadable_blocks: usize,
 }
 
 /// Why a volume has no usable footer.
@@ -167,7 +169,7 @@ impl VolumeReader<'_> {
 
     /// Finds all valid records.
     pub(crate) async fn scan(&self) -> Result<VolumeScan, OpenError> {
-        let mut found = self.find_records().await?;
+        let (mut found, unreadable_blocks) = self.find_records().await?;
         let durable = found
             .iter()
             .map(|(_, record)| record.durable_range().1)
@@ -186,6 +188,7 @@ impl VolumeReader<'_> {
         let mut scan = self.to_scan(&found);
         torn.retain(|at| *at < scan.end);
         scan.torn_records = torn;
+        scan.unreadable_blocks = unreadable_blocks;
         Ok(scan)
     }
 
@@ -195,7 +198,8 @@ impl VolumeReader<'_> {
         self.file.write(torn, Buffer::zeroed(BLOCK)).await
     }
 
-    async fn find_records(&self) -> Result<Vec<(ByteOffset, ScannedRecord)>, OpenError> {
+    /// Also returns the number of blocks that could not be read.
+    async fn find_records(&self) -> Result<(Vec<(ByteOffset, ScannedRecord)>, usize), OpenError> {
         let mut found: Vec<(ByteOffset, ScannedRecord)> = Vec::new();
         let end = ByteOffset::new(self.length.get() / BLOCK_BYTES * BLOCK_BYTES);
         let mut window = (ByteOffset::ZERO, Bytes::new());
@@ -232,7 +236,7 @@ impl VolumeReader<'_> {
                 Ok(_) | Err(RecordDecodeError::Invalid) => at = at + ByteCount::new(BLOCK_BYTES),
             }
         }
-        Ok(found)
+        Ok((found, unreadable))
     }
 
     /// Reads the next part of the volume. If that fails, only a single block, because the bad spot may be
@@ -266,6 +270,7 @@ impl VolumeReader<'_> {
             damage: Vec::new(),
             end: ByteOffset::ZERO,
             torn_records: Vec::new(),
+            unreadable_blocks: 0,
         };
         for (at, record) in found {
             if *at > scan.end {

@@ -6,6 +6,7 @@
 //! | once in each period of the scrub | all |
 //! | an operator runs `strongroom check`, which may only ask for a report | all |
 //! | every hour | those that may have been written since the last comparison (`progress`) |
+//! | every hour, while a volume is partly read (`volumes::accounts`) | all |
 //!
 //! The comparison also counts the bytes in each slot. The metadata leader balances the disks by them.
 
@@ -127,6 +128,7 @@ impl UpkeepWorker {
             // A read-only disk accepts no deletes.
             Err(_) => OrphanHandling::ReportOnly,
         };
+        let has_partly_read = serving.shared().state().store.volumes().has_partly_read();
         // A failed disk can only be reopened when nobody holds it, and is then compared again.
         let opened = Arc::downgrade(serving.shared());
         drop(serving);
@@ -135,9 +137,21 @@ impl UpkeepWorker {
         if due && !self.node.suspects().is_full() {
             let period = self.config.scrub_period.unwrap_or(WHOLE_INTERVAL);
             let known = lock(compared).get(&disk).cloned();
+            // Progress also passes over shards that are known to be missing.
+            let known = known.filter(|_| !has_partly_read);
             let known = known.filter(|(_, whole_at)| !is_requested && whole_at.elapsed() < period);
             let (known, whole_at) = known.unwrap_or_else(|| (Arc::default(), Instant::now()));
             let (findings, progress) = self.find_differences(disk, handling, &known).await?;
+            // Without a group table, no slot is compared and nothing seems to be missing.
+            let lacks_none =
+                !progress.is_empty() && findings.missing.is_empty() && findings.known_missing == 0;
+            if has_partly_read
+                && lacks_none
+                && let Some(open_disk) = opened.upgrade()
+            {
+                let mut state = open_disk.state_mut();
+                state.store.volumes_mut().release_partly_read();
+            }
             lock(compared).insert(disk, (Arc::new(progress), whole_at));
             all_noted = self.queue_repairs(disk, &findings.missing);
         }

@@ -62,6 +62,11 @@ impl DiskProgress {
         self.0.insert(group.id, progress);
     }
 
+    /// Whether no slot was compared.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The bytes in each slot that has any.
     pub(super) fn slot_sizes(&self) -> impl Iterator<Item = (GroupId, ByteCount)> {
         let sizes = self.0.iter().map(|(group, slot)| (*group, slot.bytes));
