@@ -55,13 +55,21 @@ pub(super) struct QueuedFile {
 }
 
 impl QueueKey {
-    /// Reads the key of a folder. A new folder gets one.
+    /// Reads the key of a folder. A folder in which no events wait gets one. A new key would make waiting events
+    /// look damaged.
     pub(super) fn load(folder: &Path) -> io::Result<Self> {
         let path = folder.join(KEY_FILE);
         let mut key = Zeroizing::new(RawKey::default());
         match File::open(&path) {
             Ok(mut file) => file.read_exact(key.as_mut())?,
             Err(error) if error.kind() == ErrorKind::NotFound => {
+                if let Some(queue) = queue_with_events(folder)? {
+                    let (key, queue) = (path.display(), queue.display());
+                    return Err(io::Error::other(format!(
+                        "{key} is missing, and events wait in {queue}; put the key back, or move that folder away to \
+                         give up its events"
+                    )));
+                }
                 getrandom::fill(key.as_mut()).map_err(io::Error::other)?;
                 write_durably(&path, key.as_ref())?;
             }
@@ -78,17 +86,20 @@ impl EventQueue {
     /// Opens the queue in a folder, which is made if it is missing.
     pub(super) fn open(folder: &Path, key: QueueKey) -> io::Result<Self> {
         make_private_folder(folder)?;
-        let mut files = BTreeSet::new();
+        let (mut files, mut next) = (BTreeSet::new(), 0_u64);
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy();
+            // A file that was put aside opens only under its own name, so its number stays taken.
+            if let Some(file) = name.split('.').next().and_then(QueuedFile::parse) {
+                next = next.max(file.number + 1);
+            }
             if let Some(file) = QueuedFile::parse(&name) {
                 files.insert(file);
             } else if path.extension().is_some_and(|end| end == UNFINISHED) {
                 fs::remove_file(&path)?;
             }
         }
-        let next = files.last().map_or(0, |last| last.number + 1);
         Ok(Self {
             folder: folder.to_owned(),
             key,
@@ -141,10 +152,15 @@ impl EventQueue {
         Ok(())
     }
 
-    /// Puts a file aside.
+    /// Puts a file aside, and replaces no other. Earlier builds have used numbers again.
     pub(super) fn put_aside(&self, file: QueuedFile) -> io::Result<()> {
         let path = self.path(file);
-        fs::rename(&path, path.with_extension(DAMAGED))?;
+        let (mut aside, mut count) = (path.with_extension(DAMAGED), 1_u64);
+        while aside.try_exists()? {
+            count += 1;
+            aside = path.with_extension(format!("{count}.{DAMAGED}"));
+        }
+        fs::rename(&path, aside)?;
         self.forget(file);
         Ok(())
     }
@@ -203,6 +219,23 @@ pub(super) fn make_private_folder(folder: &Path) -> io::Result<()> {
     }
 }
 
+/// The first queue in the folder of all targets that has waiting events.
+fn queue_with_events(folder: &Path) -> io::Result<Option<PathBuf>> {
+    for entry in fs::read_dir(folder)? {
+        let queue = entry?.path();
+        // Not every entry is a queue: a disk has `lost+found`.
+        let Ok(files) = fs::read_dir(&queue) else {
+            continue;
+        };
+        for file in files {
+            if QueuedFile::parse(&file?.file_name().to_string_lossy()).is_some() {
+                return Ok(Some(queue));
+            }
+        }
+    }
+    Ok(None)
+}
+
 fn write_durably(path: &Path, contents: &[u8]) -> io::Result<()> {
     let unfinished = path.with_extension(UNFINISHED);
     let mut options = OpenOptions::new();
@@ -258,6 +291,45 @@ mod tests {
         queue.put_aside(second).expect("renamed");
         assert_eq!(open(folder.path()).waiting(), 3);
     }
+
+    /// A missing key is replaced only when no events wait.
+    #[test]
+    fn waiting_events_do_not_get_a_new_key() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let queue = open(folder.path());
+        queue.append(1, b"first").expect("written");
+        let key = folder.path().join(KEY_FILE);
+        fs::remove_file(&key).expect("removed");
+        let refused = QueueKey::load(folder.path()).err().expect("refused");
+        assert!(refused.to_string().contains("put the key back"));
+        assert!(!key.exists());
+        let first = queue.oldest().expect("a file");
+        queue.remove(first).expect("removed");
+        assert!(QueueKey::load(folder.path()).is_ok());
+    }
+
+    /// A file that was put aside keeps its number and its contents.
+    /// Method: restart with no other file; then put aside a file with the same name, as an earlier build leaves it.
+    #[test]
+    fn damaged_files_are_never_replaced() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let queue = open(folder.path());
+        queue.append(1, b"first").expect("written");
+        let first = queue.oldest().expect("a file");
+        let path = queue.path(first);
+        let stored = fs::read(&path).expect("read");
+        queue.put_aside(first).expect("renamed");
+
+        let queue = open(folder.path());
+        queue.append(1, b"second").expect("written");
+        assert_ne!(queue.oldest(), Some(first));
+        fs::write(&path, "other").expect("written");
+        queue.put_aside(first).expect("renamed");
+        let aside = |end: &str| fs::read(path.with_extension(end)).expect("read");
+        assert_eq!(aside("damaged"), stored);
+        assert_eq!(aside("2.damaged"), b"other");
+    }
+
     /// Later builds deliver what an earlier one has queued.
     /// Method: a file and its key, written by another implementation of AES-256-GCM.
     #[test]
