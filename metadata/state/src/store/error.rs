@@ -1,9 +1,13 @@
 //! Why a server cannot use its copy of the rows.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use types::wire::row_cache::RowEngine;
+
+/// The system, or this process, has too many open files.
+const ENFILE: i32 = 23;
+const EMFILE: i32 = 24;
 
 /// Why a row cannot be read or written. Every variant but `ViewEnded` means that this copy is broken: the server stops,
 /// and rebuilds the copy at its next start.
@@ -92,6 +96,31 @@ impl StoreError {
     pub(super) fn is_damage(&self) -> bool {
         matches!(self, Self::Damaged | Self::DigestMismatch | Self::Panicked)
     }
+
+    /// Whether resources or rights are lacking. That says nothing about the rows, and may pass.
+    pub(super) fn is_shortage(&self) -> bool {
+        match self {
+            Self::Folder { source, .. } => leaves_files_intact(source),
+            Self::Engine(error) => match error.downcast_ref::<sled::Error>() {
+                Some(sled::Error::Io(error)) => leaves_files_intact(error),
+                _ => (error.downcast_ref::<io::Error>()).is_some_and(leaves_files_intact),
+            },
+            _ => false,
+        }
+    }
+}
+
+/// Whether an error is a lack of resources or rights.
+pub(super) fn leaves_files_intact(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
+        || matches!(
+            error.kind(),
+            ErrorKind::StorageFull
+                | ErrorKind::QuotaExceeded
+                | ErrorKind::OutOfMemory
+                | ErrorKind::ReadOnlyFilesystem
+                | ErrorKind::PermissionDenied
+        )
 }
 
 /// Turns a panic of an engine into an error. Engines panic on some kinds of damage.

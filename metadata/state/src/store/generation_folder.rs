@@ -9,7 +9,7 @@
 //! Engines open files by their path while they run, so no folder is ever renamed. A build that does not know
 //! generations, or the LSM tree, finds no rows, and rebuilds them.
 
-use super::error::{StoreError, at};
+use super::error::{StoreError, at, leaves_files_intact};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -48,13 +48,18 @@ impl GenerationFolder {
     }
 
     /// The generation that has the rows. If its number is lost, the store finds no rows and rebuilds them.
-    pub(super) fn current(&self) -> GenerationId {
-        let text = fs::read_to_string(self.path.join(CURRENT)).unwrap_or_default();
+    pub(super) fn current(&self) -> Result<GenerationId, StoreError> {
+        let path = self.path.join(CURRENT);
+        let text = match fs::read_to_string(&path) {
+            // The number is not lost, and the caller would remove its generation.
+            Err(error) if leaves_files_intact(&error) => return Err(at(&path, error)),
+            read => read.unwrap_or_default(),
+        };
         let text = text.trim();
         let (number, engine) = text.split_once(' ').unwrap_or((text, "sled"));
         match (number.parse(), engine.parse()) {
-            (Ok(number @ 1..), Ok(engine)) => GenerationId { number, engine },
-            _ => GenerationId::default(),
+            (Ok(number @ 1..), Ok(engine)) => Ok(GenerationId { number, engine }),
+            _ => Ok(GenerationId::default()),
         }
     }
 

@@ -65,7 +65,7 @@ impl Generations {
         let is_new = folder.is_empty() && engine != RowEngine::Sled;
         let id = match is_new {
             true => GenerationId { number: 1, engine },
-            false => folder.current(),
+            false => folder.current()?,
         };
         let current = Generation::open(&folder, id, config)?;
         if is_new {
@@ -126,7 +126,7 @@ impl Generations {
     fn discard_next(&self) {
         let current = self.current().id;
         // The switch itself may have failed half-way. Then the next start decides.
-        if self.folder.current() == current
+        if self.folder.current().is_ok_and(|stored| stored == current)
             && let Err(error) = self.folder.keep_only(current)
         {
             tracing::warn!(%error, "the unfinished copy of the rows stays until the next attempt");

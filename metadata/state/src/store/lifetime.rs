@@ -6,7 +6,8 @@
 //! crash          verified first    verified first      served at once, verified in the background
 //! ```
 //!
-//! A mismatch, an error or a panic of the engine wipes the rows.
+//! A mismatch, an error or a panic of the engine wipes the rows. A lack of space, memory, descriptors or rights does not:
+//! the opening fails, and the rows stay. They may be all that a server with a damaged snapshot has.
 
 use super::digest::RowsDigest;
 use super::engine::{Engine, StartEngine};
@@ -53,7 +54,8 @@ impl Store {
     /// previous user still holds the folder, this waits for a while.
     ///
     /// # Errors
-    /// When the folder cannot be read or written, is still in use, or the engine cannot start in an empty one.
+    /// When the folder cannot be read or written, is still in use, the engine lacks resources, or it cannot start in an
+    /// empty folder.
     pub fn open(folder: &Path) -> Result<(Self, OpenOutcome), StoreError> {
         Self::open_for(ByteCount::ZERO, folder)
     }
@@ -106,6 +108,10 @@ impl Store {
                 match Self::open_existing(start, folder, &last, let_go) {
                     Err(error @ StoreError::InUse { .. }) => {
                         last.write(folder)?;
+                        return Err(error);
+                    }
+                    Err(error) if error.is_shortage() => {
+                        last.write_after_shortage(folder)?;
                         return Err(error);
                     }
                     found => found.map(Some).map_err(|error| describe(&error)),

@@ -42,6 +42,17 @@ impl ShutdownState {
         }
     }
 
+    /// Takes back [`Self::WhileOpening`] after an opening that has failed for lack of resources. `self` is the state
+    /// before it. The engine may have begun to write, so a clean stop no longer counts.
+    pub(super) fn write_after_shortage(self, folder: &Path) -> Result<(), StoreError> {
+        if self != Self::Unknown && Self::WhileRunning.write(folder).is_ok() {
+            return Ok(());
+        }
+        // This needs neither space nor a descriptor. The next start verifies the rows first.
+        let path = folder.join("state");
+        fs::remove_file(&path).map_err(|source| at(&path, source))
+    }
+
     pub(super) fn write(self, folder: &Path) -> Result<(), StoreError> {
         let text = match self {
             Self::Unknown => String::new(),

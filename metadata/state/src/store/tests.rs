@@ -66,6 +66,45 @@ fn wait_for_a_store_in_use(config: &RowCacheConfig) {
     assert_eq!(store.mark().as_deref(), Some(&b"mark"[..]));
 }
 
+/// An engine whose start fails.
+struct FailingStart(fn() -> StoreError);
+
+impl StartEngine for FailingStart {
+    fn start(&self, _: &Path, _: Duration) -> Result<Box<dyn Engine>, StoreError> {
+        Err((self.0)())
+    }
+
+    fn wanted(&self) -> Option<RowEngine> {
+        None
+    }
+}
+
+/// A start without space or descriptors fails, and the next one finds the rows.
+/// Method: the error comes as each of the engines and their folder report it.
+#[test]
+fn a_lack_of_resources_wipes_no_rows() {
+    fn full() -> std::io::Error {
+        std::io::ErrorKind::StorageFull.into()
+    }
+    let failures = [
+        FailingStart(|| StoreError::Engine(Box::new(full()))),
+        FailingStart(|| StoreError::Engine(Box::new(sled::Error::Io(full())))),
+        FailingStart(|| super::error::at(Path::new("rows"), std::io::Error::from_raw_os_error(24))),
+    ];
+    let (folder, config) = (scratch(), small(RowEngine::Lsm));
+    let (store, _) = Store::open_with(&config, folder.path()).unwrap();
+    commit(&store, b"row", Some(b"value"));
+    store.close_clean().unwrap();
+    drop(store);
+    for failure in failures {
+        assert!(Store::open_with(&failure, folder.path()).is_err());
+        let (store, opened) = Store::open_with(&config, folder.path()).unwrap();
+        assert_eq!(opened, OpenOutcome::Intact);
+        assert_eq!(store.mark().as_deref(), Some(&b"mark"[..]));
+        store.close_clean().unwrap();
+    }
+}
+
 /// Only their owner can read the rows, since their keys contain object names.
 /// Method: open a folder that does not exist, and one that others may read.
 #[test]

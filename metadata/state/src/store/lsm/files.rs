@@ -1,6 +1,6 @@
 //! Opens the tree's files: their sizes and layout, and what the tree's errors mean.
 
-use crate::store::error::{StoreError, at, without_panic};
+use crate::store::error::{StoreError, at, leaves_files_intact, without_panic};
 use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
 use lsm_tree::config::{
     BlockSizePolicy, BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry,
@@ -8,7 +8,7 @@ use lsm_tree::config::{
 };
 use lsm_tree::{AnyTree, Cache, CompressionType, Config, DescriptorTable, SequenceNumberCounter};
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use types::ByteCount;
@@ -19,9 +19,6 @@ const BLOCK_BYTES: u32 = 8 << 10;
 /// A filter then lets about one in a thousand absent keys pass. A lookup asks up to a dozen filters for each row.
 const FILTER_BITS_PER_KEY: f32 = 14.0;
 const OPEN_TABLES: usize = 512;
-/// The system, or this process, has too many open files.
-const ENFILE: i32 = 23;
-const EMFILE: i32 = 24;
 
 /// In bytes.
 #[derive(Clone, Copy)]
@@ -119,16 +116,4 @@ pub(super) fn guarded<T>(use_tree: impl FnOnce() -> lsm_tree::Result<T>) -> Resu
             }
         })
     })
-}
-
-fn leaves_files_intact(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
-        || matches!(
-            error.kind(),
-            ErrorKind::StorageFull
-                | ErrorKind::QuotaExceeded
-                | ErrorKind::OutOfMemory
-                | ErrorKind::ReadOnlyFilesystem
-                | ErrorKind::PermissionDenied
-        )
 }
