@@ -32,7 +32,11 @@ impl MetadataServer {
                 continue;
             };
             let (bucket, key) = it.object;
-            let attributes = self.attributes(bucket, &key, &head).await?;
+            let attributes = match self.attributes(bucket, &key, &head).await {
+                // The other versions still need their notes.
+                Err(MetadataError::RowDamaged) => continue,
+                attributes => attributes?,
+            };
             let subject = Subject {
                 at: it.at,
                 bucket,

@@ -60,6 +60,12 @@ impl MetadataServer {
         due: &DueErasure,
         ranges: Vec<(u64, u64)>,
     ) -> Result<(), MetadataError> {
+        let wanted = key.clone();
+        let sites = self.read(move |store| counterparts(store, bucket, Some(&wanted)));
+        // Only a request needs the attributes, which may be damaged.
+        if sites.await?.is_empty() {
+            return self.forget_held(due.at, head.version).await;
+        }
         let attributes = self.attributes(bucket, key, head).await?;
         let subject = Subject {
             at: due.at,

@@ -6,7 +6,7 @@ use crate::service::Gateway;
 use strongroom_metadata::command::{ClusterCommand, Command, DeleteTarget, DestructionCommand};
 use strongroom_metadata::feature_level::EXACT_ERASURES;
 use strongroom_metadata::reply::TransferRefusal;
-use strongroom_metadata::tables::{APPROVALS, DESTRUCTIONS};
+use strongroom_metadata::tables::{APPROVALS, DESTRUCTIONS, HEADS};
 use strongroom_metadata::{Refusal, Reply, ServerConfig};
 use types::id::VersionId;
 use types::wire::MetadataService;
@@ -118,4 +118,20 @@ async fn a_late_command_erases_nothing_by_key() {
         Reply::Refused(Refusal::Transfer(TransferRefusal::Inexact))
     );
     assert_eq!(gateway.left_after_waiting().await, [true, true]);
+}
+
+/// Only a request to another site needs a record's attributes. Without a site, damaged ones do not stop its erasure.
+#[tokio::test(start_paused = true)]
+async fn a_record_with_damaged_attributes_is_erased() {
+    let (gateway, version) = Gateway::before_exact_erasures().await;
+    gateway.server.raise_level().await.unwrap();
+    let object = (gateway.bucket.id, key("record"));
+    let mut head = HEADS.get(gateway.store(), &object).unwrap().unwrap();
+    let mut damaged = head.attributes.to_vec();
+    *damaged.last_mut().unwrap() ^= 1;
+    head.attributes = damaged.into();
+    let machine = &gateway.server.memory_log().0;
+    machine.write(|txn| HEADS.put(txn, &object, &head));
+    assert_eq!(gateway.both_ask(&[gateway.record(&[version])]), Reply::Done);
+    assert_eq!(gateway.left_after_waiting().await, [false, true]);
 }
