@@ -69,10 +69,12 @@ impl MetadataServer {
             Place::Bucket => None,
             Place::Dataset(number) => number,
             Place::PastState(revision) => {
-                match self
-                    .propose_transfer(TransferCommand::Recall { bucket, revision })
-                    .await?
-                {
+                let recall = TransferCommand::Recall {
+                    bucket,
+                    revision,
+                    for_erasure: true,
+                };
+                match self.propose_transfer(recall).await? {
                     Reply::Dataset(dataset) => dataset.name.version_number(),
                     _ => return Err(unexpected_reply()),
                 }

@@ -54,10 +54,12 @@ impl MetadataServer {
             Ok(last)
         };
         let (_, revision) = self.read(find).await?.ok_or(TransferRefusal::NoSuchState)?;
-        match self
-            .propose_transfer(TransferCommand::Recall { bucket, revision })
-            .await?
-        {
+        let recall = TransferCommand::Recall {
+            bucket,
+            revision,
+            for_erasure: false,
+        };
+        match self.propose_transfer(recall).await? {
             Reply::Dataset(dataset) => Ok(dataset),
             _ => Err(unexpected_reply()),
         }

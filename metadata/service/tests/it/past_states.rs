@@ -4,7 +4,8 @@ use crate::destruction::ask_for;
 use crate::fixture::{MemoryLog, Outage, OverMemoryLog, World, key, profile};
 use crate::uploads::{check, rows};
 use bytes::Bytes;
-use metadata_state::queries::past_states::{MAX_NAMED_STATES, unneeded_versions};
+use metadata_state::queries::past_states::{MAX_NAMED_STATES, kept_states, unneeded_versions};
+use metadata_state::queries::transfers::versions_of_bucket;
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_metadata::command::{Command, IncomingTransfer, NamespaceCommand, TransferCommand};
@@ -13,7 +14,7 @@ use strongroom_metadata::reply::TransferRefusal;
 use strongroom_metadata::tables::{
     DATASETS, INHERITED, KEPT_HEADS, MIRRORS, MirrorWorkRow, PAST_STATES, SHARD_DELETIONS, SITES,
 };
-use strongroom_metadata::{Keyring, MetadataServer, Reply, ServerConfig, Store};
+use strongroom_metadata::{Keyring, MetadataServer, Refusal, Reply, ServerConfig, Store};
 use types::Label;
 use types::id::{BucketId, ClusterId, TransferId, VersionId};
 use types::wire::MetadataService;
@@ -249,4 +250,35 @@ async fn a_destroyed_state_leaves_nothing_with_its_heir() {
     assert_eq!(rows(mirror.store(), &INHERITED), 0);
     let again = mirror.server.recall_state(mirror.bucket, date(1)).await;
     assert_eq!(again.unwrap_err(), TransferRefusal::NoSuchState.into());
+}
+
+/// From 900 versions on, clients recall no state. An erasure still does.
+#[test]
+fn an_erasure_may_take_the_room_of_transfers() {
+    let mut world = World::new();
+    let (site, bucket) = (site(), world.bucket);
+    world.machine.write(|txn| SITES.put(txn, &site.name, &site));
+    // One state loses its name.
+    let pruned_at = MAX_NAMED_STATES as u64 + 2;
+    for number in 1..=901 {
+        world.receive_state(number, ["log"]);
+        if number == pruned_at {
+            world.transfer(TransferCommand::Prune { bucket });
+            world.clear_datasets();
+        }
+    }
+    let store = &world.machine.store;
+    assert_eq!(versions_of_bucket(store, bucket).unwrap().len(), 900);
+    let past = kept_states(store, bucket, 0..u64::MAX).unwrap().next();
+    let (revision, _) = past.unwrap().unwrap();
+    let recall = |for_erasure| {
+        let command = TransferCommand::Recall {
+            bucket,
+            revision,
+            for_erasure,
+        };
+        world.machine.apply(Command::Transfer(Box::new(command)))
+    };
+    assert_eq!(recall(false), Reply::Refused(Refusal::TooManyDatasets));
+    assert!(matches!(recall(true), Reply::Dataset(_)));
 }

@@ -102,6 +102,9 @@ pub enum TransferCommand {
     Recall {
         bucket: BucketId,
         revision: u64,
+        /// An erasure has to read a shard of that state. It may take the room that is left for transfers.
+        #[serde(default, skip_serializing_if = "types::codec::is_default")]
+        for_erasure: bool,
     },
 }
 

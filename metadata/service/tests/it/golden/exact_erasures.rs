@@ -82,6 +82,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
             T::Recall {
                 bucket,
                 revision: 9,
+                for_erasure: false,
             },
         ),
         ("open guarded transfer", T::Open(open)),

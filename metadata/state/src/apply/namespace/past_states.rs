@@ -31,7 +31,7 @@ use types::wire::metadata::AUTOMATIC_VERSIONS;
 
 /// How long a recalled state keeps its name.
 const RECALLED_MS: u64 = 24 * 3_600_000;
-/// Recalled states leave room for this many further versions.
+/// States that clients recall leave room for this many further versions.
 const ROOM_FOR_TRANSFERS: usize = 100;
 /// How long a version that takes the place of a removed one stays at least: its kept heads come a few at a time.
 const PASSING_MS: u64 = 600_000;
@@ -91,7 +91,12 @@ pub(super) fn remove_for_client(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult 
 }
 
 /// Repeating this lets the name last longer.
-pub(in crate::apply) fn recall(txn: &mut Txn<'_>, bucket: BucketId, revision: u64) -> ApplyResult {
+pub(in crate::apply) fn recall(
+    txn: &mut Txn<'_>,
+    bucket: BucketId,
+    revision: u64,
+    for_erasure: bool,
+) -> ApplyResult {
     let source = BUCKETS.get(txn, &bucket)?.ok_or(Refusal::NoSuchBucket)?;
     let versions = versions_of_bucket(txn, bucket)?;
     let held_until_ms = cluster_time_ms(txn)?.saturating_add(RECALLED_MS);
@@ -106,7 +111,8 @@ pub(in crate::apply) fn recall(txn: &mut Txn<'_>, bucket: BucketId, revision: u6
         return Ok(Reply::Dataset(dataset.shown(*id)));
     }
     let state = kept_state(txn, bucket, revision)?.ok_or(TransferRefusal::NoSuchState)?;
-    if versions.len() + ROOM_FOR_TRANSFERS >= MAX_DATASETS as usize {
+    let room = if for_erasure { 0 } else { ROOM_FOR_TRANSFERS };
+    if versions.len() + room >= MAX_DATASETS as usize {
         return Err(Refusal::TooManyDatasets.into());
     }
     let is_taken = |(_, row): &(_, DatasetRow)| row.name.version_number() == Some(state.number);

@@ -100,9 +100,11 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &TransferCommand
             site,
             shown,
         } => exports::contact(txn, *bucket, site, *shown),
-        TransferCommand::Recall { bucket, revision } => {
-            past_states::recall(txn, *bucket, *revision)
-        }
+        TransferCommand::Recall {
+            bucket,
+            revision,
+            for_erasure,
+        } => past_states::recall(txn, *bucket, *revision, *for_erasure),
     }
 }
 
