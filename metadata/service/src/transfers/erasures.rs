@@ -216,6 +216,17 @@ impl MetadataServer {
         Ok(all)
     }
 
+    /// The same for one bucket. It reads no requests of other buckets, which may be many, or damaged.
+    pub(super) async fn requested_erasures_in(
+        &self,
+        bucket: BucketId,
+    ) -> Result<Vec<RequestedErasure>, MetadataError> {
+        let by_key = self.erasures_asked_in(bucket).await?.1;
+        let mut all = self.without_followed(by_key).await?;
+        all.extend(self.open_requests(bucket).await?);
+        Ok(all)
+    }
+
     /// Keeps what a header asks the operators here to erase, unless its mail says that more exactly.
     pub(super) async fn note_erasures(
         &self,

@@ -22,7 +22,7 @@ use types::wire::metadata::{
     DatasetDescription, DatasetIdentity, Import, MetadataError, MirrorChange, MirrorStage,
     MirrorWork, SignedLine, TransferContents, TransferHeader, TransferReceipt,
 };
-use types::wire::sites::{RequestedErasure, Site};
+use types::wire::sites::Site;
 
 /// A header that a known site has signed for this cluster.
 struct VerifiedHeader {
@@ -137,10 +137,8 @@ impl MetadataServer {
             let shown_by = mirror.and_then(|mirror| mirror.shown_by);
             import.is_older = is_whole && shown_by.is_some_and(|number| number < record.number);
             if self.has_exact_erasures().await? {
-                let asked = self.requested_erasures().await?;
-                let is_here =
-                    |it: &&RequestedErasure| it.target.bucket() == bucket && it.site == site.name;
-                import.erasures = asked.iter().filter(is_here).count();
+                let asked = self.requested_erasures_in(bucket).await?;
+                import.erasures = asked.iter().filter(|it| it.site == site.name).count();
             }
             (import.version, import.receipt) = (row.version, Some(self.signed_line(&receipt)?));
         }
