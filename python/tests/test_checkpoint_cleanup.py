@@ -71,8 +71,50 @@ def test_nothing_is_deleted_beside_damaged_metadata(store: Store, s3: Client) ->
     store.put("bucket", "run/step-1/.metadata", b"")
     before = below(store, "step-1")
     store.now += TWO_DAYS
-    save(store, s3, "step-2", keep=1)
+    with pytest.warns(UserWarning, match="step-1/.metadata cannot be read"):
+        save(store, s3, "step-2", keep=1)
     assert below(store, "step-1") == before
+
+
+@pytest.mark.parametrize("borrower", ["best", "step-0"])
+@pytest.mark.parametrize("next_save", ["step-1", "step-2"])
+@pytest.mark.parametrize("fault", ["empty", "cut", "withheld"])
+def test_files_stay_while_an_unreadable_checkpoint_may_name_them(
+    store: Store, s3: Client, borrower: str, next_save: str, fault: str
+) -> None:
+    borrowed, _ = save(store, s3, "step-1")
+    put_foreign(store, borrower, borrowed.replace("bucket/run", ".."))
+    metadata = f"bucket/run/{borrower}/.metadata"
+    if fault == "withheld":
+        store.withheld.add(metadata)
+    else:
+        store.objects[metadata] = store.objects[metadata][: 2 if fault == "cut" else 0]
+    store.now += TWO_DAYS
+    with pytest.warns(UserWarning, match=f"older data is kept: s3://{metadata} cannot be read"):
+        save(store, s3, next_save, keep=1)
+    assert borrowed in store.objects
+    del store.objects[metadata]
+    save(store, s3, "step-3", keep=1)
+    assert folders(store) == {"step-3"}
+
+
+@pytest.mark.parametrize("fault", ["empty", "withheld"])
+def test_saves_beside_unreadable_heads_stay_the_newer_ones(
+    store: Store, s3: Client, fault: str
+) -> None:
+    for step in (1, 2, 3):
+        save(store, s3, f"step-{step}")
+    heads = {path: body for path, body in store.objects.items() if path.endswith(".metadata")}
+    if fault == "withheld":
+        store.withheld.update(heads)
+    else:
+        store.objects.update(dict.fromkeys(heads, b""))
+    save(store, s3, "step-4")
+    store.withheld.clear()
+    store.objects.update(heads)
+    assert latest(RUN, client=s3) == f"{RUN}/step-4"
+    save(store, s3, "step-5", keep=2)
+    assert folders(store) == {"step-4", "step-5"}
 
 
 @pytest.mark.parametrize("borrower", ["best", "step-0"])
@@ -206,7 +248,8 @@ def test_a_checkpoint_that_a_batch_calls_missing_keeps_its_data(store: Store, s3
     before = below(store, "step-1")
     store.withheld.add("bucket/run/step-1/.metadata")
     store.now += TWO_DAYS
-    save(store, s3, "step-2", keep=2)
+    with pytest.warns(UserWarning, match="step-1/.metadata cannot be read"):
+        save(store, s3, "step-2", keep=2)
     assert below(store, "step-1") == before
 
 

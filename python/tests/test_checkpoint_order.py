@@ -109,7 +109,10 @@ def test_a_checkpoint_that_may_not_be_read_is_not_overlooked(store: Store, s3: C
     with pytest.raises(MissingItemError, match="step-1/.metadata cannot be read: AccessDenied"):
         latest(RUN, client=s3)
     store.now += 10**6
-    with pytest.warns(UserWarning, match="may take an older checkpoint for newer"):
+    with (
+        pytest.warns(UserWarning, match="older data is kept"),
+        pytest.warns(UserWarning, match="may take an older checkpoint for newer"),
+    ):
         save(store, s3, "step-2", keep=1)
     assert len(below(store, "step-1")) == 3
 

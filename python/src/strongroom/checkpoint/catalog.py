@@ -143,6 +143,18 @@ def survey(client: Client, places: list[Location]) -> Survey:
     return Survey(retention.ordered(checkpoints), unreadable)
 
 
+def exists_unread(client: Client, place: Location, error: Exception | None) -> bool:
+    """Whether a place has a `.metadata` although reading it has failed, or has found none."""
+    file = place / METADATA
+    if error is not None:
+        return isinstance(error, DamagedCheckpointError) or file.key in client.keys(*file)
+    try:
+        _check_not_withheld(client, place)
+    except MissingItemError:
+        return True
+    return False
+
+
 def files(client: Client, checkpoint: Checkpoint) -> Files:
     """The files that a checkpoint names. Raises one of `UNREADABLE`, also if it was replaced."""
     file, head = checkpoint.place / METADATA, checkpoint.head

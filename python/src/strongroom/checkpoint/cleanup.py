@@ -5,7 +5,8 @@ series and what failed saves left there. Three rules hold for all of it:
 
 - Only files that a `Writer` made are deleted.
 - No file is deleted that a `.metadata` in the folder names. So a `.metadata` goes before its data.
-- Nothing is deleted in a place whose `.metadata` cannot be read.
+- Nothing is deleted in a place whose `.metadata` cannot be read. Unless its head shows that a
+  `Writer` made it, it may name files of other places. Then nothing is deleted in the whole folder.
 """
 
 from __future__ import annotations
@@ -51,10 +52,17 @@ def clean_up(
         return
     with _warning(saved):
         sweep = _Sweep(client, saved, keep)
-        unnecessary = set(superseded)
-        if keep is not None:
-            unnecessary |= sweep.expire(keep, long_ago)
-        _delete(client, sweep.unnamed(unnecessary))
+        if unread := sweep.unread_borrower():
+            warnings.warn(
+                f"{saved.place} is saved, but older data is kept: {unread / METADATA} cannot be "
+                "read, and may name that data. Allow s3:GetObject for it, restore it, or delete it",
+                stacklevel=1,
+            )
+        else:
+            unnecessary = set(superseded)
+            if keep is not None:
+                unnecessary |= sweep.expire(keep, long_ago)
+            _delete(client, sweep.unnamed(unnecessary))
     if keep is not None:
         with _warning(saved, UPLOADS_STAY):
             _abort_uploads(client, saved.place, long_ago)
@@ -82,14 +90,29 @@ class _Sweep:
         self._named: dict[Checkpoint, Files] = {}
         """The checkpoints in these places, as long as they exist."""
         self._borrowed: set[Location] = set()
+        seen = {each.place for each in found.checkpoints}
+        self._unknown: dict[Location, Exception | None] = {
+            place: found.unreadable.get(place) for place in beside if place not in seen
+        }
+        """The places that may have a checkpoint which borrows unknown files, with their errors."""
         for each in found.checkpoints:
             try:
                 if each.place in self._places:
                     self._named[each] = catalog.files(client, each)
                 elif each.head is None:
                     self._borrowed.update(_borrowed_by(client, each))
-            except catalog.UNREADABLE:
+            except catalog.UNREADABLE as error:
                 self._unreadable.add(each.place)
+                if each.head is None:
+                    self._unknown[each.place] = error
+
+    def unread_borrower(self) -> Location | None:
+        """A checkpoint of which nobody can say which files it needs."""
+        client, unknown = self._client, self._unknown
+        exist = client.threads.map(
+            lambda at: catalog.exists_unread(client, at, unknown[at]), unknown
+        )
+        return next((place for place, exists in zip(unknown, exist, strict=True) if exists), None)
 
     def expire(self, keep: int, long_ago: datetime) -> set[Location]:
         """Removes the `.metadata` of expired checkpoints. Returns their data and abandoned data."""

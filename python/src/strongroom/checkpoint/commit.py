@@ -8,6 +8,7 @@ one succeeds.
 
 from __future__ import annotations
 
+import time
 import warnings
 from datetime import timedelta
 from typing import NamedTuple
@@ -46,20 +47,27 @@ def begin(client: Client, place: Location, *, overwrite: bool) -> Save:
     replaces = _tag(client, place)
     if replaces and not overwrite:
         raise FileExistsError(f"{place} is a checkpoint already")
+    highest, knows_all = 0, True
     try:
         places = catalog.beside(client, place)
     except ClientError as error:
         if status(error) != 403:
             raise
         _warn_of_order(place, f"{place.parent} may not be listed")
-        places = [place]
-    highest = 0
-    for other, head in catalog.heads(client, places).items():
+        places, knows_all = [place], False
+    heads = catalog.heads(client, places)
+    for other, head in heads.items():
         if isinstance(head, Head):
             highest = max(highest, head.sequence)
-        elif isinstance(head, MissingItemError) and retention.same_series(other, place):
-            _warn_of_order(place, str(head))
-    return Save(place, highest + 1, replaces)
+        elif head is not None:
+            knows_all = False
+            if isinstance(head, MissingItemError) and retention.same_series(other, place):
+                _warn_of_order(place, str(head))
+    # A batch calls a `.metadata` missing if the caller may not read it.
+    if any(retention.same_series(other, place) for other in set(places) - {place, *heads}):
+        knows_all = False
+    # Sequences count up from 1 or from an earlier time, so the time exceeds those that are unread.
+    return Save(place, max(highest + 1, 0 if knows_all else time.time_ns()), replaces)
 
 
 def prepare(client: Client, save: Save, files: Files, pickled: bytes) -> Prepared:

@@ -2,7 +2,8 @@
 
 A save draws a sequence number that is higher than all in its folder. So it is newer than every save
 that had returned when it began, whatever their names and dates are. Saves that overlap can draw the
-same number; then their names decide.
+same number; then their names decide. A save that may not have read all numbers draws at least the
+time in nanoseconds.
 
 `keep=` applies to a series: the checkpoints whose names differ only in their numbers.
 """
