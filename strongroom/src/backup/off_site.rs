@@ -5,7 +5,7 @@ use crate::s3_endpoint::S3Endpoint;
 use anyhow::{Context, Result};
 use futures::future::BoxFuture;
 use metadata::OffSiteBackups;
-use metadata::raft::{BackupDescription, DESCRIPTION_FILE, StoredBackup};
+use metadata::raft::{DESCRIPTION_FILE, StoredBackup};
 
 impl OffSiteBackups for S3Place {
     fn stored_backups(&self) -> BoxFuture<'_, Result<Vec<StoredBackup>, String>> {
@@ -19,20 +19,16 @@ async fn list(place: &S3Place) -> Result<Vec<StoredBackup>> {
         place: place.clone(),
     };
     let mut backups = Vec::new();
-    for (name, files) in bucket.list().await? {
-        if name.is_empty() || !files.contains_key(DESCRIPTION_FILE) {
-            continue;
-        }
-        let text = bucket.read(&name, DESCRIPTION_FILE).await?;
-        // No restore could use a folder with another description.
-        if let Some(about) = BackupDescription::parse(&String::from_utf8_lossy(&text)) {
-            let written = about.written.unwrap_or_default();
-            backups.push(StoredBackup {
-                name,
-                about,
-                written,
-            });
-        }
+    for (name, about) in bucket.descriptions(&bucket.list().await?).await? {
+        let unknown =
+            || format!("{place}{name}/{DESCRIPTION_FILE} is damaged, or of a later build");
+        let about = about.with_context(unknown)?;
+        let written = about.written.unwrap_or_default();
+        backups.push(StoredBackup {
+            name,
+            about,
+            written,
+        });
     }
     Ok(backups)
 }

@@ -118,8 +118,24 @@ impl S3Backups {
         }
     }
 
+    /// The description of each whole copy among these. `None` for one that this build does not understand.
+    pub(super) async fn descriptions(
+        &self,
+        copies: &BTreeMap<String, FileLengths>,
+    ) -> Result<BTreeMap<String, Option<BackupDescription>>> {
+        let mut descriptions = BTreeMap::new();
+        for (name, files) in copies {
+            if !name.is_empty() && files.contains_key(DESCRIPTION_FILE) {
+                let text = self.read(name, DESCRIPTION_FILE).await?;
+                let about = BackupDescription::parse(&String::from_utf8_lossy(&text));
+                descriptions.insert(name.clone(), about);
+            }
+        }
+        Ok(descriptions)
+    }
+
     /// Copies the backup in a folder, under a name. `copies` are those at the place. A file of rows is sent only if neither
-    /// an interrupted copy under this name has it, nor a whole copy under the same keys.
+    /// an interrupted copy under this name has its bytes, nor a whole copy under the same keys.
     pub(super) async fn upload(
         &self,
         folder: &Path,
@@ -131,25 +147,48 @@ impl S3Backups {
         let mut sources = self.copies_like(folder, &files, copies).await;
         for (file, length) in files {
             let has = |copy: &FileLengths| is_row_file(&file) && copy.get(&file) == Some(&length);
-            if copies.get(name).is_some_and(has) {
+            let (local, to) = (folder.join(&file), self.path(name, &file));
+            if copies.get(name).is_some_and(has) && self.is_equal(&to, &local).await? {
                 continue;
             }
-            let to = self.path(name, &file);
-            if let Some(source) = sources.iter().find(|source| has(&copies[**source])) {
-                match self.copy(&self.path(source, &file), &to).await {
-                    Ok(()) => continue,
-                    Err(error) => {
-                        tracing::warn!(
-                            "S3 does not copy {to}, so the backup is sent whole: {error:#}"
-                        );
-                        sources.clear();
-                    }
+            let source = sources.iter().copied().find(|source| has(&copies[*source]));
+            let copied = match source {
+                Some(source) => Some(self.copy(&self.path(source, &file), &to).await),
+                None => None,
+            };
+            match copied {
+                Some(Ok(etag)) if etag == md5_of(&local).await? => continue,
+                Some(Ok(_)) if self.is_equal(&to, &local).await? => continue,
+                // The local file may be the damaged one, so the earlier copy stays as it is.
+                Some(Ok(_)) => tracing::error!(
+                    file,
+                    backup = source,
+                    "a file of an earlier backup in S3 differs from the local one: rehearse that backup"
+                ),
+                Some(Err(error)) => {
+                    tracing::warn!("S3 does not copy {to}, so the backup is sent whole: {error:#}");
+                    sources.clear();
                 }
+                None => {}
             }
-            let sent = self.send(&to, &folder.join(&file)).await;
+            let sent = self.send(&to, &local).await;
             sent.with_context(|| format!("sending {}{name}/{file}", self.place))?;
         }
         Ok(())
+    }
+
+    /// Reads an object, and compares it with a local file of the same length.
+    async fn is_equal(&self, path: &str, local: &Path) -> Result<bool> {
+        let mut file = File::open(local).await?;
+        let length = file.metadata().await?.len();
+        for first in (0..length).step_by(usize::try_from(PART_BYTES)?) {
+            let bytes = PART_BYTES.min(length - first);
+            let range = format!("bytes={first}-{}", first + bytes - 1);
+            if self.get(path, &[("range", &range)]).await? != read_part(&mut file, bytes).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// The whole copies that have some of these files of rows, under the keys of the backup in a folder.
@@ -175,15 +214,15 @@ impl S3Backups {
         alike
     }
 
-    /// Has the endpoint copy one of its objects.
-    async fn copy(&self, from: &str, to: &str) -> Result<()> {
+    /// Has the endpoint copy one of its objects. Returns the digits of the new ETag, which most stores make the MD5.
+    async fn copy(&self, from: &str, to: &str) -> Result<String> {
         let source = [("x-amz-copy-source", from)];
         let copied = (self.endpoint).send_with(&Method::PUT, to, &[], &source, Bytes::new());
         let answer = copied.await?.body;
         // An endpoint may notice a failure after it has begun to answer.
-        let is_whole = element(&String::from_utf8_lossy(&answer), "ETag").is_some();
-        ensure!(is_whole, "the endpoint did not complete the copy");
-        Ok(())
+        let etag = element(&String::from_utf8_lossy(&answer), "ETag");
+        let etag = etag.context("the endpoint did not complete the copy")?;
+        Ok(etag.trim_matches('"').to_ascii_lowercase())
     }
 
     /// Removes a copy with these files.
@@ -318,6 +357,21 @@ pub(super) fn file_lengths(folder: &Path) -> io::Result<FileLengths> {
     Ok(files)
 }
 
+async fn md5_of(path: &Path) -> Result<String> {
+    let path = path.to_owned();
+    let hash = move || {
+        let (mut file, mut md5) = (fs::File::open(path)?, Md5::new());
+        let mut piece = vec![0; 1 << 20];
+        loop {
+            match io::Read::read(&mut file, &mut piece)? {
+                0 => return Ok(hex::encode(md5.finalize())),
+                length => md5.update(&piece[..length]),
+            }
+        }
+    };
+    tokio::task::spawn_blocking(hash).await?
+}
+
 async fn read_part(file: &mut File, length: u64) -> Result<Bytes> {
     let mut part = Vec::with_capacity(usize::try_from(length)?);
     file.take(length).read_to_end(&mut part).await?;
@@ -420,6 +474,7 @@ mod tests {
     }
 
     /// A file of rows is sent only if the place lacks it under the same ring key, and every copy still gets all its files.
+    /// A damaged file is not copied on: it is sent again.
     /// Method: an endpoint that notes what it is sent and what it copies, and fails to copy from one folder.
     #[tokio::test]
     async fn only_missing_files_are_sent() {
@@ -435,6 +490,11 @@ mod tests {
             let (path, mut noted) = (request.uri().path(), noted.lock().unwrap());
             let file = path.rsplit('/').next().unwrap();
             match request.headers().get("x-amz-copy-source") {
+                _ if request.method() == Method::GET && file != "about" => {
+                    let is_damaged =
+                        path.contains("damaged") || noted.iter().any(|it| it.contains("damaged"));
+                    String::from(if is_damaged { "abd" } else { "abc" })
+                }
                 _ if request.method() == Method::GET => about(1 + u32::from(!path.contains("old"))),
                 Some(from) if from == "far/failing/rows-1" => "<Error/>".to_owned(),
                 Some(from) => {
@@ -469,6 +529,7 @@ mod tests {
             ("sunday", partial, 3, Some("rows-1")),
             ("old", whole, 3, Some("rows-1")),
             ("failing", whole, 3, Some("rows-1")),
+            ("damaged", whole, 3, Some("far/damaged/rows-1 rows-1")),
             ("monday", partial, 3, None),
         ] {
             let files = FileLengths::from(files.map(|file| (file.to_owned(), length)));
@@ -479,6 +540,7 @@ mod tests {
                 .unwrap();
             let expected: Vec<_> = first
                 .into_iter()
+                .flat_map(str::split_whitespace)
                 .chain(["rows-2", "snapshot", "about"])
                 .collect();
             assert_eq!(
