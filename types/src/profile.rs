@@ -158,6 +158,12 @@ impl Profile {
         self.data_shards() * self.segments_per_shard()
     }
 
+    /// Whether a chunk with this many segments has bytes in a shard. Short chunks leave some data shards empty.
+    pub fn has_bytes(self, segments: usize, shard: u8) -> bool {
+        let (shard, rows) = (usize::from(shard), segments.div_ceil(self.data_shards()));
+        shard >= self.data_shards() || shard * rows < segments
+    }
+
     /// The class of disks that it is for.
     pub fn class(self) -> DiskClass {
         self.class

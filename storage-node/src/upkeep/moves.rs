@@ -9,6 +9,7 @@
 //! Moving a slot.
 
 use super::pace::CONCURRENT_SHARDS;
+use super::repair::peers::Presence;
 use super::{POLL_INTERVAL, UpkeepWorker};
 use crate::lock;
 use futures::StreamExt;
@@ -16,9 +17,11 @@ use futures::stream::FuturesUnordered;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::GroupTable;
+use types::placement::{Group, Slot};
 use types::wire::ShardStore;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{ChunkCoverage, CoveredRun, MAX_TASKS, MoveTask, RepairTask, RunSlot};
@@ -38,6 +41,8 @@ struct CopyProgress {
     copied_before: ChunkId,
     /// Runs that count as missing in the slot, and were checked all the same.
     checked_missing: BTreeSet<ChunkId>,
+    /// Whether a shard could not be rebuilt that does not count as missing yet.
+    has_left_out: AtomicBool,
 }
 
 impl UpkeepWorker {
@@ -161,9 +166,21 @@ impl UpkeepWorker {
     ) {
         let table = self.table();
         let now = lock(tasks).clone();
+        let has_slot =
+            |group: &GroupId| table.group(*group).is_some_and(|it| it.contains_disk(disk));
         progress.retain(|group, progress| {
             let same = |task: &MoveTask| (task.group, task.epoch) == (*group, progress.epoch);
-            now.iter().any(same)
+            let is_moving = table
+                .group(*group)
+                .is_some_and(|it| it.epoch == progress.epoch);
+            if !*progress.has_left_out.get_mut() {
+                return now.iter().any(same);
+            }
+            // The comparison records those shards as missing, once the table gives this disk the slot.
+            if let (true, Ok(serving)) = (has_slot(group), self.node.readable_disk(disk)) {
+                serving.shared().reconciliation.request();
+            }
+            is_moving
         });
         self.pacer
             .retain_moves(disk, |group| progress.contains_key(&group));
@@ -185,6 +202,7 @@ impl UpkeepWorker {
                         epoch: task.epoch,
                         copied_before: ChunkId::new(0),
                         checked_missing: BTreeSet::new(),
+                        has_left_out: AtomicBool::new(false),
                     })
                 }
             };
@@ -219,7 +237,7 @@ impl UpkeepWorker {
     ) -> bool {
         // Runs that are committed meanwhile count as missing in the slot. So the loop ends only when a pass
         // finds nothing new.
-        let mut whole = false;
+        let (mut whole, has_left_out) = (false, &progress.has_left_out);
         while !whole {
             whole = true;
             let mut from = Some(ChunkId::new(0));
@@ -237,7 +255,8 @@ impl UpkeepWorker {
                     !known && !run.condemned
                 });
                 let copies = runs.into_iter().map(async |run| {
-                    let is_copied = is_wanted() && self.copy_run(disk, task, &run, table).await;
+                    let is_copied =
+                        is_wanted() && self.copy_run(disk, task, &run, (table, has_left_out)).await;
                     is_copied.then_some(run)
                 });
                 // Runs of small objects have one shard each. The results come in order.
@@ -263,7 +282,7 @@ impl UpkeepWorker {
         disk: DiskId,
         task: MoveTask,
         run: &CoveredRun,
-        table: &GroupTable,
+        (table, has_left_out): (&GroupTable, &AtomicBool),
     ) -> bool {
         let (first, last) = (run.chunks.first.get(), run.chunks.last.get());
         let group = table
@@ -282,9 +301,6 @@ impl UpkeepWorker {
         if self.repair_run(disk, of_run, table).await {
             return true;
         }
-        if !run.missing.contains(&task.slot) {
-            return false;
-        }
         for chunk in (first..=last).map(ChunkId::new) {
             let index = task.slot.0;
             let key = ShardKey {
@@ -292,13 +308,49 @@ impl UpkeepWorker {
                 chunk,
                 index,
             };
+            if self.node.verify(disk, key).await.is_ok() {
+                continue;
+            }
             let pace = self.node.throttle();
-            let here = self.node.verify(disk, key).await.is_ok();
-            if !here && !self.rebuilder.is_lost(group, chunk, index, pace).await {
-                return false;
+            if run.missing.contains(&task.slot)
+                && self.rebuilder.is_lost(group, chunk, index, pace).await
+            {
+                continue;
+            }
+            let segments = match chunk == run.chunks.last {
+                true => run.last_segments as usize,
+                false => group.profile.segments_per_chunk(),
+            };
+            if group.profile.has_bytes(segments, index) {
+                if !self.is_beyond_healing(group, chunk, segments, index).await {
+                    return false;
+                }
+                has_left_out.store(true, Ordering::Relaxed);
             }
         }
         true
+    }
+
+    /// Whether the slot's disk is away, and the others say that they lack too many shards to rebuild its shard. That
+    /// disk keeps the shard if it has one, and gets the slot back when it returns (`leftovers`).
+    async fn is_beyond_healing(
+        &self,
+        group: &Group,
+        chunk: ChunkId,
+        segments: usize,
+        index: u8,
+    ) -> bool {
+        let peers = &self.rebuilder.peers;
+        if !peers.is_away(group.members[usize::from(index)].disk) {
+            return false;
+        }
+        let mut lacking = 0;
+        for (Slot(other), _) in group.slots() {
+            if other != index && group.profile.has_bytes(segments, other) {
+                lacking += usize::from(peers.find(group, chunk, other).await == Presence::Lacking);
+            }
+        }
+        lacking >= group.profile.parity_shards()
     }
 
     /// What the chunks of a group belong to. `None` if the group's epoch has changed.

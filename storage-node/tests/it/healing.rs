@@ -155,3 +155,33 @@ async fn moves_and_repairs_obey_the_pace() {
         .await;
     worker.shutdown().await;
 }
+
+/// Healing goes past a chunk that the other disks are known to lack, and not past one whose disks are only away.
+#[tokio::test(start_paused = true)]
+async fn healing_goes_past_a_lost_chunk() {
+    let world = World::with(SHARDS + 1).await;
+    world.store(1, 8, &[]).await;
+    world.store(2, 8, &[4, 5]).await;
+    world.store(3, 8, &[]).await;
+    let new = disk(SHARDS);
+    world.service.known().orders.away = vec![disk(SLOT), disk(4), disk(5)];
+    let task = world.begin_move(new);
+    let peers = Hanging(
+        BackgroundShardStore(Arc::clone(&world.node)),
+        vec![disk(SLOT), disk(4), disk(5)],
+    );
+    let worker = world.worker_over(Arc::new(peers), ByteCount::new(256 * MIB));
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(world.service.known().moved, []);
+    worker.shutdown().await;
+
+    world.service.known().orders.away = vec![disk(SLOT)];
+    let peers = Hanging(
+        BackgroundShardStore(Arc::clone(&world.node)),
+        vec![disk(SLOT)],
+    );
+    let worker = world.worker_over(Arc::new(peers), ByteCount::new(256 * MIB));
+    world.until(|known| known.moved == [(new, task)]).await;
+    assert_eq!(world.held(new), [1, 3].into());
+    worker.shutdown().await;
+}

@@ -65,11 +65,8 @@ pub fn compare_inventory(
     difference
 }
 
-/// Whether a chunk with this many segments has bytes in a slot. Short chunks leave some data shards empty.
 fn has_bytes(profile: Profile, segments: u32, slot: Slot) -> bool {
-    let (segments, slot) = (segments as usize, usize::from(slot.0));
-    let rows = segments.div_ceil(profile.data_shards());
-    slot >= profile.data_shards() || slot * rows < segments
+    profile.has_bytes(segments as usize, slot.0)
 }
 
 pub(in crate::upkeep) fn contains(range: &ChunkRange, chunk: ChunkId) -> bool {
