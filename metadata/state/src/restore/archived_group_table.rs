@@ -105,29 +105,50 @@ pub(crate) fn apply_later_tables(
     Ok(())
 }
 
-/// Adds the disks of a later table, and their servers.
+/// Adds the disks of a later table and their servers, and gives adopted disks to their new servers.
 fn admit(txn: &mut Txn<'_>, wall: WallTime, noted: &ArchivedGroupTable) -> Result<(), StoreError> {
     for disk in &noted.table.disks {
-        let is_known = DISKS.contains(txn, &disk.id)?
-            || DRAINS.contains(txn, &disk.id)?
-            || REPLACEMENTS.contains(txn, &disk.id)?;
-        if is_known {
-            continue;
+        match DISKS.get(txn, &disk.id)? {
+            Some(known) if known.node == disk.node => continue,
+            // Only the disks of a revoked server can be adopted.
+            Some(known) => revoke(txn, wall, known.node)?,
+            None if DRAINS.contains(txn, &disk.id)? || REPLACEMENTS.contains(txn, &disk.id)? => {
+                continue;
+            }
+            None => {}
         }
         DISKS.put(txn, &disk.id, disk);
-        if !NODES.contains(txn, &disk.node)? {
-            let joined = NodeRow {
-                admitted: wall,
-                role: Some(ServerRole::Storage),
-                address: noted.addresses.get(&disk.node).cloned(),
-                removed: None,
-                held: false,
-                label: None,
-                rack: None,
-                reader: false,
-            };
-            NODES.put(txn, &disk.node, &joined);
+        if NODES.contains(txn, &disk.node)? {
+            continue;
         }
+        let address = noted.addresses.get(&disk.node).cloned();
+        // The server that had this address at the time of the backup is gone.
+        let servers: Vec<_> = NODES.entries(txn, &[]).collect::<Result<_, _>>()?;
+        for (node, row) in servers {
+            let is_storage = row.role == Some(ServerRole::Storage);
+            if is_storage && address.is_some() && row.address == address && node < disk.node {
+                revoke(txn, wall, node)?;
+            }
+        }
+        let joined = NodeRow {
+            admitted: wall,
+            role: Some(ServerRole::Storage),
+            address,
+            removed: None,
+            held: false,
+            label: None,
+            rack: None,
+            reader: false,
+        };
+        NODES.put(txn, &disk.node, &joined);
+    }
+    Ok(())
+}
+
+fn revoke(txn: &mut Txn<'_>, wall: WallTime, node: NodeId) -> Result<(), StoreError> {
+    if let Some(row) = NODES.get(txn, &node)?.filter(|row| row.removed.is_none()) {
+        let removed = Some(wall);
+        NODES.put(txn, &node, &NodeRow { removed, ..row });
     }
     Ok(())
 }
@@ -188,6 +209,36 @@ mod tests {
         assert_eq!(GROUPS.get(&txn, &id).unwrap(), Some(group));
         let seen = GROUP_EPOCHS.get(&txn, &id).unwrap().unwrap();
         assert_eq!((seen.profile, seen.changed), (profile, vec![Epoch(1); 2]));
+    }
+
+    /// A machine was reinstalled after the backup, and its new server has adopted one of its two disks. The restored rows
+    /// have that disk in the new server, and only that server at the machine's address.
+    #[test]
+    fn an_adopted_disk_stays_adopted() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open_with(&InMemory, folder.path()).unwrap();
+        let (old, new, address) = (NodeId::new(4), NodeId::new(9), "10.0.0.4:9100".to_owned());
+        let noted = |version, nodes: [NodeId; 2]| ArchivedGroupTable {
+            cluster: ClusterId::new([3; 16]),
+            table: GroupTable {
+                version,
+                disks: Vec::from_iter((1..).zip(nodes).map(|(id, node)| Disk {
+                    id: DiskId::new(id),
+                    node,
+                    class: DiskClass::Flash,
+                })),
+                groups: Vec::new(),
+            },
+            addresses: nodes.map(|node| (node, address.clone())).into(),
+            access: None,
+        };
+        let mut txn = store.begin();
+        let tables = [noted(1, [old, old]), noted(2, [new, old])];
+        apply_later_tables(&mut txn, WallTime(1), &tables).unwrap();
+        let node_of = |disk| DISKS.get(&txn, &DiskId::new(disk)).unwrap().unwrap().node;
+        let is_in = |node| NODES.get(&txn, &node).unwrap().unwrap().removed.is_none();
+        assert_eq!([node_of(1), node_of(2)], [new, old]);
+        assert_eq!([is_in(new), is_in(old)], [true, false]);
     }
 
     /// The encoding stays the same, and decodes again. A changed byte is noticed.

@@ -3,7 +3,7 @@
 //! ```text
 //! incarnation    rises by one in both halves, so that no id from after the backup is issued again
 //! ids            start at a number that depends on the second of the restore, so that two restores to the same incarnation
-//!                do not issue the same ids
+//!                do not issue the same ids; those of servers, disks and groups only if there are no notes
 //! slots          are where they have moved since, if storage servers know it (`archived_group_table.rs`)
 //! epochs         of groups, the table's version and the revision: higher than anybody has seen
 //! sessions       are removed, with leases and tokens; gateways open new ones
@@ -52,6 +52,9 @@ const MAX_INCARNATION: u8 = u8::MAX;
 /// Numbers of each kind that are issued in a second at most, on average: as many as a lease has chunks. With the
 /// seconds since 1970 they fill a counter's 48 bits in 2106.
 const IDS_PER_SECOND: u64 = 1 << 16;
+
+/// Two restores to the same incarnation make the same server only if a multiple of so many seconds lies between them.
+const SERVER_ID_SPREAD: u64 = 887;
 
 /// Why rows cannot be restored.
 #[derive(Debug, thiserror::Error)]
@@ -118,7 +121,7 @@ pub fn restore_rows(
     let before = id::compose(incarnation, 0, 0).ok_or(RestoreRowsError::Exhausted)?;
     READMISSION.put(txn, &(), &NodeId::new(before));
     let from = wall.0 / 1000 * IDS_PER_SECOND;
-    raise_ids(txn, from)?;
+    raise_ids(txn, from, !noted.is_empty())?;
     raise_numbers(txn, incarnation, from)?;
 
     SESSIONS.clear(txn)?;
@@ -150,8 +153,13 @@ pub fn restore_rows(
     Ok(RestoredServer { node, access })
 }
 
-fn raise_ids(txn: &mut Txn<'_>, from: u64) -> Result<(), StoreError> {
+/// People type the ids of servers, disks and groups. These stay short if the notes show that the incarnation is new.
+fn raise_ids(txn: &mut Txn<'_>, from: u64, has_notes: bool) -> Result<(), StoreError> {
     for kind in ClusterIdKind::ALL {
+        use ClusterIdKind::{Disk, Group, Node};
+        if has_notes && matches!(kind, Node | Disk | Group) {
+            continue;
+        }
         let next = CLUSTER_COUNTERS.get(txn, &kind)?.unwrap_or(1);
         CLUSTER_COUNTERS.put(txn, &kind, &next.max(from));
     }
@@ -206,6 +214,8 @@ fn replace_servers(
     let next = CLUSTER_COUNTERS
         .get(txn, &ClusterIdKind::Node)?
         .unwrap_or(1);
+    // A restore that has reached no storage server leaves no note. Its server may still exist.
+    let next = next + wall.0 / 1000 % SERVER_ID_SPREAD;
     let own = id::compose(incarnation, 0, next).ok_or(RestoreRowsError::Exhausted)?;
     CLUSTER_COUNTERS.put(txn, &ClusterIdKind::Node, &(next + 1));
     let own = NodeId::new(own);
