@@ -200,6 +200,9 @@ def lose_disk(life: Life, name: str, disk: str) -> None:
     site = life.sites[name]
 
     def replace() -> None:
+        # The server may have begun a volume while the folder was being emptied.
+        if site.disk_id(disk) == number and not (site.folder / disk / "stamp").exists():
+            empty(site.folder / disk)
         until(lambda: site.ask(f"disk replace {number}").ok, 20)
         if site.disk_id(disk) == number:
             life.must(name, site.run(f"disk replace {number}"), "`disk replace`")

@@ -44,7 +44,14 @@ def receive(life: Life, source: Bucket, state: State, answer: Answer) -> Bucket 
     shown = {key: reader.get(Name(key)) for key in KEYS}
     if not answer.ok:
         candidates += [without_left_out(it, candidates, shown) for it in candidates[1:]]
-    state = next((it for it in candidates if is_shown(life, it, shown)), candidates[0])
+    # A state that lacks an erased record fits better than one that may lack it.
+    fitting = (
+        it
+        for gone in (set(), erased_contents(life))
+        for it in candidates
+        if is_shown(it, shown, gone)
+    )
+    state = next(fitting, candidates[0])
     if state is not before:
         check_direction(life, source, before, state)
         install(life, mirror, 0, state.objects, answer)
@@ -74,10 +81,10 @@ def erased_contents(life: Life) -> set[int]:
     return {number for erasure in begun for number in erasure.contents} | life.lost
 
 
-def is_shown(life: Life, state: State, shown: dict[str, Response]) -> bool:
+def is_shown(state: State, shown: dict[str, Response], gone: set[int]) -> bool:
     def matches(entry: Entry | None, response: Response) -> bool:
         if response.status in MISSING:
-            return not entry or entry.number in erased_contents(life)
+            return not entry or entry.number in gone
         if not response.ok:
             return bool(entry and entry.key)
         return entry is not None and entry.number == contents.number_in(response.fields["Body"])
