@@ -290,6 +290,12 @@ fn public_key(certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
     Some(parsed.public_key().raw.to_vec())
 }
 
+/// The SHA-256 of a certificate, in hexadecimal.
+pub fn fingerprint(certificate: &CertificateDer<'_>) -> String {
+    use sha2::Digest;
+    hex::encode(sha2::Sha256::digest(certificate))
+}
+
 /// Encodes a certificate in PEM.
 pub fn to_pem(certificate: &CertificateDer<'_>) -> String {
     pem::encode(&pem::Pem::new("CERTIFICATE", certificate.as_ref()))

@@ -33,7 +33,8 @@ mod token;
 mod trust;
 
 pub use authority::{
-    Authority, AuthorityError, CertificateAndKey, CertificateRequest, requested_key, to_pem,
+    Authority, AuthorityError, CertificateAndKey, CertificateRequest, fingerprint, requested_key,
+    to_pem,
 };
 pub use identity::{Identity, IdentityError, MAX_LABEL_IDS, Role};
 pub use peer_certificate::{PeerCertificate, validity_seconds};

@@ -459,6 +459,28 @@ groups:
           place: *server
           runbook: docs/operating/backup.md#copies-off-site
 
+      - alert: StrongroomBackupFolderAway
+        expr: strongroom_metadata_backups_unlisted == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} cannot list its backups'
+          description: Mount its folder of backups again. Until then, no old shards of recoded objects are released.
+          place: *server
+          runbook: docs/operating/backup.md#back-up
+
+      - alert: StrongroomDiskCopyBehind
+        expr: strongroom_metadata_disk_copy_behind_seconds > 10
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The metadata's copy on the data disks is behind
+          description: A restore from the disks would lose the latest writes, and no space is reclaimed. `strongroom recovery status` says why.
+          place: *server
+          runbook: docs/operating/backup.md#the-copy-on-the-disks
+
       - alert: StrongroomKeptKeysOutdated
         expr: max by (job) (strongroom_metadata_kept_keys_outdated) == 1
         for: 15m

@@ -325,6 +325,10 @@ tests:
         values: 1x30
       - series: strongroom_metadata_kept_keys_outdated{job="strongroom", instance="m"}
         values: 1x30
+      - series: strongroom_metadata_backups_unlisted{job="strongroom", instance="m"}
+        values: 1x30
+      - series: strongroom_metadata_disk_copy_behind_seconds{job="strongroom", instance="m"}
+        values: 60x30
       - series: strongroom_audit_export_failing{job="strongroom", instance="m", to="archive"}
         values: 1x30
     promql_expr_test:
@@ -340,6 +344,10 @@ tests:
           - labels: '{alertname="StrongroomMetadataRowsDiffer", server="3"}'
             value: 1
           - labels: '{alertname="StrongroomBackupNotCopied"}'
+            value: 1
+          - labels: '{alertname="StrongroomBackupFolderAway"}'
+            value: 1
+          - labels: '{alertname="StrongroomDiskCopyBehind"}'
             value: 1
           - labels: '{alertname="StrongroomKeptKeysOutdated"}'
             value: 1

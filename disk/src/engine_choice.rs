@@ -45,6 +45,15 @@ pub fn open(folder: &Path, choice: EngineChoice) -> io::Result<Arc<dyn DiskIo>> 
     }
 }
 
+/// Opens a folder that another process may be using. The caller must only read.
+///
+/// # Errors
+/// When the folder does not exist.
+pub fn open_beside(folder: &Path) -> io::Result<Arc<dyn DiskIo>> {
+    let folder = Arc::new(Folder::open_unlocked(folder)?);
+    threads::start(folder, "it is only read".to_owned())
+}
+
 /// Logs once in a process, however many disks there are, why io_uring is not used and how to allow it.
 fn warn_once(error: &io::Error) {
     static LOGGED: Once = Once::new();

@@ -33,5 +33,5 @@ pub use device::{
     DiskIo, File, FileEntry, IoFuture, SyncedWriteError, is_full, is_read_only, is_unreadable,
 };
 pub use engine::sim;
-pub use engine_choice::{EngineChoice, open};
+pub use engine_choice::{EngineChoice, open, open_beside};
 pub use meter::MeteredDisk;

@@ -31,9 +31,10 @@ mod serve;
 pub mod upkeep;
 mod volumes;
 
-pub use format::{footer, record, stamp, tombstone, volume, volume_list};
+pub use format::{footer, kept_file, record, stamp, tombstone, volume, volume_list};
 pub use volumes::{accounts, index, plan, store};
 
+pub use disks::inventory::read_inventory;
 pub use disks::manager::{AdmitError, WatchConfig};
 pub use disks::open_disk::queue::DeleteError;
 pub use disks::sysfs::block_device;

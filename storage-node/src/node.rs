@@ -35,6 +35,9 @@ use types::placement::{GroupTable, Slot};
 use types::shard::ChunkDescription;
 use types::wire::ShardStore;
 use types::wire::checkup::DiskProbes;
+use types::wire::disk_copy::{CopyAnswer, CopyCall, CopyError};
+use types::wire::inventory::DiskInventory;
+use types::wire::shard_store::DiskState;
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::wire::upkeep::DiskCapacityReport;
 use types::{ByteCount, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, ShardKey, block};
@@ -274,6 +277,14 @@ impl Node {
             .collect())
     }
 
+    /// The live shards of a whole disk.
+    ///
+    /// # Errors
+    /// When the disk cannot be read.
+    pub fn disk_inventory(&self, disk: DiskId) -> Result<DiskInventory, ReadError> {
+        self.readable_disk(disk)?.inventory()
+    }
+
     /// Reads a shard's whole record and verifies it: the header, the checksum of every block, and the digest
     /// of the content. This runs as background work, in pieces.
     ///
@@ -285,6 +296,42 @@ impl Node {
             .shared()
             .verify(key, self.throttle())
             .await
+    }
+
+    /// Does what a metadata server asks of a disk for the metadata's copy. It runs to its end, even if the caller gives up.
+    ///
+    /// # Errors
+    /// See [`CopyError`].
+    pub async fn answer_copy_call(
+        &self,
+        disk: DiskId,
+        call: CopyCall,
+    ) -> Result<CopyAnswer, CopyError> {
+        let unavailable = |why: &str| CopyError::Unavailable(why.to_owned());
+        let open_disk = self
+            .open_disk(disk)
+            .ok_or_else(|| unavailable("it is absent"))?;
+        let manager = Arc::clone(&self.manager);
+        let answered =
+            tokio::spawn(async move { open_disk.answer_copy_call(call, &manager.throttle).await });
+        (answered.await).unwrap_or_else(|_| Err(unavailable("its server stops")))
+    }
+
+    /// Writes the encoded group table to every disk that serves. A disk that fails or hangs keeps its old one.
+    pub(crate) async fn keep_group_table(&self, incarnation: u8, table: Bytes) {
+        let open_disks: Vec<_> = self.disks().open_disks.values().map(Arc::clone).collect();
+        let serving = open_disks.into_iter();
+        let serving = serving.filter(|it| it.shared().condition() == DiskState::Serving);
+        let writes = serving.map(|open_disk| {
+            let table = table.clone();
+            tokio::spawn(async move {
+                if let Err(error) = open_disk.keep_group_table(incarnation, &table).await {
+                    tracing::warn!(disk = %open_disk.id(), %error, "the group table was not written to this disk");
+                }
+            })
+        });
+        let writes: Vec<_> = writes.collect();
+        drop(tokio::time::timeout(self.stall_timeout(), join_all(writes)).await);
     }
 
     /// Checks all disks once, as the storage server does by itself every second. Serving disks also remove volumes that

@@ -19,8 +19,8 @@
 //! their parts together, and talks to people. It is the only one, with the tools, that uses `anyhow`: its errors are
 //! read by people, not by code.
 //!
-//! Exit codes: 0 done; 1 failed; 2 wrong arguments; 3, from `status` alone: the cluster answered, and something is
-//! missing or uploads are refused.
+//! Exit codes: 0 done; 1 failed; 2 wrong arguments; 3, from commands that check something: they have found what needs an
+//! operator.
 
 // First, since its macro holds only for the modules that follow.
 #[macro_use]
@@ -149,6 +149,8 @@ enum Command {
     Destroy(command::destroy::Options),
     /// Show whether the metadata could be restored; make and confirm the keys that are kept for it
     Recovery(command::recovery::Options),
+    /// List the objects that cannot be read, and give up those whose data is lost
+    Unreadable(command::unreadable::Options),
     /// Show or change who keeps the root key of a metadata server: a file, a vault, an HSM, a program or people
     RootKey(command::root_key::Options),
     /// Give a metadata server that starts your share of its root key
@@ -215,6 +217,7 @@ fn main() -> ExitCode {
             eprintln!("strongroom: {}", named(&format!("{error:#}")));
             match is_unknown_label(&error) || error.is::<UnknownServer>() {
                 true => ExitCode::from(WRONG_ARGUMENTS),
+                false if error.is::<command::NeedsAttention>() => ExitCode::from(3),
                 false => ExitCode::FAILURE,
             }
         }
@@ -257,6 +260,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Crypto(options) => command::crypto::run(&options),
         Command::Destroy(options) => command::destroy::run(options),
         Command::Recovery(options) => command::recovery::run(options),
+        Command::Unreadable(options) => command::unreadable::run(options),
         Command::RootKey(options) => command::root_key::run(options),
         Command::Unseal(options) => command::root_key::unseal(&options),
         Command::Support(options) => command::support::run(options),

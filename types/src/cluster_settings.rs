@@ -50,6 +50,7 @@ settings! {
     PROFILE: "profile", 8, Coding, None, Neither, "how new buckets are coded";
     HEAL_AFTER: "heal_after_seconds", 8, RangeOrNever(1, YEAR_SECONDS), Some(Number(900)), Neither, "how long a disk may be away before others rebuild it";
     ADMIT_EMPTY_DISKS: "admit_empty_disks", 8, Switch, Some(Flag(false)), Neither, "storage servers admit an empty disk in one of their folders by themselves";
+    METADATA_ON_DISKS: "metadata_on_disks", 9, Switch, Some(Flag(false)), Higher, "keep a copy of the metadata on the data disks, for the recovery key";
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -41,10 +41,8 @@ pub(crate) struct Folder {
 impl Folder {
     /// Opens and locks a folder that exists.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        let handle = fs::File::open(path)?;
-        if !handle.metadata()?.is_dir() {
-            return Err(io::ErrorKind::NotADirectory.into());
-        }
+        let folder = Self::open_unlocked(path)?;
+        let handle = &folder.handle;
         // SAFETY: flock takes a descriptor, which `handle` keeps open, and no pointer.
         check_errno(unsafe { libc::flock(handle.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) })
             .map_err(|error| match error.kind() {
@@ -54,6 +52,14 @@ impl Folder {
                 ),
                 _ => error,
             })?;
+        Ok(folder)
+    }
+
+    pub(crate) fn open_unlocked(path: &Path) -> io::Result<Self> {
+        let handle = fs::File::open(path)?;
+        if !handle.metadata()?.is_dir() {
+            return Err(io::ErrorKind::NotADirectory.into());
+        }
         Ok(Self {
             handle: Arc::new(handle),
             path: path.to_owned(),

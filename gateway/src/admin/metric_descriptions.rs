@@ -318,6 +318,22 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "1 while this server cannot copy its backups to backup_s3, or remove old copies there",
     ),
     (
+        "strongroom_metadata_backups_unlisted",
+        "1 while its folder of backups is away or cannot be read",
+    ),
+    (
+        "strongroom_metadata_disk_copy_behind_seconds",
+        "age of the oldest change that the copy on the data disks may lack",
+    ),
+    (
+        "strongroom_metadata_disk_copy_files_lacking_replicas",
+        "files of the metadata's copy on the data disks that are on too few disks",
+    ),
+    (
+        "strongroom_metadata_disk_copy_written_bytes_total",
+        "bytes written for the metadata's copy on the data disks, with all replicas",
+    ),
+    (
         "strongroom_metadata_kept_keys_outdated",
         "1 while the key files that operators keep open no new backup",
     ),

@@ -3,6 +3,7 @@
 //! ```text
 //! POST /disks/ID/replace    {"lost"} -> {"disk"}: makes the empty folder of a lost disk a new disk in its place
 //! POST /disks/ID/collect    {"orphans"}: removes this many orphaned shards, which the server does not remove by itself
+//! GET  /disks/ID/shards     which shards the disk has
 //! POST /check               {"deep", "repair"}: begins to compare the disks with the metadata
 //! GET  /check               progress and findings of the check
 //! POST /scrub               {"disk"}: begins to read and verify every shard of one or all disks, as fast as possible
@@ -24,6 +25,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use types::DiskId;
+use types::wire::inventory::DiskInventory;
 
 /// The longest body of a request.
 const MAX_BODY_BYTES: usize = 16 << 10;
@@ -80,6 +82,13 @@ pub trait AdminOperations: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<DiskId, String>> {
         refuse_here(NO_DISKS)
     }
+    /// Which shards a disk has.
+    ///
+    /// # Errors
+    /// When it cannot be read here.
+    fn inventory(&self, _disk: DiskId) -> Result<DiskInventory, String> {
+        Err(NO_DISKS.to_owned())
+    }
     /// Removes orphaned shards that wait for an operator.
     fn remove_orphans(
         &self,
@@ -124,6 +133,7 @@ pub(super) fn router(operations: Arc<dyn AdminOperations>) -> Router {
     Router::new()
         .route("/disks/{id}/replace", post(replace))
         .route("/disks/{id}/collect", post(collect))
+        .route("/disks/{id}/shards", get(shards))
         .route("/check", post(begin_check))
         .route("/scrub", post(begin_scrub))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
@@ -157,6 +167,13 @@ async fn replace(State(operations): Shared, Path(id): Path<u64>, body: Bytes) ->
             Json(ReplacementDisk { disk }).into_response()
         }
         Err(why) => conflict("NotReplaced", why),
+    }
+}
+
+async fn shards(State(operations): Shared, Path(id): Path<u64>) -> Response {
+    match operations.inventory(DiskId::new(id)) {
+        Ok(inventory) => Json(inventory).into_response(),
+        Err(why) => conflict("NotListed", why),
     }
 }
 

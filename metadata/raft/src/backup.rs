@@ -11,16 +11,24 @@
 //! A folder under its final name is complete: it is written under another name, synced, read back, and then renamed.
 //! Whoever has the ring key can open it. Every metadata server's key file contains it.
 
+mod builder;
+mod export;
 mod folder;
+mod log_entries;
 mod restore;
 mod ring_sealer;
+mod sealed_block;
 
+pub use builder::{BackupBuilder, is_log_file};
+pub use export::{SnapshotExport, applied_position};
 pub use folder::{
     BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, StoredBackup,
-    stored_backups,
+    all_stored_backups, stored_backups,
 };
+pub use log_entries::LogEntries;
 pub use restore::Restore;
 pub use ring_sealer::RingSealer;
+pub use sealed_block::{BlockPurpose, BlockSealer};
 
 use super::node::RaftNode;
 use crate::replicated_log::LogError;
@@ -37,7 +45,7 @@ use metadata_state::queries::recoding::first_unissued_chunk;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::restore::restored_rows::RestoreRowsError;
 use metadata_state::store::StoreError;
-use metadata_state::tables::REVISION;
+use metadata_state::tables::{REVISION, RING_KEY};
 use seal::{Provider, RingKey, StorageKey};
 use std::fs;
 use std::io::{self, Write};
@@ -84,6 +92,12 @@ pub enum BackupError {
         "some of it is sealed under ring keys before {0}, which a destruction has erased: restore a later backup"
     )]
     ErasedRingKeys(u32),
+    /// The log after the snapshot has a gap.
+    #[error("entry {0} of the log is missing or damaged")]
+    Entry(u64),
+    /// Somebody who was shut out meanwhile knows the backup's ring key.
+    #[error("the ring key was replaced meanwhile")]
+    RingReplaced,
     /// The backup's snapshot file cannot be read or written.
     #[error("the backup's snapshot")]
     File(#[from] SnapshotError),
@@ -165,6 +179,11 @@ impl RaftNode {
                 swept.map_err(io_error_at(under))??;
             }
             let (current, span) = self.take_current_snapshot(SNAPSHOT_TIMEOUT).await?;
+            // The snapshot may have entries from after a replacement that began while it was taken.
+            let in_use = RING_KEY.get(&*self.applied_rows(), &())?;
+            if in_use.is_some_and(|row| row.is_due() || row.used != ring.version()) {
+                return Err(BackupError::RingReplaced);
+            }
             let files = current.manifest.as_ref().map(Manifest::names);
             let (place, own, keys) = (under.to_owned(), folder.clone(), (cluster, ring.version()));
             let prepared = move || prepare(&place, &own, keys, &files.unwrap_or_default());

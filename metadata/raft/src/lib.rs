@@ -40,8 +40,10 @@ pub mod trail;
 mod type_config;
 
 pub use backup::{
-    BackupAttachments, BackupDescription, BackupError, DESCRIPTION_FILE, KEYS_FILE, Restore,
-    RingSealer, SETTINGS_FILE, SNAPSHOT_FILE, StoredBackup, stored_backups,
+    BackupAttachments, BackupBuilder, BackupDescription, BackupError, BlockPurpose, BlockSealer,
+    DESCRIPTION_FILE, KEYS_FILE, LogEntries, Restore, RingSealer, SETTINGS_FILE, SNAPSHOT_FILE,
+    SnapshotExport, StoredBackup, all_stored_backups, applied_position, is_log_file,
+    stored_backups,
 };
 pub use config::NodeConfig;
 pub use network::{MessageFaults, Network, PeerChannel, RaftCallHandler};

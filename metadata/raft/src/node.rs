@@ -17,9 +17,10 @@ use crate::storage::blocking::BlockingMode;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log;
-use crate::storage::log::{LogConfig, LogOpenError, LogTask, VerifiedSnapshot};
+use crate::storage::log::LogView;
 #[cfg(debug_assertions)]
-use crate::storage::log::{LogView, LoggedEntry};
+use crate::storage::log::LoggedEntry;
+use crate::storage::log::{LogConfig, LogOpenError, LogTask, VerifiedSnapshot};
 use crate::storage::snapshot::SnapshotStore;
 use crate::type_config::{EncodedProposal, Runtime, TypeConfig};
 use bytes::Bytes;
@@ -84,8 +85,7 @@ pub struct RaftNode {
     pub(crate) upkeep: Arc<crate::state_machine::snapshot_upkeep::SnapshotUpkeep>,
     rounds: ReadRounds,
     proposer: Arc<Proposer>,
-    #[cfg(debug_assertions)]
-    log: LogView,
+    pub(crate) log: LogView,
     pub(crate) patience: Duration,
     pub(crate) peers: Arc<PeerMonitor>,
     reversion: Arc<Reversion>,
@@ -217,7 +217,6 @@ impl RaftNode {
             Arc::clone(&room),
             config.wall_clock,
         ));
-        #[cfg(debug_assertions)]
         let seen = view.clone();
         let due = SnapshotScheduler {
             raft: raft.clone(),
@@ -249,7 +248,6 @@ impl RaftNode {
             room,
             upkeep,
             rounds,
-            #[cfg(debug_assertions)]
             log: seen,
             patience: config.patience,
             tasks: Mutex::new(Some(NodeTasks {

@@ -25,6 +25,7 @@
 //! | `checkup` | whether gateways and replicas work now; whether servers may stop |
 //! | `cluster_settings` | the settings that this server runs with; how operators change them |
 //! | `leader` | what the leader does each second: clock, sweeps, key rotation |
+//! | [`disk_copy`] | the copy of the metadata on the data disks: how it is kept, and found again |
 //! | `registrar` | what operators ask; how servers join; certificates, ring keys, backups |
 //! | `endpoint` | the socket: routes by path and role, limits by label or node |
 //!
@@ -37,6 +38,7 @@ mod checkup;
 mod cluster_keys;
 mod cluster_settings;
 mod disk_classes;
+pub mod disk_copy;
 mod endpoint;
 mod events;
 mod found_disks;
@@ -75,8 +77,9 @@ pub use leader::recoding::BackupCensus;
 pub use objects::tags::{MAX_BUCKET_TAG_BYTES, MAX_TAGS};
 pub use objects::write::{MAX_ATTRIBUTES, MAX_LABEL_IDS, MAX_OWNER, MAX_SEALED};
 pub use registrar::bootstrap::BootstrapError;
-pub use registrar::{OffSiteBackups, Registrar, RegistrarConfig};
+pub use registrar::{BackupFolder, OffSiteBackups, Registrar, RegistrarConfig};
 pub use server::{MetadataServer, Pace, ServerConfig};
+pub use upkeep::shard_inventory::ShardInventory;
 
 pub use metadata_raft as raft;
 pub use metadata_raft::replicated_log::{self, LogError, ReplicatedLog, RowRead};

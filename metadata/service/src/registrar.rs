@@ -10,6 +10,7 @@
 mod admin_calls;
 mod applied_rows;
 mod approvals;
+mod backup_folder;
 mod backups;
 pub(crate) mod bootstrap;
 mod certificates;
@@ -33,6 +34,7 @@ mod server_names;
 mod server_removal;
 mod tokens;
 
+pub use backup_folder::BackupFolder;
 pub(crate) use enrolment::CallerEnrolment;
 pub use kept_backups::OffSiteBackups;
 
@@ -49,7 +51,6 @@ use metadata_state::tables::{NODES, NodeRow};
 use readmission::ReadmissionGate;
 use rpc::{AddressBook, AddressResolver};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -76,7 +77,7 @@ pub struct RegistrarConfig {
     /// them.
     pub shared_settings: Zeroizing<String>,
     /// The folder for backups.
-    pub backups: PathBuf,
+    pub backups: BackupFolder,
     /// The storage server in this process, if there is one. It has not joined, so its row has no address.
     pub local_storage: AddressBook,
 }
@@ -95,6 +96,7 @@ pub struct Registrar {
     watch_task: JoinHandle<()>,
     ring_task: JoinHandle<()>,
     lag_task: JoinHandle<()>,
+    copy_task: JoinHandle<()>,
     events_task: JoinHandle<()>,
     this: Weak<Self>,
 }
@@ -137,6 +139,7 @@ impl Registrar {
                 newest: None,
                 failure: None,
                 copies: None,
+                unlisted: None,
             });
             server.record_newest_backup(&config.backups);
         }
@@ -167,6 +170,10 @@ impl Registrar {
             lag_task: tokio::spawn(essential(
                 "lag of replication",
                 lag_metrics::follow(Weak::clone(registrar)),
+            )),
+            copy_task: tokio::spawn(essential(
+                "copy on the data disks",
+                crate::disk_copy::keeper::follow(Weak::clone(registrar)),
             )),
             events_task: tokio::spawn(essential("events", events)),
             this: Weak::clone(registrar),
@@ -243,7 +250,7 @@ impl Registrar {
         self.server.propose(command).await
     }
 
-    fn require_config(&self) -> Result<&Arc<RegistrarConfig>, MetadataError> {
+    pub(crate) fn require_config(&self) -> Result<&Arc<RegistrarConfig>, MetadataError> {
         self.config.as_ref().ok_or_else(|| {
             let text = "the cluster's authority is not kept by its metadata servers";
             MetadataError::MembersUnchanged(text.to_owned())
@@ -264,6 +271,7 @@ impl Drop for Registrar {
         self.watch_task.abort();
         self.ring_task.abort();
         self.lag_task.abort();
+        self.copy_task.abort();
         self.events_task.abort();
     }
 }

@@ -8,6 +8,7 @@
 //! this module only caches data that can be lost at any time: buckets' labels, reserved ids, the group table.
 
 use crate::audit::state::CallAudit;
+use crate::disk_copy::progress::CopyProgress;
 use crate::events::sightings::Sightings;
 use crate::keyring::{KeyError, Keyring};
 use crate::known_settings::KnownSettings;
@@ -138,6 +139,7 @@ pub struct MetadataServer {
     pub(crate) access: tokio::sync::Mutex<Option<CachedAccessList>>,
     /// The state of this server's backups. None if it has no folder for them.
     pub(crate) backups: Mutex<Option<ServerBackups>>,
+    pub(crate) disk_copy: Arc<CopyProgress>,
     /// The last reading of the leader's clock.
     pub(crate) clock: Mutex<Option<ClockReading>>,
     /// When the wall clock was last compared with those of the other servers.
@@ -185,6 +187,7 @@ impl MetadataServer {
             roll_call: tokio::sync::Notify::new(),
             access: tokio::sync::Mutex::default(),
             backups: Mutex::default(),
+            disk_copy: Arc::default(),
             clock: Mutex::default(),
             confirmed_clock: Mutex::default(),
             dataset_searches: Mutex::default(),

@@ -87,6 +87,30 @@ pub enum Command {
     Transfer(Box<TransferCommand>),
 }
 
+impl Command {
+    /// Whether an idle cluster proposes it, and a restore loses nothing without it. Such commands alone cause no copying
+    /// to the data disks.
+    pub fn is_routine(&self) -> bool {
+        match self {
+            Self::Tick(_) | Self::Audit => true,
+            Self::Cluster(command) => matches!(
+                command,
+                ClusterCommand::AnchorTrail { .. } | ClusterCommand::NoteDiskContents { .. }
+            ),
+            // A restore removes sessions and leases, and continues beyond all ids.
+            Self::Namespace(command) => matches!(
+                command,
+                NamespaceCommand::OpenSession { .. }
+                    | NamespaceCommand::RenewSession { .. }
+                    | NamespaceCommand::OpenLease { .. }
+                    | NamespaceCommand::CloseLease { .. }
+                    | NamespaceCommand::ReserveBlobIds { .. }
+            ),
+            _ => false,
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchedCommand {
     /// As [`Proposal::wall`].

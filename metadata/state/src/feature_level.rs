@@ -56,6 +56,8 @@
 //!         changes since a data set version are indexed; there may be sites, transfers and mirrors; records may be erased
 //! 9       erasures name exact object versions, follow their copies, and record their outcome; sites answer requests to erase
 //!         mirrors do not go back unasked, and keep all replaced objects for their time; replication may leave objects out
+//!         the metadata may have a copy on the data disks; a destruction names the disks that it could not clear of it
+//!         operators may give up objects whose data is lost
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -200,6 +202,10 @@ pub const EXACT_ERASURES: u32 = types::wire::metadata::EXACT_ERASURE_LEVEL;
 pub const GUARDED_MIRRORS: u32 = 9;
 /// It is recorded when disks and servers were away, so that those that flap are found.
 pub const INTERRUPTIONS: u32 = 9;
+/// The metadata may have a copy on the data disks.
+pub const DISK_COPY: u32 = 9;
+/// Operators may give up objects whose data is lost.
+pub const GIVING_UP: u32 = 9;
 
 /// The level of the cluster half.
 ///

@@ -13,6 +13,7 @@
 
 pub(crate) mod fencing;
 pub(crate) mod identify;
+pub(crate) mod inventory;
 pub(crate) mod manager;
 pub(crate) mod open_disk;
 pub(crate) mod registry;

@@ -5,6 +5,7 @@
 
 pub(crate) mod fields;
 pub mod footer;
+pub mod kept_file;
 pub mod record;
 pub(crate) mod record_buffer;
 pub mod stamp;

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use tokio::time::timeout;
 use types::block::FRAMED_BLOCK_BYTES;
 use types::wire::checkup::{DiskProbes, PROBE_BYTES};
+use types::wire::disk_copy;
 use types::wire::shard_http::{self, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
 use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use types::wire::{ShardStore, shard_reads};
@@ -72,6 +73,9 @@ impl RequestHandler {
                 ),
             };
         }
+        if caller.identity.role == Role::Metadata {
+            return self.answer_metadata_server(request).await;
+        }
         let caller = &caller.identity;
         let resource = Resource::parse(request.uri().path());
         if resource == Some(Resource::Reads) && request.method() == Method::POST {
@@ -84,6 +88,20 @@ impl RequestHandler {
         };
         meter.end(&answer);
         answer
+    }
+
+    /// A metadata server may only use the files of its copy.
+    async fn answer_metadata_server(&self, request: Request) -> CallResponse {
+        let disk = disk_copy::parse_path(request.uri().path());
+        let (Some(disk), Some(node), &Method::POST) = (disk, &self.node, request.method()) else {
+            return make_response(StatusCode::FORBIDDEN, "this is not for your role");
+        };
+        let body = read_body(request.into_body(), disk_copy::MAX_MESSAGE_BYTES);
+        let body = timeout(self.bulk.idle, body).await.ok();
+        match body.and_then(|body| codec::decode(&body.ok()?).ok()) {
+            Some(call) => encoded(StatusCode::OK, &node.answer_copy_call(disk, call).await),
+            None => make_response(StatusCode::BAD_REQUEST, "the body is no call to a disk"),
+        }
     }
 
     async fn dispatch(

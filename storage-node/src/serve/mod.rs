@@ -3,6 +3,7 @@
 //! ```text
 //! gateways       put, read, describe, report, scrub ─┐
 //! other servers  read, describe, report ─────────────┴─► certificate ─► route ─► memory ─► shard service
+//! metadata       files of the metadata's copy ─────────► certificate ─► disks
 //! operators      admin API of the process ─────────────► certificate ─► admin API
 //! ```
 //!
@@ -30,8 +31,8 @@ use types::wire::{ScrubService, ShardStore};
 
 /// Roles that may connect: gateways, and other storage servers, which read the shards from which they rebuild others.
 pub const SHARD_CLIENT_ROLES: &[Role] = &[Role::Gateway, Role::Storage];
-/// The same, if operators are served as well.
-const SHARD_CLIENT_AND_OPERATOR_ROLES: &[Role] = &[Role::Gateway, Role::Storage, Role::Operator];
+/// The same for a whole storage server, which also serves operators, and keeps the metadata's copy.
+const ALL_CALLER_ROLES: &[Role] = &[Role::Gateway, Role::Storage, Role::Operator, Role::Metadata];
 
 /// Further services on the same address.
 #[derive(Clone, Default)]
@@ -122,7 +123,7 @@ impl ShardServer {
         limits: ServeLimits,
     ) -> Result<Self, ServeError> {
         let roles = match extra_services.operators {
-            Some(_) => SHARD_CLIENT_AND_OPERATOR_ROLES,
+            Some(_) => ALL_CALLER_ROLES,
             None => SHARD_CLIENT_ROLES,
         };
         let tls = credentials.mutual_tls_server(roles)?;

@@ -27,7 +27,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Where the copies are stored.
 pub trait GroupTableCopyStore: Debug + Send + Sync {
-    /// Replaces the copy, durably. `access` says who has access. May block for a while.
+    /// Replaces the copy, durably. `access` says who has access. May block for a while. Returns the copy's bytes, which
+    /// the disks get as well.
     ///
     /// # Errors
     /// When it fails. The previous copy is then still there.
@@ -35,7 +36,7 @@ pub trait GroupTableCopyStore: Debug + Send + Sync {
         &self,
         table: &GroupTable,
         access: Option<&SealedAccess>,
-    ) -> Result<(), Box<dyn Error + Send + Sync>>;
+    ) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>>;
 }
 
 impl UpkeepWorker {
@@ -80,15 +81,19 @@ impl UpkeepWorker {
                 store.write_copy(&new_table, who_has_access.as_deref())
             });
             let written = written.await;
-            if let Err(error) = written.unwrap_or_else(|broken| Err(broken.into())) {
-                tracing::warn!(
-                    error,
-                    "the copy of the group table was not written; disks keep the shards of slots that have moved away"
-                );
-                access = None;
-                tokio::time::sleep(RETRY_INTERVAL).await;
-            } else {
-                *lock(&self.copied_table) = table;
+            match written.unwrap_or_else(|broken| Err(broken.into())) {
+                Ok(copy) => {
+                    (self.node.keep_group_table(table.incarnation(), copy.into())).await;
+                    *lock(&self.copied_table) = table;
+                }
+                Err(error) => {
+                    tracing::warn!(
+                        error,
+                        "the copy of the group table was not written; disks keep the shards of slots that have moved away"
+                    );
+                    access = None;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                }
             }
         }
     }

@@ -374,7 +374,7 @@ impl VolumeStore {
     }
 
     /// The twentieth of the disk that is reserved for repairs and deletes.
-    fn reserved_for_removals(&self) -> u64 {
+    pub(crate) fn reserved_for_removals(&self) -> u64 {
         (self.used() + self.file_system_free).get() / 20
     }
 }

@@ -9,6 +9,7 @@ mod formats;
 mod full;
 mod heal;
 mod healing;
+mod kept_files;
 mod many_callers;
 mod matrix;
 mod metered;

@@ -148,12 +148,12 @@ impl GroupTableCopyStore for Note {
         &self,
         table: &GroupTable,
         _: Option<&SealedAccess>,
-    ) -> Result<(), Box<dyn Error + Send + Sync>> {
+    ) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>> {
         if !self.works.load(Ordering::SeqCst) {
             return Err("there is no room".into());
         }
         *self.noted.lock().unwrap() = Some(table.clone());
-        Ok(())
+        Ok(types::codec::encode(table))
     }
 }
 

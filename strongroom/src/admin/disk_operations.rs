@@ -143,6 +143,10 @@ impl DiskOperations {
 }
 
 impl gateway::AdminOperations for DiskOperations {
+    fn inventory(&self, disk: DiskId) -> Result<types::wire::inventory::DiskInventory, String> {
+        (self.node.disk_inventory(disk)).map_err(|error| error.to_string())
+    }
+
     fn replace(
         &self,
         lost: DiskId,

@@ -1,9 +1,10 @@
 //! Whether the metadata could be restored, in words. The status, `deploy` and the console all say the same.
 
-use crate::date::date;
+use crate::date::{date, exact_date};
 use serde::Serialize;
 use std::fmt;
-use types::wire::recovery::{KeyFilesState, RecoveryStatus};
+use types::wire::disk_copy::{CURRENT_WITHIN_MS, DiskCopyStatus};
+use types::wire::recovery::{KeptKeys, KeyFilesState, RecoveryStatus};
 
 /// What is wrong with key files that are out of date.
 pub(crate) const OUTDATED_KEY_FILES: &str =
@@ -40,6 +41,15 @@ fn warning(title: &str, detail: &str, command: Option<&'static str>) -> Recovery
 pub(crate) fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
     let RecoveryStatus { keys, backups, .. } = status;
     let mut warnings = Vec::from_iter(outdated_key_files(status));
+    warnings.extend(
+        status
+            .disk_copy
+            .as_ref()
+            .and_then(|copy| disk_copy_warning(copy, keys)),
+    );
+    if let Some(why) = &backups.unlisted {
+        warnings.push(warning("The leader cannot list its backups", why, None));
+    }
     if let Some(why) = &backups.failure {
         warnings.push(warning("The last scheduled backup has failed", why, None));
     }
@@ -83,6 +93,65 @@ pub(crate) fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
         ));
     }
     warnings
+}
+
+fn disk_copy_warning(copy: &DiskCopyStatus, keys: &KeptKeys) -> Option<RecoveryWarning> {
+    let DiskCopyStatus::On(progress) = copy else {
+        return None;
+    };
+    if progress.behind_ms > CURRENT_WITHIN_MS {
+        let why = progress
+            .obstacle
+            .as_deref()
+            .unwrap_or("it is being written");
+        let detail = format!(
+            "A restore from the disks would lose that much, and no space is reclaimed meanwhile: {why}"
+        );
+        let title = format!(
+            "The metadata's copy on the disks is {} s behind",
+            progress.behind_ms / 1000
+        );
+        return Some(warning(&title, &detail, None));
+    }
+    let old = progress
+        .recovery_key
+        .filter(|key| Some(*key) != keys.recovery_key)?;
+    let title = format!("The metadata's copy on the disks still needs recovery key {old}");
+    Some(warning(
+        &title,
+        "Keep that key until this warning has gone.",
+        None,
+    ))
+}
+
+fn disk_copy_text(copy: &DiskCopyStatus, keys: &KeptKeys) -> String {
+    const TURN_ON: &str = "strongroom settings set metadata_on_disks true";
+    const NEW_KEY: &str = "strongroom recovery new-key --out FILE";
+    let progress = match (copy, keys.recovery_key) {
+        (DiskCopyStatus::On(progress), _) => progress,
+        (DiskCopyStatus::Off, Some(_)) => {
+            return format!("no copy of the metadata; to keep one: {TURN_ON}");
+        }
+        (DiskCopyStatus::Off, None) => {
+            return format!("no copy of the metadata; to keep one: {NEW_KEY}, and {TURN_ON}");
+        }
+        (DiskCopyStatus::NoRecoveryKey, _) => {
+            return format!("no copy of the metadata until there is a recovery key: {NEW_KEY}");
+        }
+    };
+    let state = match progress.complete_at {
+        Some(_) if progress.is_current() => "current".to_owned(),
+        Some(at) => format!("BEHIND, complete until {}", exact_date(at)),
+        None => return "the copy of the metadata is being written".to_owned(),
+    };
+    let lacking = match progress.files_lacking_replicas {
+        0 => String::new(),
+        files => format!(", but {files} of its files on fewer"),
+    };
+    format!(
+        "a copy of the metadata, {state}; {} times{lacking}",
+        progress.replicas
+    )
 }
 
 /// The warning about key files that open no new backup, if there is a reason for it.
@@ -137,6 +206,11 @@ pub(crate) fn lines(status: &RecoveryStatus) -> Vec<String> {
             false => format!("kept     {}", kept.join("; ")),
         },
     ];
+    let on_disks = status
+        .disk_copy
+        .iter()
+        .map(|copy| disk_copy_text(copy, keys));
+    lines.extend(on_disks.map(|text| format!("on disks {text}")));
     lines.extend(
         warnings(status)
             .iter()

@@ -28,6 +28,10 @@ impl ClusterStatus {
             None => writeln!(f, "data     none stored")?,
             Some(0) => writeln!(f, "data     whole, but no further disk may fail")?,
             Some(n @ 1..) => writeln!(f, "data     whole; {n} more disks may fail")?,
+            Some(_) if self.away().is_empty() => writeln!(
+                f,
+                "data     NOT WHOLE: the shards of some objects are lost; see `strongroom unreadable ls`"
+            )?,
             Some(n) => writeln!(
                 f,
                 "data     NOT WHOLE: {} disks too few for some objects; bring disks back",

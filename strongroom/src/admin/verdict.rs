@@ -118,10 +118,15 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
         .iter()
         .any(|server| server.stopped.is_some());
     match health.redundancy(away) {
+        Redundancy::Unreadable(_) if away.is_empty() => {
+            let text = "All disks serve, and too few of them have the shards. `strongroom unreadable ls` lists the objects.";
+            (Level::Bad, "Some objects cannot be read", text.to_owned())
+        }
         Redundancy::Unreadable(lacking) => {
             let lacking = disks(lacking, "disk", "disks");
-            let text =
-                format!("Bring back at least {lacking}. Nothing is lost as long as the disks are.");
+            let text = format!(
+                "Bring back at least {lacking}. Nothing is lost as long as the disks are. `strongroom unreadable ls` lists the objects."
+            );
             (Level::Bad, "Some objects cannot be read", text)
         }
         _ if status.refused.is_some() => (Level::Bad, "Uploads are refused", spare),

@@ -11,14 +11,15 @@ use super::s3_backups::{FileLengths, S3Backups, S3Place, file_lengths};
 use super::{SCHEDULED, interval, kept_backups};
 use crate::background_task::BackgroundTask;
 use crate::s3_endpoint::S3Endpoint;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use metadata::Registrar;
-use metadata::raft::{DESCRIPTION_FILE, StoredBackup, stored_backups};
+use metadata::raft::{BackupDescription, DESCRIPTION_FILE, StoredBackup, stored_backups};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
+use types::ClusterId;
 use types::wire::metadata::WallTime;
 use types::wire::recovery::BackupCopyStatus;
 
@@ -33,6 +34,7 @@ const VERIFY_INTERVAL: Duration = Duration::from_secs(3600);
 pub(crate) struct BackupCopier {
     pub(crate) folder: PathBuf,
     pub(crate) place: S3Place,
+    pub(crate) cluster: ClusterId,
 }
 
 /// A backup of this server.
@@ -90,6 +92,8 @@ impl BackupCopier {
             place: self.place.clone(),
         };
         let mut copies = bucket.list().await?;
+        let foreign = foreign_copies(&bucket.descriptions(&copies).await?, self.cluster);
+        copies.retain(|name, _| !foreign.contains(name));
         let mut failure = None;
         let keep = (registrar.upgrade()).map(|it| kept_backups(it.server().known_settings()));
         let keep = keep.context("the server is shutting down")?;
@@ -99,6 +103,13 @@ impl BackupCopier {
         for backup in missing {
             record(registrar, status);
             let (folder, name) = (self.folder.join(&backup.stored.name), backup.copy_name());
+            if foreign.contains(&name) {
+                let place = &self.place;
+                failure.get_or_insert(anyhow!(
+                    "{place}{name} is no backup of this cluster: move it away"
+                ));
+                continue;
+            }
             // One backup that cannot be read must not hold up the others.
             if let Err(error) = bucket.upload(&folder, &name, &copies).await {
                 failure.get_or_insert(error);
@@ -169,6 +180,17 @@ impl LocalBackup {
     }
 }
 
+/// The copies that are not known to be of this cluster. A lost cluster's backups may lie at the same place: they are
+/// never removed or overwritten, and do not count.
+fn foreign_copies(
+    descriptions: &BTreeMap<String, Option<BackupDescription>>,
+    cluster: ClusterId,
+) -> BTreeSet<String> {
+    let all = descriptions.iter();
+    let foreign = all.filter(|(_, about)| about.is_none_or(|about| about.cluster != cluster));
+    foreign.map(|(name, _)| name.clone()).collect()
+}
+
 fn newest_copied(local: &[LocalBackup], copies: &Copies) -> Option<WallTime> {
     let copied = local.iter().filter(|backup| backup.is_copied(copies));
     copied.map(|backup| backup.stored.written).max()
@@ -211,8 +233,6 @@ fn surplus(copies: &Copies, keep: usize) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use metadata::raft::BackupDescription;
-    use types::ClusterId;
 
     fn files(snapshot: u64) -> FileLengths {
         FileLengths::from([("about".to_owned(), 80), ("snapshot".to_owned(), snapshot)])
@@ -282,6 +302,18 @@ mod tests {
             let missing: Vec<String> = missing.iter().map(|backup| backup.copy_name()).collect();
             assert_eq!(missing, expected, "{there:?}");
         }
+    }
+
+    /// The backups of another cluster, and those whose cluster is not known, are left alone.
+    #[test]
+    fn other_clusters_copies_are_foreign() {
+        let own = backup("own", 1).stored.about;
+        let cluster = ClusterId::new([8; 16]);
+        let lost = BackupDescription { cluster, ..own };
+        let all = [("own", Some(own)), ("lost", Some(lost)), ("damaged", None)];
+        let all = all.map(|(name, about)| (name.to_owned(), about));
+        let foreign = foreign_copies(&all.into(), own.cluster);
+        assert_eq!(Vec::from_iter(foreign), ["damaged", "lost"]);
     }
 
     /// Only whole copies count towards those that stay. Backups of operators and other folders are never removed.

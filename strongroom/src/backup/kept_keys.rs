@@ -5,7 +5,8 @@ use crate::root_key::{self, Patience};
 use crate::server_folder::ServerFolder;
 use anyhow::{Context, Result};
 use metadata::ClusterKeys;
-use metadata::server_secrets::ServerSecrets;
+use metadata::server_secrets::{SecretsOwner, ServerSecrets};
+use seal::StorageKey;
 use seal::recovery::RecoveryKey;
 use std::path::{Path, PathBuf};
 use types::ClusterId;
@@ -55,22 +56,40 @@ impl KeptKeys {
     /// Opens the key files in a folder.
     pub(crate) async fn in_folder(folder: &Path) -> Result<Self> {
         let folder = ServerFolder::at(folder)?;
-        let files = root_key::open(&folder, Patience::Command).await?;
+        let ServerKeys { owner, cluster, .. } = ServerKeys::in_folder(&folder).await?;
+        Ok(Self::KeyFiles {
+            folder,
+            cluster: owner.cluster,
+            keys: cluster,
+        })
+    }
+}
+
+/// What the key files of a metadata server hold.
+pub(super) struct ServerKeys {
+    pub(super) owner: SecretsOwner,
+    /// Opens its log and its snapshot.
+    pub(super) storage: StorageKey,
+    pub(super) cluster: ClusterKeys,
+}
+
+impl ServerKeys {
+    pub(super) async fn in_folder(folder: &ServerFolder) -> Result<Self> {
+        let files = root_key::open(folder, Patience::Command).await?;
         let owner = ServerSecrets::owner(&files.secrets)?;
         let provider = seal::provider::default();
         let secrets = ServerSecrets::open(&files, &*provider, owner.cluster, owner.node)?;
         let ca = std::fs::read_to_string(folder.ca());
-        let keys = ClusterKeys {
+        let cluster = ClusterKeys {
             ca: ca.with_context(|| format!("reading {}", folder.ca().display()))?,
             authority: folder.authority_key(&secrets)?.clone(),
             rings: secrets.rings,
             recovery_key: None,
         };
-        let cluster = owner.cluster;
-        Ok(Self::KeyFiles {
-            folder,
+        Ok(Self {
+            owner,
+            storage: secrets.storage,
             cluster,
-            keys,
         })
     }
 }

@@ -5,6 +5,8 @@
 //!                copier.rs         keeps the copies in S3 like the folder
 //!                off_site.rs       lists those copies, for recoding
 //! for a restore  source.rs         finds a backup in a folder or in S3, and opens it
+//!                survivor.rs       makes a backup of a surviving server
+//!                shard_check.rs    which of its objects could not be read
 //!                kept_keys.rs      what an operator has kept: key files, or a recovery key
 //!                recovery_key.rs   a recovery key and its shares as text
 //! for both       s3_backups.rs     backups in a bucket
@@ -18,7 +20,9 @@ mod off_site;
 pub(crate) mod recovery_key;
 pub(crate) mod s3_backups;
 pub(crate) mod schedule;
+pub(crate) mod shard_check;
 pub(crate) mod source;
+pub(crate) mod survivor;
 
 use metadata::KnownSettings;
 use std::time::Duration;

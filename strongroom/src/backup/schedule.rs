@@ -18,6 +18,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fs, io};
 use time::OffsetDateTime;
+use tokio::time::Instant;
 use types::cluster_settings::Setting;
 use types::wire::AdminService;
 use types::wire::admin::BackupProgress;
@@ -28,6 +29,8 @@ use types::wire::recovery::RecoveryStatus;
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// After a backup that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(600);
+/// How long a backup waits for a folder that is away.
+const WAIT_FOR_FOLDER: Duration = Duration::from_secs(3600);
 
 pub(crate) struct BackupSchedule {
     pub(crate) folder: PathBuf,
@@ -38,9 +41,10 @@ impl BackupSchedule {
     pub(crate) fn start(self, registrar: &Arc<Registrar>) -> BackgroundTask {
         let registrar = Arc::downgrade(registrar);
         BackgroundTask::spawn("backups", async move {
+            let mut away_since = None;
             loop {
                 tokio::time::sleep(interval(CHECK_INTERVAL)).await;
-                let Err(error) = self.follow(&registrar).await else {
+                let Err(error) = self.follow(&registrar, &mut away_since).await else {
                     continue;
                 };
                 let error = format!("{error:#}");
@@ -56,7 +60,7 @@ impl BackupSchedule {
         })
     }
 
-    async fn follow(&self, weak: &Weak<Registrar>) -> Result<()> {
+    async fn follow(&self, weak: &Weak<Registrar>, away_since: &mut Option<Instant>) -> Result<()> {
         let Some(registrar) = weak.upgrade() else {
             return Ok(());
         };
@@ -69,6 +73,12 @@ impl BackupSchedule {
         let (Ok(status), Some(hours)) = (status, hours) else {
             return Ok(());
         };
+        // A backup in a bare mount point would be hidden once the share is back.
+        let is_away = status.backups.unlisted.is_some();
+        *away_since = is_away.then(|| away_since.unwrap_or_else(Instant::now));
+        if away_since.is_some_and(|since| since.elapsed() < WAIT_FOR_FOLDER) {
+            return Ok(());
+        }
         let every = Duration::from_secs(hours * 3600);
         if !registrar.leads() || !is_due(&status, every, now()?) {
             return Ok(());
@@ -170,6 +180,7 @@ mod tests {
             let status = RecoveryStatus {
                 deletions_held: false,
                 owner_only_buckets: 0,
+                disk_copy: None,
                 keys: KeptKeys {
                     recovery_key,
                     key_files,
@@ -180,6 +191,7 @@ mod tests {
                     newest: Some(newest),
                     failure: None,
                     copies: None,
+                    unlisted: None,
                 },
             };
             let found = is_due(&status, Duration::from_secs(1), WallTime(10_000));

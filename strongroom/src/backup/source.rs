@@ -11,8 +11,8 @@ use crate::s3_endpoint::S3Endpoint;
 use anyhow::{Context, Result, bail, ensure};
 use metadata::ClusterKeys;
 use metadata::raft::{
-    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, is_row_file,
-    stored_backups,
+    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, is_log_file,
+    is_row_file, stored_backups,
 };
 use seal::recovery::RecoveryKey;
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ pub(crate) struct OpenedBackup {
     pub(crate) keys: ClusterKeys,
     /// The settings in the newest backup that has any.
     pub(crate) settings: Option<Zeroizing<String>>,
-    /// Holds the folder if it was downloaded.
+    /// Holds the folder if it was downloaded or made.
     _download: Option<TempDir>,
 }
 
@@ -270,7 +270,23 @@ impl BackupSource {
 }
 
 impl OpenedBackup {
-    /// The names and paths of its snapshot, and of the files of rows that this names.
+    /// A backup that was made for this restore, and goes with it.
+    pub(crate) fn temporary(
+        folder: TempDir,
+        about: BackupDescription,
+        keys: ClusterKeys,
+        settings: Option<Zeroizing<String>>,
+    ) -> Self {
+        Self {
+            folder: folder.path().to_owned(),
+            about,
+            keys,
+            settings,
+            _download: Some(folder),
+        }
+    }
+
+    /// The names and paths of its snapshot, of the files of rows that this names, and of its log.
     pub(crate) fn snapshot_files(&self) -> Result<Vec<(String, PathBuf)>> {
         let reading = || format!("reading {}", self.folder.display());
         let mut files = file_lengths(&self.folder).with_context(reading)?;
@@ -279,7 +295,7 @@ impl OpenedBackup {
             "{} lacks the file {SNAPSHOT_FILE}: restore another backup",
             self.folder.display()
         );
-        files.retain(|name, _| name == SNAPSHOT_FILE || is_row_file(name));
+        files.retain(|name, _| name == SNAPSHOT_FILE || is_row_file(name) || is_log_file(name));
         let paths = files
             .into_keys()
             .map(|name| (name.clone(), self.folder.join(name)));

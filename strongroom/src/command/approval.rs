@@ -117,6 +117,7 @@ fn command_for(subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
         ApprovalSubject::Setting { name, value } => {
             format!("strongroom settings set {name} {value}")
         }
+        ApprovalSubject::GiveUp { .. } => "strongroom unreadable give-up".to_owned(),
         ApprovalSubject::Site { name, .. } => {
             format!("strongroom site add {name} FILE --label HERE=THERE")
         }

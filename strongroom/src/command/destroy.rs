@@ -92,6 +92,10 @@ pub(crate) fn run(options: Options) -> Result<()> {
             }
             if dry_run {
                 let copies = copies::find(cluster, &with_copies)?;
+                eprintln!(
+                    "strongroom: afterwards no restore brings back anything that was deleted before the destruction \
+                     began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys"
+                );
                 match cluster.json {
                     true => {
                         let mut shown = plans.to_json();

@@ -13,7 +13,7 @@ use types::DiskId;
 use types::wire::AdminService;
 use types::wire::admin::MetadataMember;
 use types::wire::metadata::MetadataError;
-use types::wire::shard_store::DiskState;
+use types::wire::shard_store::{DiskReport, DiskState};
 
 /// Between two looks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,9 +26,33 @@ const MAX_BEHIND: u64 = 1_000;
 
 /// Waits until the cluster is whole. Fails with the reason if that takes too long.
 pub(super) fn wait(cluster: &Cluster, timeout: Duration) -> Result<()> {
+    wait_while(timeout, || doubt(cluster))
+}
+
+/// Waits until the servers answer, and these disks serve and are compared with the metadata. Data may still be missing.
+pub(super) fn wait_until_serving(
+    cluster: &Cluster,
+    disks: &BTreeSet<DiskId>,
+    timeout: Duration,
+) -> Result<()> {
+    let judge = |status: &ClusterStatus| {
+        let expected = status.disks.iter().filter(|it| disks.contains(&it.disk));
+        doubt_of_disks(expected).or_else(|| {
+            status
+                .health
+                .is_none()
+                .then(|| "the status is not known".to_owned())
+        })
+    };
+    wait_while(timeout, || {
+        look(cluster, &judge).unwrap_or_else(|error| Some(format!("{error:#}")))
+    })
+}
+
+fn wait_while(timeout: Duration, doubt: impl Fn() -> Option<String>) -> Result<()> {
     let began = Instant::now();
     loop {
-        match doubt(cluster) {
+        match doubt() {
             None => return Ok(()),
             Some(doubt) if began.elapsed() > timeout => {
                 bail!(
@@ -43,11 +67,15 @@ pub(super) fn wait(cluster: &Cluster, timeout: Duration) -> Result<()> {
 
 /// Why the cluster is not whole, if it is not.
 pub(super) fn doubt(cluster: &Cluster) -> Option<String> {
-    let found = look(cluster);
+    let found = empty_disks(cluster)
+        .and_then(|empty| look(cluster, &|status| doubt_of_status(status, &empty)));
     found.unwrap_or_else(|error| Some(format!("{error:#}")))
 }
 
-fn look(cluster: &Cluster) -> Result<Option<String>> {
+fn look(
+    cluster: &Cluster,
+    judge: &dyn Fn(&ClusterStatus) -> Option<String>,
+) -> Result<Option<String>> {
     let members: Vec<MetadataMember> = cluster.ask(async |servers: &RemoteMetadata| {
         let members = servers.members().await;
         members.context("asking the metadata servers")
@@ -55,16 +83,15 @@ fn look(cluster: &Cluster) -> Result<Option<String>> {
     if let Some(doubt) = doubt_of_members(&members) {
         return Ok(Some(doubt));
     }
-    let empty = empty_disks(cluster)?;
     for server in cluster.gateways(GATEWAYS_TIMEOUT)? {
         let ready = server.text("/readyz");
         ready.with_context(|| format!("asking whether {} is ready", server.address))?;
         // Each gateway must reach every disk.
-        if let Some(doubt) = doubt_of_status(&server.get("/status")?, &empty) {
+        if let Some(doubt) = judge(&server.get("/status")?) {
             return Ok(Some(doubt));
         }
     }
-    Ok(doubt_of_status(&cluster.status()?, &empty))
+    Ok(judge(&cluster.status()?))
 }
 
 /// The disks without slots. No data depends on them, whatever their state is.
@@ -104,6 +131,17 @@ fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
     })
 }
 
+fn doubt_of_disks<'a>(mut disks: impl Iterator<Item = &'a DiskReport>) -> Option<String> {
+    let disk = disks.find(|disk| disk.state != DiskState::Serving || disk.uncompared)?;
+    let (state, why) = disk_state_text(disk);
+    let doubt = format!("{} is {state}", disk.disk);
+    Some(if why.is_empty() {
+        doubt
+    } else {
+        format!("{doubt}: {why}")
+    })
+}
+
 fn doubt_of_status(status: &ClusterStatus, empty: &BTreeSet<DiskId>) -> Option<String> {
     // A silent server is waited for until the leader has given up its disks: it may just be starting.
     let healing = status.health.iter().flat_map(|health| &health.healing);
@@ -116,15 +154,8 @@ fn doubt_of_status(status: &ClusterStatus, empty: &BTreeSet<DiskId>) -> Option<S
         .disks
         .iter()
         .filter(|it| !empty.contains(&it.disk) || is_awaited(&it.disk));
-    let mut away = disks.filter(|disk| disk.state != DiskState::Serving || disk.uncompared);
-    if let Some(disk) = away.next() {
-        let (state, why) = disk_state_text(disk);
-        let doubt = format!("{} is {state}", disk.disk);
-        return Some(if why.is_empty() {
-            doubt
-        } else {
-            format!("{doubt}: {why}")
-        });
+    if let Some(doubt) = doubt_of_disks(disks) {
+        return Some(doubt);
     }
     if let Some(refused) = &status.refused {
         return Some(format!("uploads are refused: {refused}"));

@@ -93,6 +93,7 @@ async fn initialize_raft(
         .note_first(key, first.address().to_string())
         .await?;
     ensure!(node == FIRST_NODE, "the first server's id is {node}");
+    registrar.keep_copy_on_disks().await?;
     running.write_begun_marker()?;
     running.stop().await;
     Ok(())

@@ -73,6 +73,12 @@ enum Action {
     },
     /// Restore the newest backup into a scratch folder, open everything in it, and say how long that took; changes nothing
     Rehearse(rehearse::Options),
+    /// Print which shards a disk has, as JSON; `deploy restore --dry-run` runs this on the machines
+    ListShards {
+        /// The disk's folder
+        #[arg(value_name = "DIR")]
+        folder: std::path::PathBuf,
+    },
     /// Make a new metadata server from a backup; nothing is deleted until `release`
     Restore(Box<restore::Options>),
     /// Move a stopped metadata server into a subfolder, to make room for a restored or a new one; deletes nothing
@@ -143,6 +149,11 @@ pub(crate) fn run(options: Options) -> Result<()> {
         }
         Some(Action::Backup { name, cluster }) => backup(&name, &cluster),
         Some(Action::Rehearse(options)) => rehearse::run(&options),
+        Some(Action::ListShards { folder }) => {
+            let read =
+                crate::role::block_on(async { Ok(storage_node::read_inventory(&folder).await?) });
+            write_json(&read.with_context(|| format!("reading {}", folder.display()))?)
+        }
         Some(Action::Restore(options)) => restore::run(&options),
         Some(Action::SetAside(options)) => restore_steps::set_aside(&options),
         Some(Action::Point(options)) => restore_steps::point(&options),

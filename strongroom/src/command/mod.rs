@@ -53,8 +53,21 @@ pub(crate) mod support;
 pub(crate) mod tenant;
 pub(crate) mod token;
 pub(crate) mod top;
+pub(crate) mod unreadable;
 pub(crate) mod upgrade;
 pub(crate) mod user;
 
 use crate::stdout::write_line;
 use output::json_text::{write_done, write_json};
+
+/// A command has worked, and has found something that needs an operator. The program exits with 3.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct NeedsAttention(&'static str);
+
+fn attention_if(is_needed: bool, why: &'static str) -> anyhow::Result<()> {
+    match is_needed {
+        true => Err(NeedsAttention(why).into()),
+        false => Ok(()),
+    }
+}

@@ -84,11 +84,26 @@ async fn known_status(servers: &RemoteMetadata) -> Result<RecoveryStatus> {
 fn status(cluster: &Cluster) -> Result<()> {
     let status = cluster.ask(known_status)?;
     if !cluster.json {
-        return write_line(&named(&lines(&status).join("\n")));
+        write_line(&named(&lines(&status).join("\n")))?;
+        return write_line(&authority_line(cluster)?);
     }
     let mut value = json!(status);
+    value["authority"] = json!(authority(cluster)?);
     value["warnings"] = json!(warnings(&status));
     write_json(&value)
+}
+
+/// The fingerprint of the cluster's authority.
+fn authority(cluster: &Cluster) -> Result<String> {
+    let ca = files::read_certificate(&cluster.connection_file()?.ca)?;
+    Ok(ca::fingerprint(&ca))
+}
+
+fn authority_line(cluster: &Cluster) -> Result<String> {
+    Ok(format!(
+        "keep     this fingerprint of the authority with the recovery key: {}",
+        authority(cluster)?
+    ))
 }
 
 fn new_key(options: &NewKey, as_json: bool) -> Result<()> {
@@ -164,6 +179,9 @@ fn confirm(kept: &KeptKeys, cluster: &Cluster) -> Result<()> {
     })?;
     match cluster.json {
         true => write_json(&json!({ "confirmed": is_confirmed })),
+        false if matches!(kept, KeptKeys::RecoveryKey(_)) => {
+            write_line(&format!("{text}\n{}", authority_line(cluster)?))
+        }
         false => write_line(&text),
     }
 }

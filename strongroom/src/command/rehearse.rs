@@ -3,10 +3,12 @@
 //! With what an operator has kept, it runs on any machine. Otherwise it uses the keys of a metadata server, which may be
 //! running. It changes nothing outside the scratch folder, and nobody can connect to what is restored.
 
-use super::{write_json, write_line};
+use super::client::cluster::Cluster;
+use super::{attention_if, write_json, write_line};
 use crate::admin::recovery::OUTDATED_KEY_FILES;
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
-use crate::backup::source::BackupSource;
+use crate::backup::shard_check::ShardCheck;
+use crate::backup::source::{BackupSource, OpenedBackup};
 use crate::command::output::display;
 use crate::files;
 use crate::role::metadata_args::MetadataArgs;
@@ -16,7 +18,7 @@ use anyhow::{Context, Result, ensure};
 use disk::EngineChoice;
 use metadata::keyring::{Rehearsal, rehearse};
 use metadata::raft::{Restore, stored_backups};
-use metadata::{Keyring, Store, ring_seals};
+use metadata::{ArchivedGroupTable, Keyring, Store, ring_seals};
 use seal::StorageKey;
 use serde_json::json;
 use std::fs;
@@ -25,6 +27,7 @@ use std::time::{Duration, Instant};
 use types::wire::admin::ServerRole;
 use types::wire::metadata::WallTime;
 use types::wire::recovery::KeyFilesState;
+use types::{ClusterId, DiskId};
 
 #[derive(clap::Args)]
 pub(super) struct Options {
@@ -41,9 +44,8 @@ pub(super) struct Options {
     /// for one from S3 [default: `rehearsal` in the server's folder, or in the current one]
     #[arg(long, value_name = "DIR")]
     scratch: Option<PathBuf>,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    cluster: Cluster,
 }
 
 /// How a rehearsal went.
@@ -79,16 +81,21 @@ pub(super) fn run(options: &Options) -> Result<()> {
     })?;
     files::make_folder(&scratch)?;
     let outcome = crate::role::block_on(restore_and_open(options, &source, kept, &scratch));
+    let outcome = outcome.map(|(outcome, store)| {
+        let shards = check_shards(&store, source.about().cluster, &options.cluster);
+        (outcome, shards)
+    });
     let removed = fs::remove_dir_all(&scratch);
-    let outcome = outcome.with_context(|| format!("restoring {}", source.address()))?;
+    let (outcome, shards) = outcome.with_context(|| format!("restoring {}", source.address()))?;
     removed.with_context(|| format!("removing {}", scratch.display()))?;
-    report(options.json, &outcome)?;
+    report(options.cluster.json, &outcome, &shards)?;
     let damaged = outcome.rehearsal.damaged;
     ensure!(
         damaged == 0,
         "{damaged} rows of the backup do not open; try an earlier backup"
     );
-    Ok(())
+    let is_lacking = shards.is_ok_and(|shards| !shards.is_clean());
+    attention_if(is_lacking, "some objects could not be read after a restore")
 }
 
 impl Options {
@@ -120,7 +127,7 @@ async fn restore_and_open(
     source: &BackupSource,
     kept: Option<KeptKeys>,
     scratch: &Path,
-) -> Result<Outcome> {
+) -> Result<(Outcome, Store)> {
     let provider = seal::provider::default();
     let keys = match &kept {
         Some(KeptKeys::RecoveryKey(key)) => format!("recovery key {}", key.id()),
@@ -135,43 +142,87 @@ async fn restore_and_open(
         None => (true, KeptKeys::in_folder(options.data()?).await?),
     };
     let backup = source.open(source.keys(&kept).await?, scratch).await?;
-    let (log, rows) = (scratch.join("log"), scratch.join("rows"));
-    files::make_folder(&log)?;
     let began = Instant::now();
-    let restore = Restore {
-        backup: &backup.folder,
-        rings: &backup.keys.rings,
-        provider: provider.clone(),
-        storage: StorageKey::random(),
-        store: &rows,
-        log: disk::open(&log, EngineChoice::Auto).context("opening the scratch folder")?,
-        address: "127.0.0.1:1".to_owned(),
-        wall: WallTime(0),
-        noted: Vec::new(),
-        access_as_backed_up: true,
-        recovery_key: None,
-    };
-    restore.run().await?;
+    let store = restore_into(&backup, Vec::new(), scratch).await?;
     let restored_in = began.elapsed();
+
     let began = Instant::now();
-    let (store, _) = Store::open(&rows)?;
     let rehearsal = rehearse(&store, &Keyring::new(provider, backup.keys.rings.clone()))?;
     if is_own && ring_seals::kept_keys(&store)?.key_files == KeyFilesState::Outdated {
         eprintln!(
             "note: when this backup was written, {OUTDATED_KEY_FILES}; see `strongroom recovery status`"
         );
     }
-    Ok(Outcome {
+    let outcome = Outcome {
         backup: source.address(),
         written: source.written(),
         keys,
         rehearsal,
         restored_in,
         opened_in: began.elapsed(),
-    })
+    };
+    Ok((outcome, store))
 }
 
-fn report(as_json: bool, outcome: &Outcome) -> Result<()> {
+/// Restores a backup below a scratch folder, and returns its rows.
+pub(super) async fn restore_into(
+    backup: &OpenedBackup,
+    noted: Vec<ArchivedGroupTable>,
+    scratch: &Path,
+) -> Result<Store> {
+    let (log, rows) = (scratch.join("log"), scratch.join("rows"));
+    files::make_folder(&log)?;
+    let restore = Restore {
+        backup: &backup.folder,
+        rings: &backup.keys.rings,
+        provider: seal::provider::default(),
+        storage: StorageKey::random(),
+        store: &rows,
+        log: disk::open(&log, EngineChoice::Auto).context("opening the scratch folder")?,
+        address: "127.0.0.1:1".to_owned(),
+        wall: WallTime(0),
+        noted,
+        access_as_backed_up: true,
+        recovery_key: None,
+    };
+    restore.run().await?;
+    Ok(Store::open(&rows)?.0)
+}
+
+/// Compares restored rows with the shards that the cluster's disks have now.
+fn check_shards(store: &Store, of: ClusterId, cluster: &Cluster) -> Result<ShardCheck> {
+    ensure!(
+        cluster.file().exists(),
+        "name a connection file with --cluster"
+    );
+    ensure!(
+        cluster.cluster_id()? == of,
+        "the connection file is of another cluster"
+    );
+    let found = cluster.disk_servers()?;
+    let mut missing: Vec<DiskId> = found
+        .away
+        .into_iter()
+        .flat_map(|(it, _)| it.disks)
+        .collect();
+    let mut inventories = Vec::new();
+    for (server, member) in found.answering {
+        let disks = match member {
+            Some(member) => member.disks,
+            None => cluster.status()?.disks.iter().map(|it| it.disk).collect(),
+        };
+        for disk in disks {
+            match server.get(&format!("/disks/{}/shards", disk.get())) {
+                Ok(inventory) => inventories.push(inventory),
+                Err(_) => missing.push(disk),
+            }
+        }
+    }
+    ensure!(!inventories.is_empty(), "no disk lists its shards");
+    Ok(ShardCheck::of(store, inventories)?.with_missing_disks(missing))
+}
+
+fn report(as_json: bool, outcome: &Outcome, shards: &Result<ShardCheck>) -> Result<()> {
     let Outcome {
         backup,
         written,
@@ -189,6 +240,8 @@ fn report(as_json: bool, outcome: &Outcome) -> Result<()> {
             "objects": rehearsal.objects,
             "bytes": rehearsal.bytes,
             "damaged": rehearsal.damaged,
+            "shards": shards.as_ref().ok(),
+            "shards_not_known": shards.as_ref().err().map(|why| format!("{why:#}")),
             "restored_seconds": restored_in.as_secs_f64(),
             "opened_seconds": opened_in.as_secs_f64(),
         }));
@@ -207,5 +260,9 @@ fn report(as_json: bool, outcome: &Outcome) -> Result<()> {
     write_line(&format!(
         "opened    {buckets} buckets, {objects} objects of {size}, in {:.1} s",
         opened_in.as_secs_f64()
-    ))
+    ))?;
+    write_line(&match shards {
+        Ok(shards) => shards.text("shards    "),
+        Err(why) => format!("shards    NOT CHECKED: {why:#}"),
+    })
 }

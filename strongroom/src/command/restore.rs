@@ -148,7 +148,10 @@ pub(super) fn settings(kept: &KeptKeys, backup: &OpenedBackup) -> Result<SharedS
 /// Reads the group table in a file. It must be of this cluster.
 fn read_group_table(file: &Path, cluster: ClusterId) -> Result<ArchivedGroupTable> {
     let read = || -> Result<ArchivedGroupTable> {
-        let archived = ArchivedGroupTable::decode(&fs::read(file)?)?;
+        let stored = fs::read(file)?;
+        // On a data disk, the table is padded to whole blocks.
+        let table = storage_node::kept_file::content(&stored).unwrap_or(&stored);
+        let archived = ArchivedGroupTable::decode(table)?;
         let of = archived.cluster;
         ensure!(
             of == cluster,

@@ -220,7 +220,7 @@ fn revoke(cluster: &Cluster, node: NodeId, dry_run: bool) -> Result<()> {
         let disks: Vec<DiskSlots> = disks.filter(|disk| disk.node == node).collect();
         let objects = match disks.is_empty() {
             true => Vec::new(),
-            false => unreadable_objects(servers, node).await?,
+            false => super::unreadable::ask(servers, Some(node)).await?,
         };
         Ok((disks, objects))
     })?;
@@ -234,22 +234,6 @@ fn revoke(cluster: &Cluster, node: NodeId, dry_run: bool) -> Result<()> {
         }));
     }
     write_line(&revocation_text(&disks, &objects, dry_run))
-}
-
-async fn unreadable_objects(
-    servers: &RemoteMetadata,
-    node: NodeId,
-) -> Result<Vec<UnreadableObject>> {
-    let (mut objects, mut after) = (Vec::new(), None);
-    loop {
-        let found = servers.unreadable(Some(node), after).await;
-        let found = found.context("asking which objects cannot be read")?;
-        objects.extend(found.objects);
-        after = found.next;
-        if after.is_none() {
-            return Ok(objects);
-        }
-    }
 }
 
 /// The objects that are affected, and the commands that follow.

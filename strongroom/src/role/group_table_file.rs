@@ -1,4 +1,4 @@
-//! A copy of the group table beside the certificate of a storage server, in `groups-N.table`.
+//! A copy of the group table beside the certificate of a storage server, in `groups-N.table`. Its disks get it, too.
 //!
 //! After a restore of the metadata from a backup, it shows where data has moved since (`strongroom metadata restore
 //! --group-table`). It also has the list of those who have access, encrypted by the metadata servers, so that a restore
@@ -47,7 +47,7 @@ impl GroupTableCopyStore for GroupTableFile {
         &self,
         table: &GroupTable,
         access: Option<&SealedAccess>,
-    ) -> Result<(), Box<dyn Error + Send + Sync>> {
+    ) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>> {
         let nodes = table.disks.iter().map(|disk| disk.node);
         let address = |node| Some((node, self.addresses.resolve(node)?.to_string()));
         let copy = ArchivedGroupTable {
@@ -56,8 +56,10 @@ impl GroupTableCopyStore for GroupTableFile {
             addresses: nodes.filter_map(address).collect(),
             access: access.map(|access| access.sealed.clone()),
         };
-        let name = format!("groups-{}.table", table.incarnation());
+        let name = storage_node::kept_file::group_table_name(table.incarnation());
         let file = self.certificate.with_file_name(name);
-        Ok(files::write(&file, &copy.encode(), FileAccess::Public)?)
+        let copy = copy.encode();
+        files::write(&file, &copy, FileAccess::Public)?;
+        Ok(copy)
     }
 }

@@ -33,6 +33,7 @@ use ca::{Authority, Credentials, Identity, PeerCertificate, Role};
 use disk::EngineChoice;
 use futures::FutureExt;
 use gateway::{AdminServer, DrainSignal, Limits, MetricsRecorder, TlsEndpoint};
+use metadata::BackupFolder;
 use metadata::server_secrets::{KeyFiles, LogHistory, SecretsFile, SecretsOwner, ServerSecrets};
 use metadata::{Pace, RegistrarConfig, Replica, ReplicaConfig, ServerConfig};
 use rpc::{AddressBook, FallbackAddresses};
@@ -197,12 +198,18 @@ impl RunningMetadataServer {
     fn start_backups(&self, place: Option<S3Place>) -> Vec<BackgroundTask> {
         let (registrar, folder) = (
             self.replica.registrar(),
-            self.registrar_config.backups.clone(),
+            self.registrar_config.backups.path.clone(),
         );
         registrar.set_off_site(place.clone().map(|place| Arc::new(place) as _));
         let copier = place.map(|place| {
             let folder = folder.clone();
-            BackupCopier { folder, place }.start(registrar)
+            let cluster = self.identity.cluster;
+            BackupCopier {
+                folder,
+                place,
+                cluster,
+            }
+            .start(registrar)
         });
         let schedule = BackupSchedule { folder }.start(registrar);
         copier.into_iter().chain([schedule]).collect()
@@ -334,7 +341,10 @@ fn registrar_config(
         secrets: SecretsFile::new(secrets, keys, seal::provider::default(), owner),
         settings: config.settings,
         shared_settings: config.shared.text()?,
-        backups: config.backups.clone().unwrap_or_else(|| home.backups()),
+        backups: BackupFolder {
+            path: config.backups.clone().unwrap_or_else(|| home.backups()),
+            note: home.folder().join("backups-folder"),
+        },
         local_storage,
     })
 }

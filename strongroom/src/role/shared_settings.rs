@@ -82,7 +82,8 @@ impl SharedSettings {
         if let Some(folder) = self.keys.backups.take_if(|folder| !folder.is_dir()) {
             let (folder, own) = (folder.display(), home.backups());
             eprintln!(
-                "note: backups was {folder}, which this machine lacks: they are written to {}",
+                "note: backups was {folder}, which this machine lacks: they are written to {}. Mount it and set `backups` again \
+                 before `metadata release` or a recoding: the cluster keeps old shards only for backups that it can see",
                 own.display()
             );
         }

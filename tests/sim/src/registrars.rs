@@ -49,7 +49,10 @@ impl Registrars {
                     reclaim_after_seconds: config.reclaim_after.as_secs(),
                 },
                 shared_settings: String::new().into(),
-                backups: backups.path().to_owned(),
+                backups: metadata::BackupFolder {
+                    path: backups.path().to_owned(),
+                    note: backups.path().join(".note"),
+                },
                 local_storage: AddressBook::default(),
             };
             let identity = Identity::server(CLUSTER, Role::Metadata, *id);

@@ -63,6 +63,11 @@ pub enum ApprovalSubject {
     },
     /// Letting data leave for a site.
     Export(ExportScope),
+    /// Deleting the object versions whose data is lost.
+    GiveUp {
+        /// How many objects could not be read.
+        objects: u64,
+    },
 }
 
 /// How many operators are needed to create an access key with another label than the default one.

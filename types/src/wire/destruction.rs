@@ -282,6 +282,9 @@ pub struct DestructionReceipt {
     /// The recovery keys that open backups from before, and with them what was destroyed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_recovery_keys: Vec<RecoveryKeyId>,
+    /// Disks that were away. They may have the metadata from before, which one of those recovery keys opens.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncleared_disks: Vec<crate::DiskId>,
     /// The buckets that had copies of the targets when these were deleted. The copies stay readable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<CopyHolder>,

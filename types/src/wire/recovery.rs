@@ -4,11 +4,14 @@
 //! it; the servers have only its public half. Copies of a server's *key files* open backups until the ring key is
 //! replaced. The cluster records what operators have confirmed, so it can tell when that is no longer enough.
 
+use super::admin::UnreadableObject;
+use super::disk_copy::DiskCopyStatus;
 use super::metadata::WallTime;
 use super::service::service;
 use crate::codec::is_default;
 use crate::id::{BucketId, NodeId};
 use crate::label::LengthPrefixedHasher;
+use crate::name::ObjectKey;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -150,6 +153,9 @@ pub struct ServerBackups {
     pub failure: Option<String>,
     /// `None` if it copies them nowhere.
     pub copies: Option<BackupCopyStatus>,
+    /// Why it is not known which backups its folder has. `None` if that is known.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub unlisted: Option<String>,
 }
 
 /// Whether the cluster could be restored.
@@ -164,6 +170,22 @@ pub struct RecoveryStatus {
     /// How many buckets a restore has left open to their owners alone.
     #[serde(default, skip_serializing_if = "is_default")]
     pub owner_only_buckets: u64,
+    /// The copy on the data disks. `None` below the feature level for it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub disk_copy: Option<DiskCopyStatus>,
+}
+
+/// How far the giving up of lost objects has come.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GiveUpStep {
+    /// A second operator has to ask for the same.
+    Waiting { request: u64 },
+    Deleted {
+        /// An object for each of its versions that was deleted.
+        deleted: Vec<UnreadableObject>,
+        /// Where the next call goes on. `None` at the end.
+        next: Option<(BucketId, ObjectKey)>,
+    },
 }
 
 service! {
@@ -181,6 +203,10 @@ service! {
         /// Records that an operator keeps key files with the ring key in use.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn confirm_key_files(proof: KeyFilesProof) -> ();
+        /// Deletes the object versions after a key whose data no disk has, for a few seconds. Two operators must name the
+        /// same number of unreadable objects.
+        #[call(Idempotent, by: Operator, audit: Approval, scope: none)]
+        fn give_up_lost_objects(objects: u64, after: Option<(BucketId, ObjectKey)>) -> GiveUpStep;
         /// Opens a bucket again that a restore has left open to its owner alone.
         #[call(Idempotent, by: Operator, audit: BucketCommand("opens the bucket after a restore"), scope: none)]
         fn release_restored_bucket(bucket: BucketId) -> ();

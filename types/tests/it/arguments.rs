@@ -408,6 +408,7 @@ fn member_calls(line: &Line) {
     send(line.confirm_recovery_key(super::recovery::key()));
     send(line.confirm_key_files(super::recovery::proof()));
     send(line.release_restored_bucket(BUCKET));
+    send(line.give_up_lost_objects(3, None));
     send(line.trail(Some(super::trail::position())));
     send(line.search_trail(Some(super::trail::position()), super::trail::query()));
     send(line.trail_anchors());

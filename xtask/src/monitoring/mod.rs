@@ -33,7 +33,7 @@ use strongroom_tests::Joined;
 use strongroom_tests::roles::Server;
 
 /// Metrics that a healthy cluster does not have, or not within minutes, and when they appear.
-const RARE: [(&str, &str); 11] = [
+const RARE: [(&str, &str); 12] = [
     ("ALERTS", "while an alert fires"),
     (
         "strongroom_audit_export_failing",
@@ -62,6 +62,10 @@ const RARE: [(&str, &str); 11] = [
         "once a client has had too many connections",
     ),
     ("strongroom_metadata_backup_copy_failing", "with backup_s3"),
+    (
+        "strongroom_metadata_disk_copy_behind_seconds",
+        "with a recovery key",
+    ),
     (
         "strongroom_outvoted_total",
         "once a disk has returned wrong data",

@@ -114,11 +114,25 @@ impl From<StoredBackup> for BackupSummary {
     }
 }
 
-/// The complete backups under `under`, the newest last.
+/// The complete backups under `under` that can be used, the newest last.
 ///
 /// # Errors
 /// When the folder exists and cannot be read.
 pub fn stored_backups(under: &Path) -> io::Result<Vec<StoredBackup>> {
+    list(under, |found| Ok(found.ok().flatten()))
+}
+
+/// The same for a caller that deletes what no backup needs.
+///
+/// # Errors
+/// Also when the description of one of them cannot be read.
+pub fn all_stored_backups(under: &Path) -> io::Result<Vec<StoredBackup>> {
+    list(under, |found| found)
+}
+
+type FoundBackup = io::Result<Option<StoredBackup>>;
+
+fn list(under: &Path, judge: fn(FoundBackup) -> FoundBackup) -> io::Result<Vec<StoredBackup>> {
     let entries = match fs::read_dir(under) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,
@@ -126,31 +140,38 @@ pub fn stored_backups(under: &Path) -> io::Result<Vec<StoredBackup>> {
     let mut backups = Vec::new();
     for entry in entries {
         let name = entry?.file_name().into_string().ok();
-        let name = name.filter(|name| is_name(name));
-        backups.extend(name.and_then(|name| stored_backup(under, name)));
+        if let Some(name) = name.filter(|name| is_name(name)) {
+            backups.extend(judge(stored_backup(under, name))?);
+        }
     }
     backups.sort_by_key(|backup| (backup.written, backup.about.entry));
     Ok(backups)
 }
 
-fn stored_backup(under: &Path, name: String) -> Option<StoredBackup> {
-    let folder = under.join(&name);
-    let about = BackupDescription::read(&folder).ok()?;
-    let written = about.written.or_else(|| {
-        let modified = fs::metadata(folder.join(DESCRIPTION_FILE)).and_then(|file| file.modified());
-        let since = modified.ok()?.duration_since(SystemTime::UNIX_EPOCH);
-        since
-            .unwrap_or_default()
-            .as_millis()
-            .try_into()
-            .ok()
-            .map(WallTime)
-    })?;
-    Some(StoredBackup {
+/// `None` if the folder has no description.
+fn stored_backup(under: &Path, name: String) -> FoundBackup {
+    use io::ErrorKind::{NotADirectory, NotFound};
+    let file = under.join(&name).join(DESCRIPTION_FILE);
+    let unreadable =
+        |why: &dyn std::fmt::Display| io::Error::other(format!("{name}/{DESCRIPTION_FILE}: {why}"));
+    let text = match fs::read_to_string(&file) {
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => return Ok(None),
+        text => text.map_err(|error| unreadable(&error))?,
+    };
+    let about = BackupDescription::parse(&text);
+    let about = about.ok_or_else(|| unreadable(&"it is damaged, or of a later build"))?;
+    let written = match about.written {
+        Some(written) => written,
+        None => {
+            let since = (fs::metadata(&file)?.modified()?).duration_since(SystemTime::UNIX_EPOCH);
+            WallTime(crate::time::millis(since.unwrap_or_default()))
+        }
+    };
+    Ok(Some(StoredBackup {
         name,
         about,
         written,
-    })
+    }))
 }
 
 pub(super) fn is_name(name: &str) -> bool {

@@ -3,15 +3,17 @@
 //! A restore begins a new log where the backup ends, with one new server. That server can vote freely, because its id
 //! is new.
 
-use super::{BackupDescription, BackupError, RingSealer, folder_disk, open};
+use super::builder::log_file;
+use super::{
+    BackupDescription, BackupError, BlockPurpose, BlockSealer, LogEntries, RingSealer, folder_disk,
+    io_error_at, open,
+};
 use crate::state_machine::{ApplyLock, snapshot_loader};
 use crate::storage::blocking::BlockingMode;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::{self, LogConfig, VerifiedSnapshot};
-use crate::storage::snapshot::{
-    PART_BYTES, SnapshotError, SnapshotFile, SnapshotStore, encode_rows,
-};
-use crate::type_config::{AppliedMark, Membership, StoredMembership, Vote};
+use crate::storage::snapshot::{PART_BYTES, SnapshotError, SnapshotStore, encode_rows};
+use crate::type_config::{AppliedMark, LogId, LogPosition, Membership, StoredMembership, Vote};
 use disk::DiskIo;
 use futures::future::LocalBoxFuture;
 use metadata_state::feature_level;
@@ -107,6 +109,7 @@ impl<'a> Restore<'a> {
         let store = Arc::new(store);
         snapshot_loader::load(&store, &Arc::new(ApplyLock::of(apart)), &file).await?;
         feature_level::check_known(&*store)?;
+        let applied = self.replay(&store, &about, file.label.applied)?;
         // A backup from the middle of a destruction opens under the new ring key, and still has rows under erased ones.
         let oldest = self.rings.iter().map(RingKey::version).min().unwrap_or(0);
         let is_begun = open_destruction(&*store)?.is_some_and(|(_, row)| row.begun.is_some());
@@ -114,7 +117,7 @@ impl<'a> Restore<'a> {
             return Err(BackupError::ErasedRingKeys(oldest));
         }
 
-        let (made, label) = self.change(&store, &file)?;
+        let (made, label) = self.change(&store, applied)?;
         let verified = Arc::new(VerifiedSnapshot::default());
         let sealing = FrameSealer::new(self.provider, self.storage);
         let log = Arc::clone(&self.log);
@@ -125,13 +128,41 @@ impl<'a> Restore<'a> {
         Ok(made)
     }
 
+    /// Applies the log entries after the snapshot, if the backup has any. Returns the last entry in the rows.
+    fn replay(
+        &self,
+        store: &Store,
+        about: &BackupDescription,
+        mut applied: Option<LogPosition>,
+    ) -> Result<Option<LogPosition>, BackupError> {
+        let sealer = BlockSealer {
+            provider: Arc::clone(&self.provider),
+            cluster: about.cluster,
+        };
+        for number in 0.. {
+            let next = applied.map_or(0, |at| at.index + 1);
+            if next > about.entry {
+                break;
+            }
+            let path = self.backup.join(log_file(number));
+            let sealed = std::fs::read(&path).map_err(io_error_at(&path))?;
+            let plain = sealer.open(self.rings, BlockPurpose::Log, &sealed);
+            let entries = plain.and_then(|plain| types::codec::decode::<LogEntries>(&plain).ok());
+            applied = entries
+                .ok_or(BackupError::Entry(next))?
+                .replay(store, applied)?;
+            feature_level::check_known(store)?;
+        }
+        Ok(applied)
+    }
+
     /// Changes the rows into those of a cluster that goes on. Returns the new server, and the label of its state.
     fn change(
         &self,
         store: &Store,
-        backup: &SnapshotFile,
+        applied: Option<LogPosition>,
     ) -> Result<(RestoredServer, AppliedMark), BackupError> {
-        let applied = backup.label.applied_id();
+        let applied = applied.map(LogId::from);
         let entry = applied.map_or(0, |at| at.index);
         let mut txn = store.begin();
         let address = self.address.clone();

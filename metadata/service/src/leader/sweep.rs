@@ -33,6 +33,8 @@ struct RetentionDelays {
     abandoned_ms: u64,
     reclaim_ms: u64,
     wraps_ms: u64,
+    /// The copy on the data disks has all deletions up to this cluster time.
+    copied_ms: Option<u64>,
 }
 
 impl MetadataServer {
@@ -56,11 +58,13 @@ impl MetadataServer {
         let began = Instant::now();
         loop {
             let settings = Arc::clone(&self.settings);
+            let copy = Arc::clone(&self.disk_copy);
             let due = self.read(move |store| {
                 let delays = RetentionDelays {
                     abandoned_ms: settings.millis(Setting::ABANDONED_AFTER),
                     reclaim_ms: settings.millis(Setting::RECLAIM_AFTER),
                     wraps_ms,
+                    copied_ms: copy.deletions_copied_ms(store, &settings)?,
                 };
                 due_commands(store, delays)
             });
@@ -102,6 +106,8 @@ fn due_commands(
     let mut due = Vec::from_iter(usage_command(store)?);
     if !removals_are_held(store)? {
         let wraps_by_ms = now_ms.saturating_sub(delays.wraps_ms);
+        // The newest state of the copy must read whole.
+        let died_by_ms = died_by_ms.min(delays.copied_ms);
         push_reclaim_commands(store, wraps_by_ms, died_by_ms, &mut due)?;
     }
     if let Some(began_before_ms) = now_ms.checked_sub(delays.abandoned_ms)

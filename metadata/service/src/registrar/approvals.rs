@@ -64,7 +64,9 @@ impl CallingOperator {
             return Err(MetadataError::Malformed(text.to_owned()));
         }
         let is_later = match &subject {
-            ApprovalSubject::Site { .. } | ApprovalSubject::Export(_) => true,
+            ApprovalSubject::Site { .. }
+            | ApprovalSubject::Export(_)
+            | ApprovalSubject::GiveUp { .. } => true,
             ApprovalSubject::Destroy { targets, .. } => {
                 targets.iter().any(DestructionTarget::is_record)
             }

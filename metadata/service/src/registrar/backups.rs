@@ -7,18 +7,18 @@
 //!
 //! There is one backup at a time. The result of the last one is known until another begins, or this server stops.
 
-use super::{POLL_INTERVAL, Registrar, RegistrarConfig};
+use super::{BackupFolder, POLL_INTERVAL, Registrar, RegistrarConfig};
 use crate::cluster_keys::ClusterKeys;
 use crate::server::MetadataServer;
 use crate::server_secrets::AuthorityKey;
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use metadata_raft::{BackupAttachments, BackupDescription, RaftNode, stored_backups};
+use metadata_raft::{BackupAttachments, BackupDescription, BackupError, RaftNode, stored_backups};
 use metadata_state::feature_level;
 use metadata_state::store::describe;
 use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY};
 use seal::RingKey;
-use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::task::AbortHandle;
@@ -27,7 +27,7 @@ use types::NodeId;
 use types::wire::admin::{BackupInfo, BackupProgress, SCHEDULED_BACKUP};
 use types::wire::metadata::MetadataError;
 use types::wire::recoding::{BackupSpan, KeptBackup};
-use types::wire::recovery::{BackupCopyStatus, BackupSummary, RecoveryStatus};
+use types::wire::recovery::{BackupCopyStatus, BackupSummary, RecoveryPublicKey, RecoveryStatus};
 
 /// How long a call for the progress waits for the backup to end.
 const PROGRESS_WAIT: Duration = Duration::from_secs(1);
@@ -115,7 +115,7 @@ impl Registrar {
         by: NodeId,
         name: String,
     ) -> Result<BackupProgress, MetadataError> {
-        let folder = &self.require_config()?.backups;
+        let folder = &self.require_config()?.backups.path;
         let outcome = {
             let last = self.backups.last();
             let this = |last: &&BackupJob| by == self.node().id() && last.name == name;
@@ -204,44 +204,57 @@ impl Registrar {
         let recovery = recovery.unwrap_or_default();
         // This server may still hold ring keys that a destruction is about to erase.
         let oldest = (recovery.oldest_ring).max(ring_row.unwrap_or_default().oldest);
-        if ring.version() < oldest {
-            return Err("the ring key was replaced meanwhile".to_owned());
-        }
         let keys = recovery.key.map(|key| {
-            let mut rings = config.secrets.rings();
-            rings.retain(|ring| ring.version() >= oldest);
-            let keys = ClusterKeys {
-                rings,
-                authority: AuthorityKey::new(config.authority.key()),
-                ca: ca::to_pem(config.authority.certificate()),
-                recovery_key: Some(key.clone()),
-            };
-            let sealed = keys.seal(&key, config.cluster);
+            let sealed = config.sealed_keys(&key, oldest, ring);
             sealed.map(|sealed| (key.id(), sealed))
         });
-        let (provider, settings) = (seal::provider::default(), config.shared_settings.as_bytes());
         Ok(Some(BackupAttachments {
             written: self.server.log.wall_now(),
             is_unreleased: self.may_hold_deletions(),
-            settings: seal::wrap::wrap_settings(&*provider, ring, config.cluster, settings).into(),
-            keys: keys.transpose().map_err(|error| error.to_string())?,
+            settings: config.wrapped_settings(ring).into(),
+            keys: keys.transpose()?,
         }))
+    }
+}
+
+impl RegistrarConfig {
+    /// The cluster's keys for a recovery key, with the ring keys from `oldest` to the one in use. A later one is not for
+    /// this recovery key: it may be the one that replaces it.
+    pub(crate) fn sealed_keys(
+        &self,
+        key: &RecoveryPublicKey,
+        oldest: u32,
+        in_use: &RingKey,
+    ) -> Result<Vec<u8>, String> {
+        let mut rings = self.secrets.rings();
+        rings.retain(|ring| (oldest..=in_use.version()).contains(&ring.version()));
+        let keys = ClusterKeys {
+            rings,
+            authority: AuthorityKey::new(self.authority.key()),
+            ca: ca::to_pem(self.authority.certificate()),
+            recovery_key: Some(key.clone()),
+        };
+        (keys.seal(key, self.cluster)).map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn wrapped_settings(&self, ring: &RingKey) -> Bytes {
+        let (provider, settings) = (seal::provider::default(), self.shared_settings.as_bytes());
+        seal::wrap::wrap_settings(&*provider, ring, self.cluster, settings)
     }
 }
 
 impl MetadataServer {
     /// Records the newest backup in a folder, for the status and the metrics.
-    pub(super) fn record_newest_backup(&self, folder: &Path) {
-        let mut stored = stored_backups(folder).unwrap_or_else(|error| {
-            tracing::warn!(%error, "the backups in {} cannot be listed", folder.display());
-            Vec::new()
-        });
+    pub(super) fn record_newest_backup(&self, folder: &BackupFolder) {
+        let unlisted = folder.list().err();
+        metrics::gauge!("strongroom_metadata_backups_unlisted").set(u8::from(unlisted.is_some()));
+        let mut stored = stored_backups(&folder.path).unwrap_or_default();
         let newest = stored.pop().map(BackupSummary::from);
         let written = newest.as_ref().map_or(0, |newest| newest.written.0);
         metrics::gauge!("strongroom_metadata_backup_timestamp_seconds")
             .set(Duration::from_millis(written).as_secs_f64());
         if let Some(backups) = &mut *self.own_backups() {
-            backups.newest = newest;
+            (backups.newest, backups.unlisted) = (newest, unlisted);
         }
     }
 }
@@ -261,7 +274,11 @@ async fn write(
     config: Arc<RegistrarConfig>,
     name: String,
 ) -> Result<BackupInfo, String> {
-    let written = write_folder(&registrar, &config, &name).await;
+    let written = loop {
+        if let Some(written) = write_folder(&registrar, &config, &name).await.transpose() {
+            break written;
+        }
+    };
     let registrar = registrar.upgrade().ok_or("the server stops")?;
     registrar.server.record_newest_backup(&config.backups);
     let about =
@@ -270,17 +287,18 @@ async fn write(
     registrar.record_backup_failure(None);
     Ok(BackupInfo {
         node: registrar.node().id(),
-        folder: config.backups.join(name).display().to_string(),
+        folder: config.backups.path.join(name).display().to_string(),
         entry: about.entry,
         ring: (about.ring > 1).then_some(about.ring),
     })
 }
 
+/// `None` if the ring key was replaced meanwhile, and nothing was written under the old one.
 async fn write_folder(
     registrar: &Weak<Registrar>,
     config: &RegistrarConfig,
     name: &str,
-) -> Result<BackupDescription, String> {
+) -> Result<Option<BackupDescription>, String> {
     let registrar = registrar.upgrade().ok_or("the server stops")?;
     let ring = &registrar.backup_ring(config).await?;
     // Before the snapshot, so that the rows are at least as new as the recovery key.
@@ -289,8 +307,11 @@ async fn write_folder(
     drop(registrar);
     let provider = seal::provider::default();
     tokio::select! {
-        written = node.backup(&config.backups, name, provider, ring, config.cluster, attachments) => {
-            written.map_err(|error| describe(&error))
+        written = node.backup(&config.backups.path, name, provider, ring, config.cluster, attachments) => {
+            match written {
+                Err(BackupError::RingReplaced) => Ok(None),
+                written => written.map(Some).map_err(|error| describe(&error)),
+            }
         }
         () = until_deposed(&node) => Err("another server has led since it was begun".to_owned()),
     }

@@ -130,7 +130,12 @@ impl Registrar {
                 sent.map_err(unavailable)?;
             }
         } else if self.leads() && self.missing_erasures(&row)?.is_empty() {
-            let end = DestructionCommand::End { number };
+            let (copy, settings) = (&self.server.disk_copy, &self.server.settings);
+            let uncleared = self.applied(|rows| copy.uncleared_disks(rows, settings, row.below))?;
+            let Some(uncleared) = uncleared else {
+                return Ok(());
+            };
+            let end = DestructionCommand::End { number, uncleared };
             self.server.propose_destruction(end).await?;
             tracing::warn!(number, "what was deleted is destroyed");
             self.server
@@ -140,7 +145,7 @@ impl Registrar {
         Ok(())
     }
 
-    pub(super) fn applied<T>(
+    pub(crate) fn applied<T>(
         &self,
         read: impl FnOnce(&Store) -> Result<T, StoreError>,
     ) -> Result<T, MetadataError> {
@@ -182,7 +187,7 @@ impl Registrar {
         let mut name = format!("destruction-{number}");
         // Either key may have been replaced since an earlier attempt.
         for attempt in 2.. {
-            let folder = config.backups.join(&name);
+            let folder = config.backups.path.join(&name);
             if !folder.exists() {
                 break;
             }

@@ -254,6 +254,7 @@ impl CallingOperator {
             targets,
             findings,
             old_recovery_keys: row.old_recovery_keys,
+            uncleared_disks: row.uncleared_disks,
             copies: copies.into_iter().collect(),
             unknown_copies,
             exports,

@@ -7,7 +7,7 @@ use super::Registrar;
 use crate::leader::recoding::BackupCensus;
 use crate::peer_calls::BACKUPS_PATH;
 use futures::future::{BoxFuture, try_join_all};
-use metadata_raft::{StoredBackup, stored_backups};
+use metadata_raft::StoredBackup;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use types::cluster_settings::Setting;
@@ -81,9 +81,7 @@ impl Registrar {
                 });
             }
         };
-        let folder = &config.backups;
-        let local = stored_backups(folder);
-        let local = local.map_err(|error| format!("reading {}: {error}", folder.display()))?;
+        let local = config.backups.list()?;
         // Only a server that writes new backups removes its old ones.
         add(local, own, self.leads());
         if let Some(place) = off_site {

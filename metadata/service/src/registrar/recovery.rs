@@ -8,12 +8,17 @@ use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use types::cluster_settings::{Setting, SettingValue};
 use types::id::BucketId;
+use types::name::ObjectKey;
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::{
-    KeyFilesProof, KeyFilesState, RecoveryPublicKey, RecoveryStatus, ServerBackups,
+    GiveUpStep, KeyFilesProof, KeyFilesState, RecoveryPublicKey, RecoveryStatus, ServerBackups,
 };
+
+/// The number in the certificate that a new cluster comes with.
+const FIRST_OPERATOR: u64 = 1;
 
 impl MetadataServer {
     /// The state of this server's backups. `None` if it has no folder for them.
@@ -26,8 +31,12 @@ impl MetadataServer {
         let Some(backups) = self.own_backups().clone() else {
             return Ok(None);
         };
-        let read = |store: &Store| {
+        let (copy, settings) = (Arc::clone(&self.disk_copy), Arc::clone(&self.settings));
+        let read = move |store: &Store| {
+            let has_level = feature_level::of_cluster(store)? >= feature_level::DISK_COPY;
+            let disk_copy = has_level.then(|| copy.status(store, &settings));
             Ok(Some(RecoveryStatus {
+                disk_copy: disk_copy.transpose()?,
                 keys: kept_keys(store)?,
                 backups,
                 deletions_held: DELETION_HOLD.contains(store, &())?,
@@ -50,6 +59,20 @@ fn count_owner_only(store: &Store) -> Result<u64, StoreError> {
 }
 
 impl Registrar {
+    /// Turns on the copy on the data disks in a new cluster. It begins once there is a recovery key.
+    ///
+    /// # Errors
+    /// When this server does not lead.
+    pub async fn keep_copy_on_disks(&self) -> Result<(), MetadataError> {
+        let set = ClusterCommand::SetSetting {
+            by: FIRST_OPERATOR,
+            name: Setting::METADATA_ON_DISKS.name.to_owned(),
+            value: SettingValue::Flag(true),
+            in_files: None,
+        };
+        self.propose(set).await.map(drop)
+    }
+
     /// Sets the metric that says whether the kept key files are out of date.
     pub(super) fn record_kept_keys(&self) -> Result<(), StoreError> {
         let outdated =
@@ -96,6 +119,14 @@ impl CallingOperator {
         }
         let confirm = RecoveryCommand::ConfirmKeyFiles { ring: proof.ring };
         self.registrar.propose_recovery(confirm).await.map(drop)
+    }
+
+    async fn give_up_lost_objects(
+        &self,
+        objects: u64,
+        after: Option<(BucketId, ObjectKey)>,
+    ) -> Result<GiveUpStep, MetadataError> {
+        self.registrar.give_up((self.number, objects), after).await
     }
 
     async fn release_restored_bucket(&self, bucket: BucketId) -> Result<(), MetadataError> {

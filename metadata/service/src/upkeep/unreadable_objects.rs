@@ -11,32 +11,35 @@ use metadata_state::queries::object_lookup::runs_covering;
 use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BLOBS, BUCKETS, BlobRowLocation, DATASETS, HeadRow, KeptVersion, MANIFESTS, REPAIRS, TableKey,
+    BLOBS, BUCKETS, BlobRow, BlobRowLocation, DATASETS, HeadRow, KeptVersion, MANIFESTS, REPAIRS,
+    TableKey,
 };
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::block::SEGMENT_BYTES;
 use types::id::{BlobId, BucketId, GroupId, NodeId};
 use types::manifest::ChunkRun;
 use types::name::ObjectKey;
 use types::wire::admin::{UnreadableObject, UnreadablePage};
 use types::wire::metadata::MetadataError;
+use types::{ByteCount, ChunkId, Profile};
 
 /// Objects that one read checks.
 const AT_ONCE: usize = 1000;
 /// Most objects in one answer.
 const NAMED: usize = 1000;
 /// An answer comes after this long, however far the search is.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
 
 /// After every object's row.
 const END: [u8; 9] = [0xff; 9];
 
 /// Groups with runs that may lack more shards than they can.
 #[derive(Debug, Default)]
-struct DegradedGroups(BTreeMap<GroupId, UnreachableSlots>);
+pub(crate) struct DegradedGroups(BTreeMap<GroupId, UnreachableSlots>);
 
 #[derive(Debug)]
 struct UnreachableSlots {
@@ -44,6 +47,39 @@ struct UnreachableSlots {
     away: SlotSet,
     /// How many shards a run can lack.
     parity: u32,
+}
+
+/// Knows where shards are.
+pub(super) trait RunJudge {
+    /// Whether enough shards are within reach for these bytes of a blob with this profile and length, as far as they are
+    /// in this run.
+    fn is_readable(
+        &self,
+        store: &Store,
+        blob: (Profile, ByteCount),
+        run: &ChunkRun,
+        bytes: &Range<u64>,
+    ) -> Result<bool, StoreError>;
+}
+
+impl RunJudge for DegradedGroups {
+    fn is_readable(
+        &self,
+        store: &Store,
+        _: (Profile, ByteCount),
+        run: &ChunkRun,
+        _: &Range<u64>,
+    ) -> Result<bool, StoreError> {
+        let Some(lacking) = self.0.get(&run.group) else {
+            return Ok(true);
+        };
+        let mut lacks = lacking.away;
+        for row in REPAIRS.entries(store, &(run.group, run.first_chunk).bytes()) {
+            let ((_, _, slot), _) = row?;
+            lacks |= slot_bit(slot);
+        }
+        Ok(lacks.count_ones() <= lacking.parity)
+    }
 }
 
 impl MetadataServer {
@@ -78,10 +114,10 @@ impl MetadataServer {
         let mut from = from.unwrap_or_else(|| VersionCursor::at(Vec::new()));
         loop {
             let groups = Arc::clone(&short);
-            let page = self.read(move |store| page(store, &groups, &from));
+            let page = self.read(move |store| page(store, &*groups, &from));
             let (objects, next) = page.await?;
-            for object in objects {
-                // One of the versions of an object may be on each of two pages.
+            for UnreadableVersion { object, .. } in objects {
+                // Several versions of an object may be unreadable.
                 if found.objects.last() != Some(&object) {
                     found.objects.push(object);
                 }
@@ -111,7 +147,7 @@ impl MetadataServer {
         let mut found = UnreadablePage::default();
         loop {
             let short = Arc::clone(&short);
-            let page = self.read(move |store| kept_page(store, &short, after.as_ref()));
+            let page = self.read(move |store| kept_page(store, &*short, after.as_ref()));
             let page = page.await?;
             found.objects.extend(page.objects);
             let is_full = found.objects.len() >= NAMED || began.elapsed() >= ANSWERED_WITHIN;
@@ -123,7 +159,7 @@ impl MetadataServer {
         }
     }
 
-    async fn find_degraded_groups(
+    pub(crate) async fn find_degraded_groups(
         self: &Arc<Self>,
         without: Option<NodeId>,
     ) -> Result<DegradedGroups, MetadataError> {
@@ -153,7 +189,7 @@ impl MetadataServer {
 }
 
 /// How far the search is. An answer only ends between two keys.
-enum SearchPosition {
+pub(super) enum SearchPosition {
     /// All versions of this key are checked.
     After((BucketId, ObjectKey)),
     /// The versions of this key from this revision on are checked.
@@ -161,7 +197,7 @@ enum SearchPosition {
 }
 
 impl SearchPosition {
-    fn cursor(&self) -> VersionCursor {
+    pub(super) fn cursor(&self) -> VersionCursor {
         match self {
             Self::After(key) => VersionCursor::after_key(key),
             Self::Within(key, born) => VersionCursor::before(key, *born),
@@ -169,15 +205,21 @@ impl SearchPosition {
     }
 }
 
-type UnreadableObjects = (Vec<UnreadableObject>, Option<SearchPosition>);
+pub(super) struct UnreadableVersion {
+    pub(super) object: UnreadableObject,
+    pub(super) key: (BucketId, ObjectKey),
+    pub(super) head: HeadRow,
+}
 
-/// Checks the next versions. Returns the objects with one that cannot be read, and where to go on if there may be more.
-fn page(
+type UnreadableObjects = (Vec<UnreadableVersion>, Option<SearchPosition>);
+
+/// Checks the next versions. Returns those that cannot be read, and where to go on if there may be more.
+pub(super) fn page(
     store: &Store,
-    short: &DegradedGroups,
+    judge: &dyn RunJudge,
     from: &VersionCursor,
 ) -> Result<UnreadableObjects, StoreError> {
-    let mut objects: Vec<UnreadableObject> = Vec::new();
+    let mut objects = Vec::new();
     let mut last: Option<((BucketId, ObjectKey), u64)> = None;
     for (seen, found) in versions::walk(store, from, &END).enumerate() {
         let found = found?;
@@ -191,16 +233,15 @@ fn page(
             return Ok((objects, Some(next)));
         }
         if let KeptVersion::Object(head) = &found.version
-            && !is_readable(store, short, head)?
+            && !is_readable(store, judge, head)?
         {
             let of = BUCKETS.get(store, &found.key.0)?;
             let object = UnreadableObject {
                 bucket: of.ok_or(StoreError::Damaged)?.bucket.name,
                 key: found.key.1.clone(),
             };
-            if objects.last() != Some(&object) {
-                objects.push(object);
-            }
+            let (key, head) = (found.key.clone(), HeadRow::clone(head));
+            objects.push(UnreadableVersion { object, key, head });
         }
         last = Some((found.key, found.born));
     }
@@ -210,7 +251,7 @@ fn page(
 /// Checks what versions of data sets keep after a key.
 fn kept_page(
     store: &Store,
-    short: &DegradedGroups,
+    judge: &dyn RunJudge,
     after: Option<&(BucketId, ObjectKey)>,
 ) -> Result<UnreadablePage, StoreError> {
     let kept = datasets::kept_objects(store, after, AT_ONCE)?;
@@ -218,7 +259,7 @@ fn kept_page(
     let next = last.filter(|_| kept.len() >= AT_ONCE);
     let mut objects: Vec<UnreadableObject> = Vec::new();
     for KeptObject { dataset, key, head } in kept {
-        if !is_readable(store, short, &head)? {
+        if !is_readable(store, judge, &head)? {
             let bucket = DATASETS.get(store, &dataset)?;
             let bucket = bucket.ok_or(StoreError::Damaged)?.name;
             let object = UnreadableObject { bucket, key };
@@ -230,10 +271,14 @@ fn kept_page(
     Ok(UnreadablePage { objects, next })
 }
 
-fn is_readable(store: &Store, short: &DegradedGroups, head: &HeadRow) -> Result<bool, StoreError> {
+pub(super) fn is_readable(
+    store: &Store,
+    judge: &dyn RunJudge,
+    head: &HeadRow,
+) -> Result<bool, StoreError> {
     for extent in &head.extents {
         let from = extent.offset.get();
-        if !has_enough_shards(store, short, extent.blob, from..from + extent.length.get())? {
+        if !has_enough_shards(store, judge, extent.blob, from..from + extent.length.get())? {
             return Ok(false);
         }
     }
@@ -246,7 +291,7 @@ fn is_readable(store: &Store, short: &DegradedGroups, head: &HeadRow) -> Result<
         for piece in &row.entries {
             let (from, ends) = (piece.offset.get(), piece.end.get());
             let length = ends.saturating_sub(begins);
-            if !has_enough_shards(store, short, piece.blob, from..from + length)? {
+            if !has_enough_shards(store, judge, piece.blob, from..from + length)? {
                 return Ok(false);
             }
             begins = ends;
@@ -258,32 +303,70 @@ fn is_readable(store: &Store, short: &DegradedGroups, head: &HeadRow) -> Result<
 /// Whether enough shards of these bytes of a blob are within reach.
 fn has_enough_shards(
     store: &Store,
-    short: &DegradedGroups,
+    judge: &dyn RunJudge,
     blob: BlobId,
     bytes: Range<u64>,
 ) -> Result<bool, StoreError> {
-    let place = BLOBS.get(store, &blob)?.map(|row| row.place);
-    let Some(BlobRowLocation::Runs { profile, runs }) = place else {
+    let Some(BlobRow {
+        length,
+        place: BlobRowLocation::Runs { profile, runs },
+        ..
+    }) = BLOBS.get(store, &blob)?
+    else {
         return Ok(true);
     };
     if bytes.is_empty() {
         return Ok(true);
     }
-    for ChunkRun {
-        group, first_chunk, ..
-    } in runs_covering(profile, runs, bytes)
-    {
-        let Some(lacking) = short.0.get(&group) else {
-            continue;
-        };
-        let mut lacks = lacking.away;
-        for row in REPAIRS.entries(store, &(group, first_chunk).bytes()) {
-            let ((_, _, slot), _) = row?;
-            lacks |= slot_bit(slot);
-        }
-        if lacks.count_ones() > lacking.parity {
+    for run in runs_covering(profile, runs, bytes.clone()) {
+        if !judge.is_readable(store, (profile, length), &run, &bytes)? {
             return Ok(false);
         }
     }
     Ok(true)
+}
+
+/// The chunks of a run that have any of these bytes of a blob, each with the number of its segments.
+pub(super) fn chunks_with(
+    (profile, length): (Profile, ByteCount),
+    run: &ChunkRun,
+    bytes: &Range<u64>,
+) -> impl Iterator<Item = (ChunkId, usize)> + use<> {
+    let in_chunk = profile.segments_per_chunk() as u64;
+    let chunk_bytes = in_chunk * SEGMENT_BYTES as u64;
+    let wanted = bytes.start / chunk_bytes..=(bytes.end - 1) / chunk_bytes;
+    let segments = length.get().div_ceil(SEGMENT_BYTES as u64);
+    let (first_chunk, first_index) = (run.first_chunk, run.first_index);
+    let indexes = run.indexes().filter(move |index| wanted.contains(index));
+    indexes.map(move |index| {
+        let chunk = ChunkId::new(first_chunk.get() + index - first_index);
+        let left = segments.saturating_sub(index * in_chunk).min(in_chunk);
+        (
+            chunk,
+            usize::try_from(left).expect("a chunk has few segments"),
+        )
+    })
+}
+
+/// All objects that cannot be read, for rows that nobody else uses.
+pub(super) fn all_unreadable(
+    store: &Store,
+    judge: &dyn RunJudge,
+) -> Result<Vec<UnreadableObject>, StoreError> {
+    let (mut objects, mut from) = (Vec::new(), Some(VersionCursor::at(Vec::new())));
+    while let Some(cursor) = from {
+        let (found, next) = page(store, judge, &cursor)?;
+        objects.extend(found.into_iter().map(|version| version.object));
+        from = next.map(|next| next.cursor());
+    }
+    let mut after = None;
+    loop {
+        let kept = kept_page(store, judge, after.as_ref())?;
+        objects.extend(kept.objects);
+        after = kept.next;
+        if after.is_none() {
+            objects.dedup();
+            return Ok(objects);
+        }
+    }
 }

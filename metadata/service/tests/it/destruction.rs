@@ -129,7 +129,10 @@ fn nothing_that_is_needed_is_erased() {
     for step in [
         DestructionCommand::Erased { number, by },
         DestructionCommand::Erased { number, by },
-        DestructionCommand::End { number },
+        DestructionCommand::End {
+            number,
+            uncleared: Vec::new(),
+        },
     ] {
         assert_eq!(apply(&machine, step), Reply::Done);
     }

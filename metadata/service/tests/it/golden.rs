@@ -537,6 +537,7 @@ fn commands_are_readable_for_ever() {
         .chain(label_names::commands())
         .chain(destruction::commands())
         .chain(recovery::commands())
+        .chain(recovery::later_commands())
         .chain(cluster_settings::commands())
         .chain(shares::commands())
         .chain(healing::commands())
@@ -551,7 +552,9 @@ fn commands_are_readable_for_ever() {
     }
     let later = uploads::commands().into_iter().chain(usage::commands());
     let later = later.chain(lifecycle::commands());
-    let later = later.chain(disk_classes::commands());
+    let later = later
+        .chain(disk_classes::commands())
+        .chain(recovery::namespace_commands());
     let later = later.chain(object_lock::commands());
     let later = later.chain(datasets::commands());
     let later = later.chain(recoding::commands());

@@ -786,7 +786,10 @@ fn registrar(node: &Arc<RaftNode>, backups: &Path) -> Arc<Registrar> {
             abandoned_after_seconds: 1,
             reclaim_after_seconds: 1,
         },
-        backups: backups.to_owned(),
+        backups: strongroom_metadata::BackupFolder {
+            path: backups.to_owned(),
+            note: backups.join(".note"),
+        },
     };
     Registrar::start(
         server,

@@ -157,7 +157,10 @@ fn a_destruction_needs_a_key_that_never_opened_the_old_ring_key() {
     assert_eq!(step(DestructionCommand::Erase { number }), Reply::Done);
     let row = DESTRUCTIONS.get(&machine.store, &number).unwrap().unwrap();
     assert_eq!(row.old_recovery_keys, [key(1).id(), key(2).id()]);
-    step(DestructionCommand::End { number });
+    step(DestructionCommand::End {
+        number,
+        uncleared: Vec::new(),
+    });
     assert!(ring(&machine).is_due(), "the old keys know ring key 2");
 }
 
@@ -185,4 +188,22 @@ fn keys_in_backups_are_readable_for_ever() {
     opened.add_later(keys(&[4], 9));
     opened.add_later(keys(&[2, 3], 8));
     assert_eq!(opened, keys(&[1, 2, 3], 8));
+}
+
+/// Giving up objects takes two operators who have seen as many, and their approval serves one run of theirs.
+#[test]
+fn giving_up_takes_two_operators_each_time() {
+    let machine = Machine::new();
+    let approval = |command| machine.cluster(ClusterCommand::Approval(command));
+    let may = |by, objects| approval(ApprovalCommand::GiveUp { by, objects }) == Reply::Done;
+    machine.apply(Command::Raise(RaiseLevel { level: 8 }));
+    assert_eq!(
+        approval(ApprovalCommand::EndGiveUp),
+        Reply::Refused(Refusal::LevelTooLow)
+    );
+    machine.apply(Command::Raise(RaiseLevel { level: 9 }));
+    assert!(!may(1, 3) && !may(1, 3) && !may(2, 4));
+    assert!(may(2, 3) && may(2, 1) && may(1, 1) && !may(5, 1));
+    approval(ApprovalCommand::EndGiveUp);
+    assert!(!may(2, 3));
 }

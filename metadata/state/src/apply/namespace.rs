@@ -18,6 +18,7 @@ pub(crate) mod key_rotation;
 pub(crate) mod lifecycle;
 pub(crate) mod locking;
 mod losses;
+mod lost_objects;
 mod mirror_writes;
 mod object_lock;
 mod objects;
@@ -261,6 +262,11 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
             dropped_before_ms,
         } => datasets::clear(txn, *dataset, *dropped_before_ms),
         NamespaceCommand::ForgetCopies { from } => copy_records::forget(txn, from),
+        NamespaceCommand::GiveUp {
+            bucket,
+            key,
+            version,
+        } => lost_objects::give_up(txn, &(*bucket, key.clone()), *version),
         NamespaceCommand::Class(command) => disk_classes::apply(txn, wall, command),
         NamespaceCommand::Recode(command) => recoding::apply(txn, wall, command),
         NamespaceCommand::SetObjectLock(set) => {

@@ -421,6 +421,14 @@ pub enum ApprovalCommand {
         /// The number of the request.
         number: u64,
     },
+    /// An operator wants lost objects given up. It is done if two operators have, and this is one of them. Needs level 9.
+    GiveUp {
+        by: u64,
+        /// How many objects could not be read.
+        objects: u64,
+    },
+    /// Uses up that approval. Needs level 9.
+    EndGiveUp,
 }
 
 /// A step in the life of a named key. Needs level 7.
@@ -488,7 +496,12 @@ pub enum DestructionCommand {
         by: ErasedBy,
     },
     /// All of them have.
-    End { number: u64 },
+    End {
+        number: u64,
+        /// Disks from which the old copy of the metadata could not be removed. Needs level 9.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        uncleared: Vec<DiskId>,
+    },
 }
 
 /// Deletes some of what the next target of a destruction still has, after the waiting time.

@@ -252,6 +252,12 @@ pub enum NamespaceCommand {
     Recode(RecodeCommand),
     /// Chooses the class of disks for stored data.
     Class(ClassCommand),
+    /// Deletes an object version whose data is lost. Needs level 9.
+    GiveUp {
+        bucket: BucketId,
+        key: ObjectKey,
+        version: VersionId,
+    },
 }
 
 /// What the namespace knows about a group.

@@ -292,6 +292,9 @@ pub struct DestructionRow {
     /// The recovery keys that open the erased ring keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_recovery_keys: Vec<RecoveryKeyId>,
+    /// Disks that may still have the copy of the metadata from before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncleared_disks: Vec<DiskId>,
 }
 
 impl DestructionRow {

@@ -10,6 +10,7 @@
 
 pub(crate) mod disk_metrics;
 mod health;
+mod kept_files;
 pub(crate) mod latency;
 mod probe;
 pub(crate) mod queue;
@@ -80,6 +81,8 @@ pub(crate) struct OpenDisk {
     /// Runs while the disk is checked.
     pub(crate) check_watchdog: Watchdog,
     pub(crate) read_permits: Semaphore,
+    /// Held while a file for a restore is written.
+    keeping: tokio::sync::Mutex<()>,
     /// Bytes that are written before one sync.
     pub(crate) batch_limit: ByteCount,
     pub(crate) records_per_sync: Histogram,
@@ -167,6 +170,7 @@ impl DiskHandle {
             writer_watchdog: Watchdog::default(),
             check_watchdog: Watchdog::default(),
             read_permits: Semaphore::new(MAX_READS),
+            keeping: tokio::sync::Mutex::default(),
             batch_limit: limits.batch,
             records_per_sync: metrics::histogram!("strongroom_disk_records_per_sync", "disk" => disk_label(id)),
         });

@@ -64,6 +64,10 @@ impl Cluster {
         Ok((own, identity))
     }
 
+    pub(in crate::command) fn cluster_id(&self) -> Result<types::ClusterId> {
+        Ok(self.caller()?.1.cluster)
+    }
+
     /// The server at an admin address that the operator has written down.
     pub(in crate::command) fn server_at(&self, address: HostAddress) -> Result<AdminApi> {
         Ok(AdminApi::new(address, None, self.caller()?.0))

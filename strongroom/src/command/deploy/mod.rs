@@ -7,9 +7,11 @@
 //! ```
 //!
 //! `replication/` adds the services that carry buckets to other sites.
-//! `restore` brings the cluster of a file back from a backup of its metadata.
+//! `take_back` replaces the servers of reinstalled machines. `restore` brings the cluster of a file back after its
+//! metadata servers were lost.
 
 mod classes;
+mod data_disks;
 pub(super) mod description;
 mod disk_folders;
 mod layout_check;
@@ -22,6 +24,7 @@ mod restore;
 mod settings;
 mod state;
 mod steps;
+mod take_back;
 mod targets;
 mod toml_reader;
 
@@ -73,7 +76,7 @@ enum Action {
         /// The file that describes the cluster, in TOML
         file: PathBuf,
     },
-    /// Restore the metadata from a backup, over SSH, after all metadata servers were lost or stopped
+    /// Restore the metadata from the data disks, a surviving server or a backup, over SSH, after all metadata servers were lost or stopped
     Restore(Box<restore::Options>),
 }
 
@@ -177,8 +180,13 @@ fn recovery_warnings(target: &Cluster, replaces_ring_key: bool) -> Result<Vec<St
 
 fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan::Plan)> {
     let wanted = read_with_files(file)?;
-    let state = state::read(target, &wanted).context("asking the cluster what there is")?;
+    let mut state = state::read(target, &wanted).context("asking the cluster what there is")?;
+    let shut_out = match &mut state {
+        Some(state) => take_back::shut_out_lost_servers(&wanted, state, target.cluster_id()?)?,
+        None => Vec::new(),
+    };
     let mut plan = plan::plan(&wanted, state.as_ref());
+    plan.steps.splice(..0, shut_out);
     if let Some(state) = &state {
         let disks = layout_check::FutureDisks::new(&wanted, state);
         disks.check_drains()?;

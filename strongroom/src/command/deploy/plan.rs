@@ -7,19 +7,22 @@
 //! another setting      settings set
 //! `drain`              disk drain, disk remove once it is empty
 //! `leaving`            as above for all its disks, then server rm
+//! a disk of a revoked server is in a machine: disk adopt, restart
 //! another certificate  copied to the gateway, which reads it by itself
 //! ```
 //!
 //! What the file does not name is never touched: a lost line must not cost a server. Such servers are only reported.
 
 use super::description::{ClusterDescription, CommandTemplates, Machine, ROLES, ports};
+use super::remote::Server;
 use super::state::{ClusterState, KnownDisk, KnownServer};
 use super::steps::{Action, Input, NUMBER, Step, quoted};
 use super::{classes, settings};
 use metadata::feature_level;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
+use types::DiskId;
 use types::profile::DiskClass;
 use types::wire::admin::ServerRole;
 use types::{HostAddress, NodeId};
@@ -35,11 +38,12 @@ pub(super) struct Plan {
 
 /// The steps from `state` to `wanted`. `None`: there is no cluster yet.
 pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) -> Plan {
+    let none = ClusterState::default();
     let mut planner = Planner {
         commands: &wanted.commands,
+        adoptable: &state.unwrap_or(&none).adoptable,
         plan: Plan::default(),
     };
-    let none = ClusterState::default();
     let first = match state {
         Some(_) => None,
         None => wanted.voters().next(),
@@ -59,7 +63,7 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
                 Some(known) => planner.complete(machine, known, state),
                 None => {
                     planner.join(machine, role);
-                    role == ServerRole::Storage
+                    role == ServerRole::Storage && !state.adoptable.contains_key(&machine.name)
                 }
             };
         }
@@ -92,21 +96,24 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
     planner.plan
 }
 
-/// The steps that give a restored cluster its other metadata servers, on these machines.
+/// The steps that give a restored cluster these servers again.
 pub(super) fn rejoin(
     wanted: &ClusterDescription,
     state: &ClusterState,
-    machines: &[&Machine],
+    servers: &[Server<'_>],
 ) -> Plan {
     let mut planner = Planner {
         commands: &wanted.commands,
+        adoptable: &state.adoptable,
         plan: Plan::default(),
     };
     planner.set_admin(wanted, state);
-    for machine in machines {
-        match state.find(machine, ServerRole::Metadata) {
-            Some(known) => drop(planner.complete(machine, known, state)),
-            None => planner.join(machine, ServerRole::Metadata),
+    for role in ROLES {
+        for Server { machine, .. } in servers.iter().filter(|server| server.role == role) {
+            match state.find(machine, role) {
+                Some(known) => drop(planner.complete(machine, known, state)),
+                None => planner.join(machine, role),
+            }
         }
     }
     planner.report_strangers(wanted, state);
@@ -115,6 +122,7 @@ pub(super) fn rejoin(
 
 struct Planner<'a> {
     commands: &'a CommandTemplates,
+    adoptable: &'a BTreeMap<String, Vec<DiskId>>,
     plan: Plan,
 }
 
@@ -234,6 +242,7 @@ impl Planner<'_> {
             self.set_rack(machine, number);
         }
         if role == ServerRole::Storage {
+            self.adopt(machine, number);
             self.admit(machine);
         }
         let start = self.commands.start.clone();
@@ -251,12 +260,27 @@ impl Planner<'_> {
         }
     }
 
+    /// Returns whether the machine has disks of revoked servers.
+    fn adopt(&mut self, machine: &Machine, number: &str) -> bool {
+        let adoptable = self.adoptable.get(&machine.name);
+        for disk in adoptable.into_iter().flatten() {
+            let about = format!("{}: takes over {disk}, with its data", machine.name);
+            self.here(about, &["disk", "adopt", &disk.number(), number]);
+        }
+        adoptable.is_some()
+    }
+
     fn admit(&mut self, machine: &Machine) {
         let role = ServerRole::Storage;
         let config = format!("{}/storage.toml", self.commands.data(machine, role));
         let command = self
             .commands
             .program(&["storage", "--config", &config, "--admit-disks"]);
+        // A dead disk in one folder must not keep the others from serving.
+        let command = match self.adoptable.contains_key(&machine.name) {
+            true => format!("{command} || true"),
+            false => command,
+        };
         let about = format!("{}: its empty folders become disks", machine.name);
         self.there(about, (machine, role), command, Input::Nothing);
     }
@@ -310,6 +334,11 @@ impl Planner<'_> {
         if own.is_empty() {
             self.start(machine, role, &node.number());
             return true;
+        }
+        if self.adopt(machine, &node.number()) {
+            let restart = self.commands.restart.clone();
+            self.service("restarts", &restart, (machine, role));
+            return false;
         }
         if own.iter().any(|disk| disk.folder.is_none()) {
             let start = self.commands.start.clone();

@@ -5,11 +5,14 @@ use super::perform::{run_there, stream_there};
 use super::steps::quoted;
 use anyhow::{Context, Result};
 use std::io::Read;
+use std::time::Duration;
 use types::wire::admin::ServerRole;
 use zeroize::Zeroizing;
 
 /// How many machines run a command at once.
 pub(super) const AT_ONCE: usize = 16;
+/// How long a server may take to accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One server of the file.
 #[derive(Clone, Copy)]
@@ -67,6 +70,14 @@ pub(super) fn on_each<'a, T: Send>(
     Ok(done)
 }
 
+pub(super) fn listens(address: &types::HostAddress) -> bool {
+    let connect = async {
+        let connected = rpc::connect_tcp(address, "the file");
+        Ok(tokio::time::timeout(CONNECT_TIMEOUT, connected).await??)
+    };
+    crate::role::block_on(connect).is_ok()
+}
+
 impl Server<'_> {
     fn fill(&self, template: &str) -> String {
         CommandTemplates::fill(template, self.machine, self.role)
@@ -82,6 +93,23 @@ impl Server<'_> {
 
     pub(super) fn as_user(&self, words: &[&str]) -> Result<Zeroizing<Vec<u8>>> {
         self.run(&self.commands.as_user(words))
+    }
+
+    /// Whether anything accepts connections at the server's address.
+    pub(super) fn listens(&self) -> bool {
+        listens(&self.machine.recorded(self.role))
+    }
+
+    /// Whether the machine has the server's configuration. An error if that is not known.
+    pub(super) fn is_installed(&self) -> Result<bool> {
+        let (data, role) = (quoted(&self.data()), ca::Role::from(self.role));
+        // `ls` fails for a folder that is there and cannot be read.
+        let script = format!("if test -e {data}; then ls {data}; fi");
+        let names = self.as_user(&["sh", "-c", &script])?;
+        let config = format!("{role}.toml");
+        Ok(String::from_utf8_lossy(&names)
+            .lines()
+            .any(|name| name == config))
     }
 
     pub(super) fn service(&self, template: &str) -> Result<()> {

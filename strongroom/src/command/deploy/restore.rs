@@ -1,42 +1,48 @@
-//! `strongroom deploy restore`: brings the cluster of a file back from a backup of its metadata.
+//! `strongroom deploy restore`: brings the cluster of a file back, from its data disks, from a surviving metadata server,
+//! or from a backup.
 //!
 //! ```text
-//! check    no old metadata server runs; the kept keys open the backup; the storage servers are of its cluster
-//! restore  old metadata servers are set aside; the first machine gets the backup, and makes a server from it
+//! check    no old metadata server runs; the kept keys open the state; the storage servers are of its cluster
+//! restore  old metadata servers are set aside; the first machine gets the state, and makes a server from it
 //! point    storage servers and gateways get that server into their configuration, and restart
-//! rejoin   the other metadata servers join, with its settings
+//! rejoin   the other metadata servers join, and new servers take the place of those on reinstalled machines
 //! ```
 //!
 //! Nothing changes before the checks have passed, and nothing is deleted. If the restored server already runs, the command
-//! goes on at `point`. The recovery key stays where the operator works: the first machine gets the cluster's keys sealed
-//! for a key that is made for this one transfer.
+//! goes on at `point`.
 
-use super::description::{ClusterDescription, Machine};
+mod first_server;
+mod newest_state;
+mod outcome;
+
+use super::data_disks::DataDisks;
+use super::description::ClusterDescription;
 use super::remote::{Server, on_each, reach};
-use super::{perform, plan, state, warn};
+use super::{perform, plan, state, take_back, warn};
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
-use crate::backup::recovery_key::key_text;
+use crate::backup::shard_check::ShardCheck;
 use crate::backup::source::{BackupSource, OpenedBackup};
+use crate::backup::survivor::Survivor;
 use crate::command::client::cluster::Cluster;
-use crate::command::{health, restore, restore_report, write_line};
-use crate::date::{date, now};
+use crate::command::{rehearse, write_line};
+use crate::date::date;
 use crate::files;
 use crate::role::block_on;
 use anyhow::{Context, Result, bail, ensure};
 use client::RemoteMetadata;
-use metadata::ArchivedGroupTable;
-use metadata::raft::{BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE};
-use seal::recovery::RecoveryKey;
+use first_server::{Transfer, make_first, set_aside, start_first};
+use metadata::{AccessList, ArchivedGroupTable, OpenAccessListError};
+use newest_state::{CopyOptions, Remains};
+use seal::access_list::AccessListError;
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use storage_node::kept_file;
+use tempfile::TempDir;
+use types::ClusterId;
 use types::wire::AdminService;
-use types::wire::admin::ServerRole::{Gateway, Metadata, Storage};
+use types::wire::admin::ServerRole::{self, Gateway, Metadata, Storage};
 
-/// How long a metadata server may take to accept a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const AGAIN: &str = "run the same command again";
 
 #[derive(clap::Args)]
@@ -44,21 +50,43 @@ const AGAIN: &str = "run the same command again";
 pub(super) struct Options {
     /// The file that describes the cluster, in TOML
     pub(super) file: PathBuf,
-    /// A backup's folder or s3://BUCKET/PREFIX/NAME; or the place of several backups, of which the newest is taken
+    /// A backup's folder or s3://BUCKET/PREFIX/NAME; the place of several backups, of which the newest is taken; or the
+    /// folder of a surviving metadata server [default: the copy on the data disks]
     #[arg(long, value_name = "PLACE")]
-    backup: PathBuf,
+    backup: Option<PathBuf>,
     #[command(flatten)]
     kept: KeptKeysArgs,
+    #[command(flatten)]
+    copy: CopyOptions,
     /// If the storage servers have not noted who has access, admit everybody who had access at the time of the backup,
     /// even if it was withdrawn since [default: admit nobody]
     #[arg(long)]
     let_all_in: bool,
-    /// Only check that the restore can begin, and show which backup it would take
+    /// Change nothing: show which state would be restored, and which objects could not be read
     #[arg(long)]
     dry_run: bool,
-    /// Minutes after which a cluster that is not whole counts as failed
+    /// Minutes after which a cluster that does not serve counts as failed
     #[arg(long, value_name = "MINUTES", default_value_t = 10)]
     minutes: u64,
+}
+
+/// Where the state comes from.
+enum Origin {
+    Backup(BackupSource),
+    /// The data disks, and the folder of a surviving server if there is one.
+    Remains(Option<PathBuf>),
+}
+
+/// The servers of the file on the machines that can be reached.
+struct Reached<'a> {
+    servers: Vec<Server<'a>>,
+    /// Those that still have their folder.
+    installed: Vec<Server<'a>>,
+}
+
+fn of_role<'a>(servers: &[Server<'a>], role: ServerRole) -> Vec<Server<'a>> {
+    let servers = servers.iter().copied();
+    servers.filter(|server| server.role == role).collect()
 }
 
 pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Cluster) -> Result<()> {
@@ -66,47 +94,22 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Clust
         !target.json,
         "this command reports its steps as text, and has no --json"
     );
-    let source = block_on(BackupSource::find(&options.backup))?;
+    let origin = match options.backup.as_deref().map(|at| (at, Survivor::find(at))) {
+        Some((at, None)) => Origin::Backup(block_on(BackupSource::find(at))?),
+        other => Origin::Remains(other.and_then(|(_, survivor)| survivor)),
+    };
     let (servers, unreached) = reach(wanted);
     for machine in &unreached {
         eprintln!("note: {machine} cannot be reached, and is left out");
     }
-    let of_role = |role| {
-        servers
-            .iter()
-            .copied()
-            .filter(move |server: &Server<'_>| server.role == role)
+    let installed = on_each(&servers, |it| Ok(it.is_installed()?.then_some(it)))?;
+    let installed = installed.into_iter().flatten().collect();
+    let reached = Reached { servers, installed };
+    let disks = DataDisks::find(&of_role(&reached.servers, Storage))?;
+    let (disks, has_access) = match is_restored(wanted, &origin, target)? {
+        true => (disks.of_cluster(target.cluster_id()?), true),
+        false => restore_first(&origin, &reached, disks, options, target)?,
     };
-    let metadata: Vec<_> = of_role(Metadata).collect();
-    let staying = metadata.iter().filter(|server| !server.machine.leaving);
-    let mut has_access = true;
-    if is_restored(wanted, &source, target)? {
-        write_line("a restored metadata server runs: the restore goes on from there")?;
-    } else {
-        let first = staying
-            .clone()
-            .find(|server| !server.machine.metadata_reader)
-            .context("no machine for a metadata server with a vote can be reached")?;
-        source.ensure_unambiguous()?;
-        let kept = block_on(options.kept.read_required())?;
-        let keys = block_on(source.keys(&kept))?;
-        let tables = group_tables(&of_role(Storage).collect::<Vec<_>>(), &keys.ca)?;
-        let written = source.written().map(|at| format!(", written {}", date(at)));
-        write_line(&format!(
-            "backup   {}{}",
-            source.address(),
-            written.unwrap_or_default()
-        ))?;
-        write_line(&format!("first    {}", first.machine.name))?;
-        if !options.dry_run {
-            let folder = operator_folder(target)?;
-            let backup = block_on(source.open(keys, &folder))?;
-            let transfer = Transfer::of(&backup, &kept, tables)?;
-            on_each(&metadata, set_aside)?;
-            has_access = make_first(*first, transfer, options.let_all_in)?;
-            start_first(*first, target, &folder)?;
-        }
-    }
     if options.dry_run {
         return write_line("nothing was changed");
     }
@@ -116,21 +119,11 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Clust
         .map(|(id, address)| format!("{id}={address}"))
         .collect();
     for role in [Storage, Gateway] {
-        on_each(&of_role(role).collect::<Vec<_>>(), |server| {
+        on_each(&of_role(&reached.installed, role), |server| {
             point(server, &known.join(","))
         })?;
     }
-    let state = state::read(target, wanted)?.context("the operator's profile is gone")?;
-    let machines: Vec<&Machine> = staying.map(|server| server.machine).collect();
-    // A machine that could not be reached before still has its old server.
-    let new = metadata
-        .iter()
-        .filter(|server| state.find(server.machine, Metadata).is_none());
-    on_each(&new.copied().collect::<Vec<_>>(), set_aside)?;
-    let mut plan = plan::rejoin(wanted, &state, &machines);
-    super::names::add_steps(&mut plan, wanted, Some(&state), &target.server_names()?);
-    perform::perform(&plan.steps, target, AGAIN)?;
-    warn(&plan.notes);
+    rejoin(wanted, &reached, target)?;
     ensure!(
         has_access,
         "the metadata is restored, but nobody has access: admit servers and keys as shown above, then {AGAIN}"
@@ -140,44 +133,195 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Clust
         "the metadata is restored, without {}: once they can be reached, {AGAIN}",
         unreached.join(", ")
     );
-    health::wait(target, Duration::from_secs(60 * options.minutes))?;
+    let found = disks.0.iter().map(|found| found.stamp.disk).collect();
+    outcome::await_and_report(target, &found, Duration::from_secs(60 * options.minutes))?;
     warn(&super::recovery_warnings(target, false)?);
-    write_line("the cluster is whole")
+    Ok(())
 }
 
-/// Whether an earlier run has restored this backup. Fails if any other metadata server runs.
-fn is_restored(
-    wanted: &ClusterDescription,
-    source: &BackupSource,
+/// Makes the first metadata server, or only rehearses it in a dry run. Returns the disks of the cluster, and whether
+/// anybody has access.
+fn restore_first<'a>(
+    origin: &Origin,
+    reached: &Reached<'a>,
+    disks: DataDisks<'a>,
+    options: &Options,
     target: &Cluster,
-) -> Result<bool> {
-    let mut running = Vec::new();
-    for machine in wanted
-        .machines
+) -> Result<(DataDisks<'a>, bool)> {
+    let (metadata, storage) = (
+        of_role(&reached.servers, Metadata),
+        of_role(&reached.servers, Storage),
+    );
+    let first = metadata
         .iter()
-        .filter(|machine| machine.roles.contains(&Metadata))
-    {
-        let address = machine.recorded(Metadata);
-        let connect = async {
-            Ok(
-                tokio::time::timeout(CONNECT_TIMEOUT, rpc::connect_tcp(&address, "the file"))
-                    .await??,
-            )
-        };
-        if block_on(connect).is_ok() {
-            running.push(machine.name.as_str());
+        .find(|server| !server.machine.leaving && !server.machine.metadata_reader)
+        .context("no machine for a metadata server with a vote can be reached")?;
+    ensure!(!storage.is_empty(), "no storage server can be reached");
+    if let Origin::Backup(source) = origin {
+        source.ensure_unambiguous()?;
+    }
+    let kept = block_on(options.kept.read_required())?;
+    let survivor = match origin {
+        Origin::Remains(Some(folder)) => Some(block_on(Survivor::open(folder))?),
+        _ => None,
+    };
+    let cluster = match (origin, &survivor) {
+        (Origin::Backup(source), _) => source.about().cluster,
+        (_, Some(survivor)) => survivor.cluster(),
+        _ => disks
+            .cluster()
+            .context("no folder of the file has a data disk")?,
+    };
+    let disks = disks.of_cluster(cluster);
+    let installed = of_role(&reached.installed, Storage);
+    let tables = group_tables(&installed, &disks, cluster)?;
+    let folder = operator_folder(target)?;
+    let backup = match origin {
+        Origin::Backup(source) => open_backup(source, &kept, &installed, &folder)?,
+        Origin::Remains(_) => {
+            let remains = Remains {
+                cluster,
+                disks: &disks,
+                tables: &tables,
+                survivor: survivor.as_ref(),
+                kept: &kept,
+                authority: kept_authority(options, target, survivor.as_ref(), &kept)?,
+                options: &options.copy,
+            };
+            let backup = block_on(remains.newest_state(&folder))?;
+            ensure_same_authority(&installed, &backup.keys.ca)?;
+            backup
+        }
+    };
+    if survivor.is_none() {
+        for server in of_role(&reached.installed, Metadata) {
+            eprintln!(
+                "note: {} still has a metadata server in {}. To take its state if that is newer, name a copy of that \
+                 folder with --backup",
+                server.machine.name,
+                server.data()
+            );
         }
     }
+    write_line(&format!("first    {}", first.machine.name))?;
+    if options.dry_run {
+        let scratch = TempDir::with_prefix_in("dry-run-", &folder);
+        let scratch = scratch.with_context(|| format!("writing in {}", folder.display()))?;
+        let store = block_on(rehearse::restore_into(&backup, tables, scratch.path()))?;
+        let check = ShardCheck::of(&store, disks.inventories(&storage)?)?;
+        write_line(&check.text("shards   "))?;
+        return Ok((disks, true));
+    }
+    let transfer = Transfer::of(&backup, &kept, &tables)?;
+    on_each(&metadata, set_aside)?;
+    // The newest state knows who had access last.
+    let is_newest = matches!(origin, Origin::Remains(_))
+        && !options.copy.goes_back()
+        && !has_later_ring_key(&tables, &backup);
+    let has_access = make_first(*first, transfer, options.let_all_in || is_newest)?;
+    start_first(*first, target, &folder)?;
+    let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?))?;
+    ensure!(
+        held.is_some_and(|held| held.entry == backup.about.entry),
+        "{} has restored an earlier state, because it runs an earlier build: stop its metadata server, install this \
+         build, and {AGAIN}",
+        first.machine.name
+    );
+    Ok((disks, has_access))
+}
+
+/// Whether storage servers have noted who has access under a ring key from after this state.
+fn has_later_ring_key(tables: &[ArchivedGroupTable], backup: &OpenedBackup) -> bool {
+    let (provider, rings) = (seal::provider::default(), &backup.keys.rings);
+    let newest = rings.iter().map(seal::RingKey::version).max();
+    let mut lists = tables.iter().filter_map(|table| table.access.as_ref());
+    lists.any(|sealed| match AccessList::open(&*provider, rings, sealed) {
+        Err(OpenAccessListError::Sealed(AccessListError::NoRingKey(ring))) => Some(ring) > newest,
+        _ => false,
+    })
+}
+
+fn open_backup(
+    source: &BackupSource,
+    kept: &KeptKeys,
+    storage: &[Server<'_>],
+    scratch: &Path,
+) -> Result<OpenedBackup> {
+    let keys = block_on(source.keys(kept))?;
+    ensure_same_authority(storage, &keys.ca)?;
+    let written = source.written().map(|at| format!(", written {}", date(at)));
+    write_line(&format!(
+        "backup   {}{}",
+        source.address(),
+        written.unwrap_or_default()
+    ))?;
+    block_on(source.open(keys, scratch))
+}
+
+/// The fingerprint of the authority, from what the operator has and nobody at the disks can have changed.
+fn kept_authority(
+    options: &Options,
+    target: &Cluster,
+    survivor: Option<&Survivor>,
+    kept: &KeptKeys,
+) -> Result<Option<String>> {
+    let ca = match (kept, survivor) {
+        _ if options.copy.authority.is_some() => return Ok(options.copy.authority.clone()),
+        _ if target.file().exists() => target.connection_file()?.ca,
+        (KeptKeys::KeyFiles { folder, .. }, _) => folder.ca(),
+        (_, Some(survivor)) => survivor.ca(),
+        _ => return Ok(None),
+    };
+    Ok(Some(ca::fingerprint(&files::read_certificate(&ca)?)))
+}
+
+/// Joins the other metadata servers, and new servers for those that are lost.
+fn rejoin(wanted: &ClusterDescription, reached: &Reached<'_>, target: &Cluster) -> Result<()> {
+    let mut state = state::read(target, wanted)?.context("the operator's profile is gone")?;
+    // A machine that could not be reached before still has its old server.
+    let mut old = of_role(&reached.installed, Metadata);
+    old.retain(|server| state.find(server.machine, Metadata).is_none());
+    on_each(&old, set_aside)?;
+    let shut_out = take_back::shut_out_lost_servers(wanted, &mut state, target.cluster_id()?)?;
+    let mut joining = reached.servers.clone();
+    joining.retain(|server| {
+        let is_same = |it: &Server<'_>| (it.machine, it.role) == (server.machine, server.role);
+        let is_new = !reached.installed.iter().any(is_same);
+        let adopts = server.role == Storage && state.adoptable.contains_key(&server.machine.name);
+        !server.machine.leaving && (server.role == Metadata || is_new || adopts)
+    });
+    let mut plan = plan::rejoin(wanted, &state, &joining);
+    plan.steps.splice(..0, shut_out);
+    super::names::add_steps(&mut plan, wanted, Some(&state), &target.server_names()?);
+    perform::perform(&plan.steps, target, AGAIN)?;
+    warn(&plan.notes);
+    Ok(())
+}
+
+/// Whether an earlier run has restored this state. Fails if any other metadata server runs.
+fn is_restored(wanted: &ClusterDescription, origin: &Origin, target: &Cluster) -> Result<bool> {
+    let servers = wanted.with_role(Metadata).map(|machine| Server {
+        commands: &wanted.commands,
+        machine,
+        role: Metadata,
+    });
+    let running = servers.filter(Server::listens);
+    let running: Vec<&str> = running.map(|it| it.machine.name.as_str()).collect();
     if running.is_empty() {
         return Ok(false);
     }
     let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?));
-    if held
-        .ok()
-        .flatten()
-        .is_some_and(|held| source.may_mean(held.entry))
-    {
-        return Ok(true);
+    match (held.ok().flatten(), origin) {
+        (Some(held), Origin::Backup(source)) if !source.may_mean(held.entry) => {}
+        (Some(held), _) => {
+            write_line(&format!(
+                "a restored metadata server runs, with the state of entry {}: the restore goes on from there. To \
+                 restore another state, stop all metadata servers first",
+                held.entry
+            ))?;
+            return Ok(true);
+        }
+        (None, _) => {}
     }
     bail!(
         "a metadata server runs on {}. A restore gives up everything that was written after the backup; if you want \
@@ -186,36 +330,44 @@ fn is_restored(
     )
 }
 
-/// What the storage servers have noted. Fails if one of them trusts another authority than `ca`.
-fn group_tables(storage: &[Server<'_>], ca: &str) -> Result<BTreeSet<Vec<u8>>> {
-    ensure!(!storage.is_empty(), "no storage server can be reached");
-    let tables = on_each(storage, |server| {
-        let data = server.data();
-        let theirs = server.as_user(&["cat", &format!("{data}/ca.pem")])?;
+fn ensure_same_authority(storage: &[Server<'_>], ca: &str) -> Result<()> {
+    let check = |server: Server<'_>| {
+        let theirs = server.as_user(&["cat", &format!("{}/ca.pem", server.data())])?;
         ensure!(
-            String::from_utf8_lossy(&theirs)
-                .split_whitespace()
-                .eq(ca.split_whitespace()),
+            (String::from_utf8_lossy(&theirs).split_whitespace()).eq(ca.split_whitespace()),
             "it is of another cluster than the backup"
         );
+        Ok(())
+    };
+    on_each(storage, check).map(drop)
+}
+
+/// What the storage servers have noted, in their folders and on their disks.
+fn group_tables(
+    storage: &[Server<'_>],
+    disks: &DataDisks<'_>,
+    cluster: ClusterId,
+) -> Result<Vec<ArchivedGroupTable>> {
+    let in_folders = on_each(storage, |server| {
+        let data = server.data();
         let names = server.as_user(&["ls", &data])?;
-        let mut tables = Vec::new();
-        for name in String::from_utf8_lossy(&names).lines() {
-            if name.starts_with("groups-") && name.ends_with(".table") {
-                let table = server
-                    .as_user(&["cat", &format!("{data}/{name}")])?
-                    .to_vec();
-                match ArchivedGroupTable::decode(&table) {
-                    Ok(_) => tables.push(table),
-                    Err(error) => {
-                        eprintln!("note: {}: {name} is left out: {error}", server.machine.name)
-                    }
-                }
-            }
-        }
-        Ok(tables)
+        let names = String::from_utf8_lossy(&names);
+        let names = names.lines().filter(|it| kept_file::is_group_table(it));
+        let read = |name| {
+            Ok(server
+                .as_user(&["cat", &format!("{data}/{name}")])?
+                .to_vec())
+        };
+        names.map(read).collect::<Result<Vec<_>>>()
     })?;
-    let tables: BTreeSet<_> = tables.into_iter().flatten().collect();
+    let files = in_folders.into_iter().flatten().chain(disks.group_tables());
+    let mut tables = Vec::new();
+    for file in files.collect::<BTreeSet<Vec<u8>>>() {
+        match ArchivedGroupTable::decode(&file) {
+            Ok(table) => tables.extend((table.cluster == cluster).then_some(table)),
+            Err(error) => eprintln!("note: a group table is left out: {error}"),
+        }
+    }
     if tables.is_empty() {
         eprintln!(
             "note: no storage server has a group table: data that has moved since the backup may not be found"
@@ -230,138 +382,6 @@ fn operator_folder(target: &Cluster) -> Result<PathBuf> {
     let folder = profile.parent().unwrap_or(Path::new("/"));
     files::make_folder(folder)?;
     Ok(folder.to_owned())
-}
-
-/// What the first machine gets.
-struct Transfer {
-    /// The files of a backup that are sent as they are.
-    rows: Vec<(String, PathBuf)>,
-    /// Its other files, by name.
-    backup: Vec<(&'static str, Box<dyn Read>)>,
-    tables: BTreeSet<Vec<u8>>,
-    /// Opens the keys in that backup.
-    key: RecoveryKey,
-}
-
-impl Transfer {
-    fn of(backup: &OpenedBackup, kept: &KeptKeys, tables: BTreeSet<Vec<u8>>) -> Result<Self> {
-        let (key, cluster) = (RecoveryKey::random(), backup.about.cluster);
-        let about = BackupDescription {
-            written: Some(backup.about.written.unwrap_or_default()),
-            recovery_key: Some(key.id()),
-            ..backup.about
-        };
-        let ring = backup
-            .keys
-            .ring(about.ring)
-            .context("the ring key is missing")?;
-        let (provider, settings) = (
-            seal::provider::default(),
-            restore::settings(kept, backup)?.text()?,
-        );
-        let settings = seal::wrap::wrap_settings(&*provider, ring, cluster, settings.as_bytes());
-        let rows = backup.snapshot_files()?;
-        let small = |bytes: Vec<u8>| Box::new(std::io::Cursor::new(bytes)) as Box<dyn Read>;
-        let backup = vec![
-            (SETTINGS_FILE, small(settings.into())),
-            (KEYS_FILE, small(backup.keys.seal(key.public(), cluster)?)),
-            (DESCRIPTION_FILE, small(about.text().into())),
-        ];
-        Ok(Self {
-            rows,
-            backup,
-            tables,
-            key,
-        })
-    }
-}
-
-fn set_aside(server: Server<'_>) -> Result<()> {
-    let printed = server.program(&["metadata", "set-aside", "--data", &server.data()], &[])?;
-    match printed.strip_prefix("moved") {
-        Some(aside) => write_line(&format!(
-            "{}: its old server is in {}, with keys and its audit trail, which no report has any more",
-            server.machine.name,
-            aside.trim()
-        )),
-        None => Ok(()),
-    }
-}
-
-/// Makes the first metadata server. Returns whether anybody has access.
-fn make_first(first: Server<'_>, transfer: Transfer, let_all_in: bool) -> Result<bool> {
-    write_line(&format!(
-        "{}: makes a metadata server from the backup",
-        first.machine.name
-    ))?;
-    let data = first.data();
-    let staging = format!("{data}/restoring");
-    let backup = format!("{staging}/backup");
-    let restored = || -> Result<String> {
-        for (name, path) in &transfer.rows {
-            let reading = || format!("reading {}", path.display());
-            first.send(&backup, name, &mut File::open(path).with_context(reading)?)?;
-        }
-        for (name, mut content) in transfer.backup {
-            first.send(&backup, name, &mut content)?;
-        }
-        let mut words = [
-            "metadata",
-            "restore",
-            "--backup",
-            &backup,
-            "--recovery-key",
-            "-",
-            "--data",
-            &data,
-        ]
-        .map(str::to_owned)
-        .to_vec();
-        words.extend(plan::addresses(first.machine, Metadata));
-        words.extend(let_all_in.then(|| "--let-all-in".to_owned()));
-        words.push(
-            if transfer.tables.is_empty() {
-                "--no-group-table"
-            } else {
-                "--group-table"
-            }
-            .to_owned(),
-        );
-        for (number, table) in transfer.tables.iter().enumerate() {
-            first.send(&staging, &format!("{number}.table"), &mut &table[..])?;
-            words.push(format!("{staging}/{number}.table"));
-        }
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        first.program(&words, key_text(&transfer.key).as_bytes())
-    };
-    let restored = restored();
-    let removed = first.as_user(&["rm", "-rf", &staging]);
-    let printed = restored.with_context(|| format!("restoring on {}", first.machine.name))?;
-    removed?;
-    for line in printed.lines().filter(|line| {
-        let mut headings = restore_report::HEADINGS.iter().chain(&["keys"]);
-        headings.any(|word| line.starts_with(word))
-    }) {
-        write_line(line)?;
-    }
-    Ok(!printed.contains(restore_report::NOBODY))
-}
-
-/// Starts the restored server, and makes its operator the one of the profile. The operator's earlier files get another
-/// name: the old servers would need them.
-fn start_first(first: Server<'_>, target: &Cluster, folder: &Path) -> Result<()> {
-    first.service(&first.commands.start)?;
-    let ending = format!(".before-restore-{}", now()?.0 / 1000);
-    for file in [target.file().to_owned(), folder.join("operator.pem")] {
-        let mut aside = file.clone().into_os_string();
-        aside.push(&ending);
-        if file.exists() {
-            fs::rename(&file, aside).with_context(|| format!("renaming {}", file.display()))?;
-        }
-    }
-    let fetch = plan::fetch_operator(first.commands, first.machine);
-    write_line(&fetch.about)?;
-    perform::do_step(&fetch.action, target, &mut None)
 }
 
 fn point(server: Server<'_>, metadata: &str) -> Result<()> {

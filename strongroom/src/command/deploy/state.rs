@@ -48,6 +48,8 @@ pub(super) struct ClusterState {
     pub(super) other_certificates: BTreeSet<String>,
     /// Machines whose gateway does not answer.
     pub(super) silent_gateways: BTreeSet<String>,
+    /// The disks of revoked servers, by the machine in which they were found.
+    pub(super) adoptable: BTreeMap<String, Vec<DiskId>>,
 }
 
 #[derive(Clone, Debug)]

@@ -48,6 +48,11 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
     for key in &receipt.old_recovery_keys {
         survives += &format!("; recovery key {key}, together with disks and backups from before");
     }
+    if !receipt.uncleared_disks.is_empty() {
+        let disks = receipt.uncleared_disks.iter().map(ToString::to_string);
+        let disks = disks.collect::<Vec<_>>().join(", ");
+        survives += &format!("; the metadata from before on {disks}, until they serve again");
+    }
     if !receipt.removed_servers.is_empty() {
         let removed = servers_text(receipt.removed_servers.iter().copied());
         survives += &format!("; the folders of {removed}, which left the cluster");
@@ -219,6 +224,7 @@ mod tests {
             }],
             findings: Vec::new(),
             old_recovery_keys: vec!["00000000000000ab".parse().unwrap()],
+            uncleared_disks: Vec::new(),
             copies: vec![CopyHolder {
                 name: "fork".to_owned().try_into().unwrap(),
                 id: BucketId::new(17),

@@ -283,8 +283,10 @@ export function findings({ status, slots, scrubs, members, level, servers, liste
       all.push({
         level: 'bad',
         title: 'Some objects cannot be read',
-        detail: 'See which disks are away, and bring them back:',
-        command: 'strongroom disk ls',
+        detail: status.disks.every(isServing)
+          ? 'All disks serve, so their shards are lost. List the objects:'
+          : 'Bring back the disks that are away. List the objects:',
+        command: 'strongroom unreadable ls',
       })
     }
     if (status.refused) all.push({ level: 'bad', title: 'Uploads are refused', detail: status.refused })

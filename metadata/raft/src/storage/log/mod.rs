@@ -229,6 +229,15 @@ impl LogView {
         self.shared.memory().position_of(index)
     }
 
+    /// The entries of a range that exist.
+    pub(crate) async fn stored(
+        &self,
+        range: std::ops::Range<u64>,
+    ) -> io::Result<Vec<crate::type_config::StoredEntry>> {
+        let entries = LogReader::new(Arc::clone(&self.shared)).read(range).await?;
+        Ok(entries.iter().map(Into::into).collect())
+    }
+
     /// The entries from an index on, or from the first existing one.
     #[cfg(debug_assertions)]
     pub(crate) async fn entries(&self, from: u64) -> io::Result<Vec<LoggedEntry>> {

@@ -70,7 +70,7 @@ impl LogReader {
         Ok(entries.collect())
     }
 
-    async fn read(&self, range: Range<u64>) -> io::Result<Vec<Entry>> {
+    pub(super) async fn read(&self, range: Range<u64>) -> io::Result<Vec<Entry>> {
         let found = self.shared.memory().find(range);
         let mut frame = None;
         let mut entries = Vec::with_capacity(found.len());

@@ -121,7 +121,13 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
         ("begin destruction", D::Begin { number }),
         ("erase ring keys", D::Erase { number }),
         ("erased ring keys", D::Erased { number, by }),
-        ("end destruction", D::End { number }),
+        (
+            "end destruction",
+            D::End {
+                number,
+                uncleared: Vec::new(),
+            },
+        ),
     ];
     let steps = steps.map(|(name, step)| (name, ClusterCommand::Destruction(step)));
     let reseal = accounts().map(|(name, was)| {
@@ -162,6 +168,7 @@ pub(super) fn rows(g: &mut Samples) {
         targets: Vec::new(),
         gone: 0,
         old_recovery_keys: Vec::new(),
+        uncleared_disks: Vec::new(),
     };
     g.check_row("destruction", &DESTRUCTIONS, &7, &asked);
     let deletes = DestructionRow {

@@ -2,8 +2,12 @@
 
 use super::Samples;
 use strongroom_metadata::Refusal;
-use strongroom_metadata::command::{ClusterCommand, RecoveryCommand};
+use strongroom_metadata::command::{
+    ApprovalCommand, ClusterCommand, DestructionCommand, NamespaceCommand, RecoveryCommand,
+};
 use strongroom_metadata::tables::{RECOVERY, RecoveryRow};
+use types::ObjectKey;
+use types::id::{BucketId, DiskId, VersionId};
 use types::wire::recovery::{RecoveryKeyId, RecoveryPublicKey};
 
 pub(super) fn key() -> RecoveryPublicKey {
@@ -22,6 +26,38 @@ pub(super) fn commands() -> [(&'static str, ClusterCommand); 2] {
         ),
     ]
     .map(|(name, command)| (name, ClusterCommand::Recovery(command)))
+}
+
+pub(super) fn later_commands() -> [(&'static str, ClusterCommand); 3] {
+    let (number, uncleared) = (7, vec![DiskId::new(4)]);
+    let approval = ClusterCommand::Approval;
+    [
+        (
+            "ask to give up",
+            approval(ApprovalCommand::GiveUp { by: 1, objects: 3 }),
+        ),
+        ("end giving up", approval(ApprovalCommand::EndGiveUp)),
+        (
+            "end destruction with uncleared disks",
+            ClusterCommand::Destruction(DestructionCommand::End { number, uncleared }),
+        ),
+    ]
+}
+
+pub(super) fn namespace_commands() -> [(&'static str, NamespaceCommand); 1] {
+    let (bucket, key, version) = (
+        BucketId::new(2),
+        ObjectKey::try_from("a/b".to_owned()).unwrap(),
+        VersionId::new([6; 16]),
+    );
+    [(
+        "give up",
+        NamespaceCommand::GiveUp {
+            bucket,
+            key,
+            version,
+        },
+    )]
 }
 
 pub(super) fn refusals() -> [(&'static str, Refusal); 1] {

@@ -255,7 +255,7 @@ fn no_key_that_is_left_opens_an_old_one() {
     let mut backups = world
         .hosts
         .iter()
-        .map(|host| host.registrar_config.backups.join(&name));
+        .map(|host| host.registrar_config.backups.path.join(&name));
     let backup = backups.find(|backup| backup.exists()).unwrap();
     let ring = &world.hosts[0].registrar_config.secrets.rings()[0];
     let key = StorageKey::for_backups(ring, CLUSTER);

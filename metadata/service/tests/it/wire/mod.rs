@@ -361,7 +361,10 @@ fn registrar_config(
             abandoned_after_seconds: 3600,
             reclaim_after_seconds: 600,
         },
-        backups: folder.join("backups"),
+        backups: strongroom_metadata::BackupFolder {
+            path: folder.join("backups"),
+            note: folder.join("backups-folder"),
+        },
     })
 }
 

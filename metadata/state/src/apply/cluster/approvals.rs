@@ -1,6 +1,6 @@
 //! Two operators approve what one may not do alone: to create an access key at a label, to end this very rule, to
 //! change what names of labels mean that are in use, to let others read a bucket by giving it another label, to
-//! replace the recovery key, and to weaken a setting of the cluster.
+//! replace the recovery key, to weaken a setting of the cluster, and to give up lost objects.
 //!
 //! ```text
 //! requested --another operator approves--> approved --the key is created--> used
@@ -43,7 +43,35 @@ pub(in crate::apply) fn apply(txn: &mut Txn<'_>, command: &ApprovalCommand) -> A
         }
         ApprovalCommand::Request { by, subject } => request(txn, *by, subject, ""),
         ApprovalCommand::Approve { by, number } => approve(txn, *by, *number),
+        ApprovalCommand::GiveUp { by, objects } => {
+            revoked_operators::check(txn, *by)?;
+            let is_own = |(_, row): &(u64, ApprovalRow)| {
+                row.requested_by == *by || row.approved_by == Some(*by)
+            };
+            if open_give_ups(txn)?.iter().any(is_own) {
+                return Ok(Reply::Done);
+            }
+            let subject = ApprovalSubject::GiveUp { objects: *objects };
+            Ok(decide(txn, *by, &subject, "")?.unwrap_or(Reply::Done))
+        }
+        ApprovalCommand::EndGiveUp => {
+            for (number, row) in open_give_ups(txn)? {
+                APPROVALS.put(txn, &number, &ApprovalRow { used: true, ..row });
+            }
+            Ok(Reply::Done)
+        }
     }
+}
+
+/// The approvals to give up objects that are not used up. That work takes many calls.
+fn open_give_ups(txn: &mut Txn<'_>) -> Result<Vec<(u64, ApprovalRow)>, ApplyError> {
+    require_cluster_level(txn, feature_level::GIVING_UP)?;
+    let (now_ms, mut rows) = (cluster_time_ms(txn)?, all(txn)?);
+    rows.retain(|(_, row)| {
+        let is_open = row.approved_by.is_some() && !row.used && now_ms < row.expires_ms;
+        is_open && matches!(row.subject, ApprovalSubject::GiveUp { .. })
+    });
+    Ok(rows)
 }
 
 /// The reply for a request that waits for another operator.
@@ -105,8 +133,11 @@ fn approve(txn: &mut Txn<'_>, by: u64, number: u64) -> ApplyResult {
     if row.requested_by == by {
         return waits(number);
     }
-    // What the approval allows happens at once, but for access keys.
-    let is_done = !matches!(row.subject, ApprovalSubject::AddKey { .. });
+    // What the approval allows happens at once, but for access keys and lost objects.
+    let is_done = !matches!(
+        row.subject,
+        ApprovalSubject::AddKey { .. } | ApprovalSubject::GiveUp { .. }
+    );
     if row.subject == ApprovalSubject::OneOperator {
         TWO_OPERATORS.delete(txn, &());
     }

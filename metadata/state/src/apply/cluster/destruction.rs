@@ -71,7 +71,7 @@ pub(in crate::apply) fn apply(
             DESTRUCTIONS.put(txn, number, &row);
             Ok(Reply::Done)
         }
-        DestructionCommand::End { number } => {
+        DestructionCommand::End { number, uncleared } => {
             let mut row = open(txn, *number)?;
             if row.below == 0 {
                 return Err(Refusal::NoSuchDestruction.into());
@@ -81,6 +81,7 @@ pub(in crate::apply) fn apply(
                 ring_key::make_due(txn)?;
             }
             row.ended = Some(wall);
+            row.uncleared_disks.clone_from(uncleared);
             DESTRUCTIONS.put(txn, number, &row);
             Ok(Reply::Done)
         }
@@ -132,6 +133,7 @@ fn ask(
         targets: targets.to_vec(),
         gone: 0,
         old_recovery_keys: Vec::new(),
+        uncleared_disks: Vec::new(),
     };
     let number = allocate_ids(txn, ClusterIdKind::Approval, 1)?;
     DESTRUCTIONS.put(txn, &number, &row);

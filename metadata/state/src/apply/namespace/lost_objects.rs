@@ -1,0 +1,29 @@
+//! Deletes an object version whose data is lost. The leader has asked the disks, and two operators have approved it.
+
+use super::{object_lock, versioning};
+use crate::apply::ApplyResult;
+use crate::feature_level;
+use crate::queries::versions::find_named;
+use crate::reply::{Refusal, Reply};
+use crate::store::txn::Txn;
+use crate::tables::BUCKETS;
+use types::id::{BucketId, VersionId};
+use types::name::ObjectKey;
+use types::wire::metadata::ObjectVersion;
+
+/// Repeating this changes nothing. A lock refuses it, and a data set version keeps its object.
+pub(super) fn give_up(
+    txn: &mut Txn<'_>,
+    key: &(BucketId, ObjectKey),
+    version: VersionId,
+) -> ApplyResult {
+    if feature_level::of_namespace(txn)? < feature_level::GIVING_UP {
+        return Err(Refusal::LevelTooLow.into());
+    }
+    let bucket = BUCKETS.get(txn, &key.0)?.ok_or(Refusal::NoSuchBucket)?;
+    if let Some(found) = find_named(txn, key, ObjectVersion::Id(version))? {
+        let removable = object_lock::check_removal(txn, found, false)?;
+        versioning::remove(txn, bucket.named, removable)?;
+    }
+    Ok(Reply::Done)
+}
