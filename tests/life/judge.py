@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from . import contents
-from .findings import Promise, circumstances
+from .findings import Promise
 from .model import AUTOMATIC, Bucket, Entry, Hall, Name
 from .s3 import CLIENT_KEY, Response
 
@@ -128,7 +128,6 @@ class BucketReader:
             seen = str(response)
         should = f"content {expected.number}" if expected else "nothing"
         detail = f"{bucket.describe(name)} should show {should}, and answers {seen}"
-        detail += self.possible_causes(expected)
         if response.status not in MISSING and not response.ok:
             self.end("an object can be read", detail)
         self.report("a name shows what was stored", detail)
@@ -192,10 +191,6 @@ class BucketReader:
         if self.get(name, who=who).ok:
             detail = f"{who} reads {self.bucket.describe(name)}"
             self.life.report(Promise.CLOSED, "nobody reads what is forbidden", detail)
-
-    def possible_causes(self, entry: Entry | None) -> str:
-        is_deleted = entry and (self.bucket.site, entry.write) in self.life.deleted_since_backup
-        return circumstances({"it was deleted after the restored backup": is_deleted})
 
     def report(self, rule: str, detail: str) -> None:
         self.life.report(Promise.KEPT, rule, detail)

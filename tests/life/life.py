@@ -32,7 +32,6 @@ class Life:
         self.rewrites: dict[int, set[bytes]] = {}
         # Contents that an expected failure has taken or changed. Later claims leave them out.
         self.lost: set[int] = set()
-        self.deleted_since_backup: set[tuple[str, Hashable]] = set()
         # What lies on the stewards' desk, by name: deliveries and media.
         self.deliveries: dict[str, dict[str, Entry]] = {}
         self.media: dict[str, Any] = {}

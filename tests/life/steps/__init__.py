@@ -9,6 +9,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     backups,
     datasets,
     destruction,
+    disasters,
     failover,
     faults,
     media,

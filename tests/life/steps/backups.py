@@ -1,14 +1,15 @@
 """Backups of the metadata, rehearsals and restores."""
 
 import copy
+import re
 import time
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 
-from ..findings import Promise
+from ..findings import Inconclusive, Promise
 from ..judge import BucketReader
 from ..life import Life
-from ..model import Backup, Hall, Holdings
-from ..site import NAMED_KEY, Answer
+from ..model import Backup, Hall, Holdings, Name
+from ..site import NAMED_KEY, Answer, until
 from .access import share
 from .faults import empty
 from .mirrors import add_other_site, introduce, other
@@ -16,6 +17,7 @@ from .table import Refused, each, step
 
 # Storage servers note a change of access within ten seconds.
 NOTED_SECONDS = 11
+NEEDS_ATTENTION = 3
 
 
 def with_folder(life: Life) -> Iterator[str]:
@@ -54,9 +56,17 @@ def backups(life: Life) -> Iterator[tuple[str, str]]:
         yield from each([name], life.halls[name].backups)
 
 
+def recovery_key(life: Life, name: str) -> str:
+    return f"--recovery-key {name}/recovery-{life.halls[name].recovery_keys - 1}.key"
+
+
 def keys_and(life: Life, name: str, backup: str) -> str:
-    key = f"{name}/recovery-{life.halls[name].recovery_keys - 1}.key"
-    return f"--backup {name}/backups/{backup} --recovery-key {key}"
+    return f"--backup {name}/backups/{backup} {recovery_key(life, name)}"
+
+
+def named_objects(answer: Answer) -> set[str]:
+    """The objects that a rehearsal or a restore lists as unreadable."""
+    return set(re.findall(r"^  (\S+/\S+)$", answer.out, re.MULTILINE))
 
 
 @step("backups", 1, backups)
@@ -65,19 +75,23 @@ def rehearse(life: Life, name: str, backup: str) -> Answer:
     # It stands for the scheduled backup, which lets the newest key open the earlier ones.
     life.must(name, site.run(f"metadata backup step{life.moment}"), "a backup")
     answer = site.run(f"metadata rehearse {keys_and(life, name, backup)}")
-    if answer.ok and state == "void":
+    has_opened = answer.code in (0, NEEDS_ATTENTION)
+    if has_opened and state == "void":
         detail = f"{backup} at {name} is from before a destruction"
         life.report(Promise.CLOSED, "new keys open no earlier backup", detail)
-    if state == "restorable":
+    if state == "restorable" and not has_opened:
         life.must(name, answer, "a rehearsal")
     return answer
+
+
+def is_at_rest(life: Life, name: str) -> bool:
+    return not life.halls[name].troubles and len(list(life.working())) == len(life.halls)
 
 
 def restorable(life: Life) -> Iterator[tuple[str, str]]:
     for name, backup in backups(life):
         hall = life.halls[name]
-        is_connected = len(list(life.working())) == len(life.halls)
-        if hall.backups[backup].state == "restorable" and not hall.troubles and is_connected:
+        if hall.backups[backup].state == "restorable" and is_at_rest(life, name):
             # The model does not follow a drained disk back to the backup.
             # A restore takes long, so it waits until there is something to undo.
             has_changed = hall.writes() != hall.backups[backup].holdings.writes()
@@ -87,28 +101,32 @@ def restorable(life: Life) -> Iterator[tuple[str, str]]:
 
 @step("backups", 5, restorable)
 def restore(life: Life, name: str, backup: str) -> None:
-    """All metadata servers are lost. The rehearsal has passed, so all of the backup must read."""
+    """All metadata servers are lost. The backup must read, but for what the dry run lists."""
     site, hall = life.sites[name], life.halls[name]
     life.await_good(name)
     time.sleep(NOTED_SECONDS)
-    rehearse(life, name, backup)
+    rehearsed = named_objects(rehearse(life, name, backup))
     servers = [it for it in site.servers if "metadata" in it]
     site.service("kill", *servers)
     for server in servers:
         empty(site.folder / server)
     line = f"deploy restore {name}/cluster.toml {keys_and(life, name, backup)} --minutes 1"
-    life.must(name, site.run(f"{line} --dry-run"), "the dry run of a restore")
+    dry_run = life.must(name, site.run(f"{line} --dry-run"), "the dry run of a restore")
     answer = site.run(line)
+    lost = named_objects(answer)
+    # Storage servers may delete some more until they are restarted.
+    if not answer.ok or not rehearsed <= named_objects(dry_run) <= lost:
+        detail = f"{rehearsed}; {dry_run.out[-300:]} {answer.text[-500:]}"
+        life.end(Promise.TRUE, "a restore does what its dry run said", detail, name)
+    if lost and not hall.backups[backup].outlasts_shards:
+        life.end(Promise.KEPT, "a long reclaim delay keeps what is deleted", str(lost), name)
 
     saved = copy.deepcopy(hall.backups[backup].holdings)
     deleted = saved.writes() - hall.writes()
-    if hall.backups[backup].outlasts_shards:
-        life.deleted_since_backup |= {(name, write) for write in deleted}
-        # The states that replication keeps, and uploads, have shards that the model lacks.
-        buckets = saved.buckets.values()
-        if deleted or any(it.offered or it.is_mirror or it.upload for it in buckets):
-            hall.past.add("objects were deleted after the backup")
     go_back(hall, saved)
+    life.must(name, site.add_second_operator(100 + life.moment), "a second operator")
+    if lost:
+        give_up(life, name, lost, deleted)
     listed = life.must(name, site.run("bucket ls --json"), "`bucket ls`").json()
     levels = [row["bucket"] for row in listed]
     for bucket in hall.buckets.values():
@@ -117,10 +135,34 @@ def restore(life: Life, name: str, backup: str) -> None:
         bucket.level = max([bucket.level, *shown])
     check_closed(life, name)
     life.judge()
-    if not answer.ok:
-        life.end(Promise.TRUE, "a restore does what its dry run said", answer.text[-500:], name)
+    reopen(life, name)
+
+
+def give_up(life: Life, name: str, lost: set[str], deleted: set[Hashable]) -> None:
+    """Only what was deleted since the backup is lost, and only that is given up."""
+    site, hall = life.sites[name], life.halls[name]
+    if named_objects(site.run("unreadable ls")) != lost:
+        life.report(Promise.TRUE, "a restore lists what cannot be read", str(lost))
+    for listed in sorted(lost):
+        bucket_name, key = listed.split("/", 1)
+        bucket = hall.buckets.get(bucket_name)
+        if not bucket or bucket.versioning or bucket.datasets or bucket.offered or bucket.is_mirror:
+            raise Inconclusive(f"the model does not know which version of {listed} is lost")
+        entry = bucket.names.pop(Name(key), None)
+        if not entry or entry.write not in deleted:
+            life.end(Promise.KEPT, "a backup loses only what was deleted since", listed, name)
+    life.must(name, site.run("unreadable give-up"), "`unreadable give-up`")
+    if named_objects(site.run("unreadable ls")) != lost:
+        life.report(Promise.KEPT, "one operator gives up nothing", str(lost))
+    life.must(name, site.run("unreadable give-up", operator=2), "`unreadable give-up`")
+    until(lambda: site.ask("unreadable ls").ok)
+
+
+def reopen(life: Life, name: str) -> None:
+    """What operators do once a restore has turned out well."""
+    site = life.sites[name]
     life.must(name, site.run("metadata release"), "`metadata release`")
-    life.must(name, site.add_second_operator(100 + life.moment), "a second operator")
+    life.must(name, site.add_second_operator(200 + life.moment), "a second operator")
     add_other_site(life, name)
     if other(name) in life.halls:
         # The site key is that of the backup.
