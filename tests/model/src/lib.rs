@@ -15,6 +15,7 @@
 
 pub mod action;
 pub mod check;
+pub mod disk_copy;
 pub mod explore;
 pub mod fence;
 pub mod keys;

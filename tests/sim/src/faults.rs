@@ -28,7 +28,7 @@ pub struct Faults(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 
 impl Faults {
     /// All kinds of faults.
-    pub const KINDS: [&'static str; 41] = [
+    pub const KINDS: [&'static str; 42] = [
         "power of a disk",
         "power of a metadata server",
         "full disk of a metadata server",
@@ -70,6 +70,7 @@ impl Faults {
         "upload in parts",
         "locked version",
         "days that passed",
+        "stalled copy on the disks",
     ];
 
     pub(crate) fn note(&self, kind: &'static str) {

@@ -465,6 +465,13 @@ impl Fleet {
         leading
     }
 
+    /// Tells the leaders that the copy on the disks has every entry from before this cluster time.
+    pub(crate) fn note_copied(&self, cluster_ms: u64) {
+        for server in self.leading() {
+            server.note_copied(cluster_ms);
+        }
+    }
+
     /// The leader's index, if there is a leader.
     pub(crate) fn leads(&self) -> Option<usize> {
         let leader = self.leading().pop()?.raft().id();

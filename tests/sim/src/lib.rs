@@ -11,6 +11,7 @@
 //! world.rs    the storage server        fleet.rs   the metadata servers      bay.rs  a bay for a disk
 //! backup.rs   backups                   restored.rs  the metadata servers are lost and restored from a backup
 //! outage.rs   a disk stays away, is healed, and comes back
+//! disk_copy.rs  the copy of the metadata on the disks, which lags and stalls
 //! recoded.rs  the bucket gets another coding
 //! aged.rs     days pass, and lifecycle rules remove what has expired
 //! destroyed.rs  a run of its own: operators destroy a bucket, or erase a record
@@ -40,6 +41,7 @@ mod content;
 mod damage;
 mod datasets;
 mod destroyed;
+mod disk_copy;
 mod drain;
 mod faults;
 mod flaky;

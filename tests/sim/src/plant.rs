@@ -87,6 +87,8 @@ pub enum Plant {
     DroppedTargets,
     /// The commit of a streamed copy does not name its source, so an erasure cannot find the copy.
     UnrecordedCopies,
+    /// The leader is told that the copy on the disks has everything, so it reclaims without waiting (`disk_copy`).
+    UnawaitedCopy,
 }
 
 /// The way of one end to the metadata service, with at most one planted bug.

@@ -3,6 +3,7 @@
 use crate::buckets::Kind;
 use crate::content::Contents;
 use crate::destroyed::Doomed;
+use crate::disk_copy::DiskCopy;
 use crate::faults::{Faults, Nemesis};
 use crate::history::History;
 use crate::load::{KEYS, Worker};
@@ -77,7 +78,9 @@ fn simulate(seed: u64, doomed: Option<Doomed>, plant: Option<Plant>, record: Rec
     runtime.block_on(async move {
         let mut dice = Dice::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let trace = Trace::begin(record);
-        let world = World::begin(dice.split(), doomed, plant, trace.clone()).await;
+        // In a destruction the servers have their keys, and would write a real copy.
+        let copy = DiskCopy::draw(seed, plant).filter(|_| doomed.is_none());
+        let world = World::begin(dice.split(), doomed, plant, copy, trace.clone()).await;
         let kind = Kind::draw(&mut dice);
         let mut run = Run {
             bucket: world.bucket(kind).await,

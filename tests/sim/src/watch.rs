@@ -3,6 +3,7 @@
 use crate::bay::lock;
 use crate::chronicle::{Chronicle, Entry};
 use crate::clocks::Clocks;
+use crate::disk_copy::Tip;
 use crate::fleet::{Fleet, cache};
 use crate::invariant::{self, Event, Holds, Invariant, Seen, Server, Stored};
 use metadata::Store;
@@ -36,6 +37,8 @@ struct Inner {
     clocks: Arc<Clocks>,
     /// Whether deletions must be held.
     holds: bool,
+    /// How often the metadata was restored.
+    restores: u32,
     /// Whether servers contradict each other or the log, or have purged it. Then it is unknown what is committed.
     diverged: bool,
     /// Time of the last read of stored rows.
@@ -51,6 +54,7 @@ impl Watch {
             reclaim_after,
             clocks: Arc::clone(clocks),
             holds: false,
+            restores: 0,
             diverged: false,
             read: None,
         })))
@@ -113,11 +117,23 @@ impl Watch {
         // Earlier observations belong to another history.
         inner.invariants = invariant::all(inner.reclaim_after, &inner.clocks);
         inner.holds = true;
+        inner.restores += 1;
     }
 
     /// Deletions were released.
     pub(crate) fn released(&self) {
         lock(&self.0).holds = false;
+    }
+
+    /// The end of the committed log, as far as it is known.
+    pub(crate) fn tip(&self) -> Tip {
+        let inner = lock(&self.0);
+        let clock = CLOCK.get(inner.chronicle.rows(), &());
+        Tip {
+            restores: inner.restores,
+            next: inner.chronicle.next(),
+            cluster_ms: clock.expect("a row of ours").unwrap_or_default().now_ms,
+        }
     }
 
     /// Blobs that are not condemned.

@@ -93,6 +93,10 @@ impl Wires {
         *lock(&self.bad) = bad;
     }
 
+    pub(crate) fn is_weather_bad(&self) -> bool {
+        *lock(&self.bad)
+    }
+
     /// Disconnects one end from all others, or connects it again.
     pub(crate) fn cut_off(&self, end: End, cut: bool) {
         self.trace.note(format_args!("{end}: cut off: {cut}"));

@@ -4,6 +4,7 @@ use crate::bay::{Bay, Syncs, lock};
 use crate::clocks::Clocks;
 use crate::damage::{Damaged, SCRUBBED};
 use crate::destroyed::Doomed;
+use crate::disk_copy::DiskCopy;
 use crate::faults::Faults;
 use crate::fleet::Fleet;
 use crate::forged::Forged;
@@ -82,6 +83,7 @@ impl World {
         mut dice: Dice,
         doomed: Option<Doomed>,
         plant: Option<Plant>,
+        copy: Option<DiskCopy>,
         trace: Trace,
     ) -> Arc<Self> {
         let faults = Faults::default();
@@ -125,6 +127,9 @@ impl World {
         }
         leader.create_groups(profile).await.expect("groups");
         fleet.look().await;
+        if copy.is_some() {
+            DiskCopy::turn_on(&fleet).await;
+        }
         let looks_often = dice.below(4) == 0 && doomed.is_none();
         let look_again = if looks_often { 10 } else { 3600 };
         let of_storage = |from| fleet.way_of(from, Role::Storage, server);
@@ -149,15 +154,18 @@ impl World {
             dice: Mutex::new(dice),
         });
         world.start().await;
-        tokio::spawn(World::watched(Arc::downgrade(&world)));
+        tokio::spawn(World::watched(Arc::downgrade(&world), copy));
         world
     }
 
-    /// Has servers and disks checked as long as the cluster exists.
-    async fn watched(world: Weak<Self>) {
+    /// Has servers and disks checked, and advances the copy on the disks, as long as the cluster exists.
+    async fn watched(world: Weak<Self>, mut copy: Option<DiskCopy>) {
         for look in 0_u32.. {
             let Some(world) = world.upgrade() else { break };
             world.fleet.look().await;
+            if let Some(copy) = &mut copy {
+                copy.advance(&world.fleet);
+            }
             if look.is_multiple_of(DISKS_EVERY) {
                 world.look_at_disks();
             }

@@ -1,6 +1,7 @@
 //! Removes one rule at a time, and the search must find the loss. With all rules, it must find none.
 
 mod data_path;
+mod disk_copy_rules;
 mod key_rules;
 mod recoding_rules;
 

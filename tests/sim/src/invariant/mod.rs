@@ -14,6 +14,7 @@
 
 mod acknowledged;
 mod checked_plaintext;
+mod copy_reads_whole;
 mod dead_stays_dead;
 mod election_safety;
 mod equal_digests;
@@ -103,6 +104,7 @@ pub(crate) fn all(reclaim_after: Duration, clocks: &Arc<Clocks>) -> Vec<Box<dyn 
         }),
         Box::new(expired_on_time::ExpiredOnTime::default()),
         Box::new(reclaimed_data::ReclaimedData),
+        Box::new(copy_reads_whole::CopyReadsWhole::default()),
         Box::new(exact_usage::ExactUsage),
     ]
 }
@@ -162,6 +164,8 @@ pub(crate) enum Event {
     ReadWrongly { content: u64, behind: usize },
     /// All walks for lifecycle rules that are due have ended.
     Walked,
+    /// The copy on the disks has all entries before this index.
+    Copied { next: u64 },
 }
 
 /// The rows before an entry.

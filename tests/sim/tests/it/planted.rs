@@ -171,6 +171,12 @@ fn forgotten_backups_restore_unreadable_objects() {
     finds(Plant::ForgottenBackups, "of a backup");
 }
 
+/// A leader that does not wait for the copy on the disks reclaims shards that the copy's newest state needs.
+#[test]
+fn an_unawaited_copy_does_not_read_whole() {
+    finds(Plant::UnawaitedCopy, "copy reads whole: ");
+}
+
 /// A key is destroyed while something is encrypted under it.
 #[test]
 fn hasty_keys_do_not_outlive_their_use() {
