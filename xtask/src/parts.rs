@@ -38,6 +38,9 @@ pub(crate) enum Part {
     Bundle,
 }
 
+/// A long whole-system test that the suite leaves out because it is marked as ignored.
+const IGNORED_LONG: &str = "processes::from_disks::what_was_destroyed";
+
 enum Step {
     /// What follows `cargo xtask`.
     Command(&'static str),
@@ -137,7 +140,8 @@ fn many_gateways(report: &Report, _: &Workspace) -> Result<()> {
 fn long_system_tests(report: &Report, workspace: &Workspace) -> Result<()> {
     let built = report.step("build the program", || suite::SystemTests::build(workspace))?;
     let mut tests = built.command();
-    tests.arg("--test-threads=1").args(suite::LONG);
+    tests.args(["--test-threads=1", "--include-ignored"]);
+    tests.args(suite::LONG).arg(IGNORED_LONG);
     report.tests("long whole-system tests", &mut tests)
 }
 
@@ -181,6 +185,7 @@ mod tests {
         ("bench links", MEASURES),
         ("bench epochs", MEASURES),
         ("bench audit", MEASURES),
+        ("bench disk-copy", MEASURES),
         ("bench beside", MEASURES),
         ("bench training", MEASURES),
         ("bench compare", READS_RUNS),

@@ -12,6 +12,7 @@ mod disaster;
 mod disk_classes;
 mod face;
 mod failover;
+mod from_disks;
 mod full;
 mod hall;
 mod healing;

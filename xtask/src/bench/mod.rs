@@ -20,6 +20,7 @@
 //! document.rs   docs/reference/performance.md
 //! epochs.rs     the read cache while a data set is read again and again
 //! audit.rs      what labels, TLS and the audit cost
+//! disk_copy.rs  what the metadata's copy on the disks costs
 //! beside.rs     this build beside another one
 //! repair.rs     healing, alone and beside readers
 //! objects.rs    millions of small objects, beside SeaweedFS and MinIO
@@ -35,6 +36,7 @@ mod chart;
 mod compare;
 mod delivery;
 mod disk;
+mod disk_copy;
 mod document;
 mod epochs;
 mod figure;
@@ -117,6 +119,8 @@ pub(crate) enum Bench {
     Epochs,
     /// Measure what labels, TLS and the audit cost a request, and how long a million audit records take to read
     Audit(audit::Options),
+    /// Measure what the metadata's copy on the data disks costs small PUTs, and how many bytes it writes
+    DiskCopy(disk_copy::Options),
     /// Compare the processor time of PUT, GET and LIST with that of another build
     Beside {
         /// The other `strongroom`, built in release mode
@@ -168,6 +172,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Links(options) => links::run(&options),
         Bench::Epochs => epochs::run(&Workspace::read()?),
         Bench::Audit(options) => audit::run(&Workspace::read()?, &options),
+        Bench::DiskCopy(options) => disk_copy::run(&options),
         Bench::Beside { program } => beside::run(&Workspace::read()?, &program),
         Bench::Training(options) => training::run(&Workspace::read()?, options),
         Bench::Compare { old, new } => compare::print(&old, &new),
