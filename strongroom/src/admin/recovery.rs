@@ -104,9 +104,7 @@ fn disk_copy_warning(copy: &DiskCopyStatus, keys: &KeptKeys) -> Option<RecoveryW
             .obstacle
             .as_deref()
             .unwrap_or("it is being written");
-        let detail = format!(
-            "A restore from the disks would lose that much, and no space is reclaimed meanwhile: {why}"
-        );
+        let detail = format!("A restore from the disks would lose that much. Cause: {why}");
         let title = format!(
             "The metadata's copy on the disks is {} s behind",
             progress.behind_ms / 1000

@@ -30,7 +30,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// After a backup that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a backup waits for a folder that is away.
-const WAIT_FOR_FOLDER: Duration = Duration::from_secs(3600);
+const WAIT_FOR_FOLDER: Duration = Duration::from_secs(300);
 
 pub(crate) struct BackupSchedule {
     pub(crate) folder: PathBuf,
@@ -76,7 +76,7 @@ impl BackupSchedule {
         // A backup in a bare mount point would be hidden once the share is back.
         let is_away = status.backups.unlisted.is_some();
         *away_since = is_away.then(|| away_since.unwrap_or_else(Instant::now));
-        if away_since.is_some_and(|since| since.elapsed() < WAIT_FOR_FOLDER) {
+        if away_since.is_some_and(|since| since.elapsed() < interval(WAIT_FOR_FOLDER)) {
             return Ok(());
         }
         let every = Duration::from_secs(hours * 3600);

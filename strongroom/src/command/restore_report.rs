@@ -15,8 +15,12 @@ pub(super) fn lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
     let mut lines = vec![access_line(access.source)];
     lines.push(format!(
         "audit    {}",
-        if is_audited { "on; the records of the old metadata servers are not restored, and `audit verify` names that gap" } else { "off" }
+        if is_audited { "on" } else { "off" }
     ));
+    if is_audited {
+        let gap = "audit    the records of the old metadata servers are not restored; `audit verify` names that gap";
+        lines.push(gap.to_owned());
+    }
     lines.extend(access.buckets.iter().map(bucket_line));
     let closed = access.buckets.iter().filter(|one| !one.closed.is_empty());
     if let count @ 1.. = closed.count() {

@@ -83,6 +83,12 @@ async fn backups_are_made_by_schedule() {
         fs::read_dir(&backups).is_ok_and(|left| left.count() == 1)
     });
 
+    // The folder counts as away until an operator says that it was removed on purpose.
+    let status = cluster.command(&["recovery", "status"]).unwrap();
+    let status = String::from_utf8_lossy(&status.stdout);
+    assert!(status.contains("is away, or was replaced"), "{status}");
+    fs::write(backups.join(".strongroom-backups"), "").unwrap();
+
     // A backup of an operator, with a file that goes in parts.
     cluster.command(&["metadata", "backup", "monday"]).unwrap();
     cluster

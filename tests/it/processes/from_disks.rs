@@ -452,7 +452,13 @@ impl<'h> Site<'h> {
         }
         let refused = self.hall.refused(&self.restore(&[]));
         assert!(
-            refused.contains("the end of the copy is on") || refused.contains("--accept-older"),
+            [
+                "the end of the copy is on",
+                "are on none of the disks",
+                "--accept-older"
+            ]
+            .iter()
+            .any(|why| refused.contains(why)),
             "{refused}"
         );
 

@@ -1,15 +1,19 @@
-"""Losses of the metadata servers, after which the data disks or a survivor bring all back."""
+"""The metadata's copy on the disks: losses that it makes up for, and disks too full for it."""
 
+import re
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from pathlib import Path
 
+from ..contents import SIZES
 from ..findings import Promise
+from ..ground import PROBES
 from ..life import Life
-from ..site import MACHINES, Site, shell, until
-from .backups import is_at_rest, recovery_key, reopen
+from ..site import DISKS, MACHINES, PATIENCE, VOLUME_MIB, Site, shell, until
+from .backups import is_at_rest, keys_and, recovery_key, rehearse, reopen, restorable
 from .faults import empty
-from .table import each, step
+from .table import Refused, each, step
 
 # The copy on the disks has everything that is this old.
 COPIED_SECONDS = 10
@@ -29,11 +33,8 @@ def disasters(life: Life) -> Iterator[tuple[str, str]]:
 @step("backups", 2, disasters)
 def recover_from_losing(life: Life, name: str, lost: str) -> None:
     """One command brings back everything that was acknowledged."""
-    site, hall = life.sites[name], life.halls[name]
-    life.await_good(name)
-    if not until(lambda: has_current_copy(site)):
-        said = site.ask("recovery status").text
-        life.end(Promise.ENDS, "the copy on the disks becomes current", said, name)
+    site = life.sites[name]
+    await_current_copy(life, name)
     line = f"deploy restore {name}/cluster.toml {recovery_key(life, name)} --minutes 2"
     if lost == "two-metadata-servers":
         line += f" --backup {name}/node3/metadata"
@@ -48,6 +49,76 @@ def recover_from_losing(life: Life, name: str, lost: str) -> None:
     if not answer.ok or "every object has enough" not in dry_run.out or "lost  " in answer.out:
         detail = f"{dry_run.out[-300:]} {answer.text[-500:]}"
         life.end(Promise.KEPT, "a restore loses nothing that was acknowledged", detail, name)
+    go_on(life, name)
+
+
+def mistakes(life: Life) -> Iterator[tuple[str, str]]:
+    return ((name, it) for name, it in restorable(life) if not life.halls[name].destruction)
+
+
+@step("backups", 1, mistakes)
+def undo_wrong_restore(life: Life, name: str, backup: str) -> None:
+    """A backup is restored by mistake. Until the release, the disks still have the newest state."""
+    site = life.sites[name]
+    await_current_copy(life, name)
+    time.sleep(COPIED_SECONDS)
+    rehearse(life, name, backup)
+    line = f"deploy restore {name}/cluster.toml --minutes 2"
+    site.service("kill", *(it for it in site.servers if "metadata" in it))
+    life.must(name, site.run(f"{line} {keys_and(life, name, backup)}"), "a restore")
+    until(lambda: has_current_copy(site))
+    site.service("kill", *(it for it in site.servers if "metadata" in it))
+    line += f" {recovery_key(life, name)}"
+    choices = re.findall(r"--incarnation \d+", site.run(f"{line} --dry-run").text)
+    if len(choices) < 2:
+        life.end(Promise.TRUE, "a restore takes no older state in silence", backup, name)
+    answer = life.must(name, site.run(f"{line} {choices[1]}"), "a restore of the earlier copy")
+    if "OPEN TO ITS OWNER ALONE" in answer.out:
+        life.report(Promise.KEPT, "the newest state comes back as it was", answer.out[-500:])
+    go_on(life, name)
+
+
+def reclaiming(life: Life) -> Iterator[str]:
+    return (it for it in life.working() if is_at_rest(life, it) and life.halls[it].reclaims)
+
+
+@step("volumes", 1, reclaiming)
+def delete_while_full(life: Life, name: str) -> None:
+    """No disk has room for the metadata's copy. A deleted object leaves the disks all the same."""
+    site = life.sites[name]
+    await_current_copy(life, name)
+    client, at = site.s3("steward0"), {"Bucket": PROBES, "Key": "deleted"}
+    if not client.call("put_object", PATIENCE, Body=bytes(SIZES["large"]), **at).ok:
+        raise Refused
+
+    def resize(size: Callable[[Path], int]) -> None:
+        for folder in (site.folder / disk for disk in DISKS):
+            shell("mount", "-o", f"remount,size={size(folder)}", folder)
+
+    def dead_blobs() -> int | None:
+        return (site.status().get("health") or {}).get("waiting")
+
+    resize(lambda folder: shutil.disk_usage(folder).used + 4096)
+    client.call("delete_object", PATIENCE, **at)
+    until(dead_blobs, 10)
+    if not until(lambda: dead_blobs() == 0):
+        life.report(Promise.ENDS, "a full site can delete", site.ask("status").text)
+    resize(lambda _: VOLUME_MIB << 20)
+    until(lambda: life.probe(name, 0).ok)
+    life.halls[name].is_recovering = True
+
+
+def await_current_copy(life: Life, name: str) -> None:
+    site = life.sites[name]
+    life.await_good(name)
+    if not until(lambda: has_current_copy(site)):
+        said = site.ask("recovery status").text
+        life.end(Promise.ENDS, "the copy on the disks becomes current", said, name)
+
+
+def go_on(life: Life, name: str) -> None:
+    """The site has everything but what each restore removes."""
+    hall = life.halls[name]
     for bucket in hall.buckets.values():
         bucket.approved_at_level, bucket.last_confirmed = None, None
     hall.readings.clear()

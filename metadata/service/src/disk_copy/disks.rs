@@ -36,6 +36,8 @@ pub(crate) struct CopyDisks {
     addresses: AddressBook,
     pools: Mutex<BTreeMap<NodeId, Arc<ConnectionPool>>>,
     failed: Mutex<BTreeMap<DiskId, Instant>>,
+    /// Why disks have refused their last write.
+    refusals: Mutex<BTreeMap<DiskId, CopyError>>,
 }
 
 impl CopyDisks {
@@ -46,6 +48,7 @@ impl CopyDisks {
             addresses: AddressBook::written_in("the list of servers"),
             pools: Mutex::default(),
             failed: Mutex::default(),
+            refusals: Mutex::default(),
         }
     }
 
@@ -63,6 +66,14 @@ impl CopyDisks {
         failed.retain(|_, at| at.elapsed() < AVOIDED_FOR);
         let staying = fleet.staying();
         staying.filter(|disk| !failed.contains_key(disk)).collect()
+    }
+
+    /// Whether the copy could be written if no disk were full, and cannot as they are.
+    pub(super) fn lack_only_space(&self, fleet: &Fleet) -> bool {
+        let refusals = lock(&self.refusals);
+        !fleet.can_keep_copy(|disk| !refusals.contains_key(disk))
+            && fleet
+                .can_keep_copy(|disk| refusals.get(disk).is_none_or(|it| *it == CopyError::Full))
     }
 
     /// Gives all disks another chance.
@@ -110,8 +121,14 @@ impl CopyDisks {
         let call = CopyCall::Write(name, content.clone());
         for (disk, answer) in self.call_each(fleet, disks, &call).await {
             match answer {
-                Ok(_) => written.push(disk),
-                Err(error) => failure = Some(format!("{disk} does not take it: {error}")),
+                Ok(_) => {
+                    lock(&self.refusals).remove(&disk);
+                    written.push(disk);
+                }
+                Err(error) => {
+                    failure = Some(format!("{disk} does not take it: {error}"));
+                    lock(&self.refusals).insert(disk, error);
+                }
             }
         }
         let bytes = (content.len() * written.len()) as u64;

@@ -71,6 +71,14 @@ impl Fleet {
         (self.parity + 1).min(self.staying().count())
     }
 
+    /// Whether the disks that take files are enough for tips and for an anchor.
+    pub(super) fn can_keep_copy(&self, takes_files: impl Fn(&DiskId) -> bool) -> bool {
+        let voting = self.voting();
+        let votes = voting.iter().filter(|disk| takes_files(disk)).count();
+        self.staying().filter(&takes_files).count() >= self.replicas()
+            && (voting.is_empty() || 2 * votes > voting.len())
+    }
+
     /// The disks for a file, among `usable`. Disks that have it keep it, unless others spread it better. Fewer than
     /// [`Self::replicas`] if there are not enough.
     pub(super) fn choose(
@@ -165,6 +173,19 @@ mod tests {
                 used.extend(chosen);
             }
             assert_eq!(used, usable);
+        }
+    }
+
+    /// The copy needs m + 1 disks, and most of them.
+    #[test]
+    fn the_copy_needs_most_disks() {
+        for (disks, taking, can) in [(3, 3, true), (3, 2, false), (6, 4, true), (6, 3, false)] {
+            let takes_files = |disk: &DiskId| disk.get() < taking;
+            assert_eq!(
+                fleet(0, 3, disks).can_keep_copy(takes_files),
+                can,
+                "{disks} {taking}"
+            );
         }
     }
 

@@ -13,6 +13,8 @@ use types::cluster_settings::Setting;
 use types::wire::disk_copy::{DiskCopyProgress, DiskCopyStatus};
 use types::wire::metadata::WallTime;
 
+const OUT_OF_SPACE: &str = "the disks are full. Delete objects, or add disks: deleted data is reclaimed without waiting for the copy";
+
 #[derive(Default)]
 pub(crate) struct CopyProgress {
     /// The copy has every entry from before this cluster time. That stays true under later leaders.
@@ -25,6 +27,7 @@ pub(super) struct LeaderProgress {
     /// The moment for which `told.complete_at` stands, or else the beginning of the work.
     pub(super) since: Instant,
     pub(super) told: DiskCopyProgress,
+    pub(super) is_out_of_space: bool,
     /// No disk that has answered keeps a file that needs an older ring key than this. And the disks that have not.
     pub(super) cleared: Option<(u32, Vec<DiskId>)>,
 }
@@ -86,6 +89,8 @@ impl CopyProgress {
             .as_ref()
             .map(|known| DiskCopyProgress {
                 behind_ms: metadata_raft::time::millis(known.since.elapsed()),
+                obstacle: (known.is_out_of_space.then(|| OUT_OF_SPACE.to_owned()))
+                    .or(known.told.obstacle.clone()),
                 ..known.told.clone()
             })
     }
@@ -94,6 +99,7 @@ impl CopyProgress {
         *lock(&self.leadership) = Some(LeaderProgress {
             since: Instant::now(),
             told: DiskCopyProgress::default(),
+            is_out_of_space: false,
             cleared: None,
         });
     }
@@ -113,13 +119,14 @@ impl CopyProgress {
         self.update(|known| {
             known.since = at;
             known.told.complete_at = Some(wall);
-            known.told.obstacle = None;
+            (known.told.obstacle, known.is_out_of_space) = (None, false);
         });
     }
 }
 
 impl MetadataServer {
-    /// Says that the copy has every entry from before this cluster time, for simulations that keep the copy themselves.
+    /// Lets everything be reclaimed that was deleted before this cluster time, as if it were in the copy. For full disks,
+    /// and for simulations that keep the copy themselves.
     pub fn note_copied(&self, cluster_ms: u64) {
         let copied = &self.disk_copy.copied_ms;
         copied.fetch_max(cluster_ms, Ordering::Release);

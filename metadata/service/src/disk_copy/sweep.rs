@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::DiskId;
 use types::cluster_settings::Setting;
-use types::wire::disk_copy::{CopyCall, CopyError, CopyFileName};
+use types::wire::disk_copy::{CURRENT_WITHIN_MS, CopyCall, CopyError, CopyFileName};
 
 /// Between two looks at the disks of the cluster and at the snapshot.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -43,6 +43,7 @@ impl Keeper {
             let round = async {
                 let has_changed = self.read_fleet().await?;
                 let snapshot = self.send_snapshot_if_due(&mut sent).await;
+                self.let_full_disks_reclaim().await?;
                 if has_changed || Instant::now() >= sweep_at {
                     sweep_at = Instant::now() + RETRY_INTERVAL;
                     if self.sweep(&mut sent, &mut memory).await? {
@@ -58,6 +59,18 @@ impl Keeper {
                 sweep_at = Instant::now();
             }
         }
+    }
+
+    /// A copy that waits for space must not keep that space from coming back. It stays as it is, and no longer reads whole:
+    /// it has the names of objects that were deleted since.
+    async fn let_full_disks_reclaim(&self) -> Result<(), String> {
+        let is_behind = (self.progress().told()).is_some_and(|it| it.behind_ms > CURRENT_WITHIN_MS);
+        let is_stuck = is_behind && self.disks.lack_only_space(&self.fleet());
+        (self.progress()).update(|known| known.is_out_of_space = is_stuck);
+        if is_stuck {
+            self.server.note_copied(self.facts().await?.cluster_ms);
+        }
+        Ok(())
     }
 
     /// Removes the files of a copy that the cluster no longer wants. A restore would take its old state otherwise.

@@ -174,10 +174,29 @@ fn restore_first<'a>(
     };
     let disks = disks.of_cluster(cluster);
     let installed = of_role(&reached.installed, Storage);
-    let tables = group_tables(&installed, &disks, cluster)?;
+    let mut tables = group_tables(&installed, &disks, cluster)?;
+    if let Some(chosen) = options.copy.incarnation {
+        // A restore that went back in time lacked later users and buckets. Its access list would remove them again.
+        for table in tables
+            .iter_mut()
+            .filter(|it| it.table.incarnation() > chosen)
+        {
+            table.access = None;
+        }
+        eprintln!(
+            "note: repeat whatever you have closed or removed since the restore that you undo"
+        );
+    }
     let folder = operator_folder(target)?;
     let backup = match origin {
-        Origin::Backup(source) => open_backup(source, &kept, &installed, &folder)?,
+        Origin::Backup(source) => {
+            if disks.with_copies().iter().any(|it| !it.files.is_empty()) {
+                eprintln!(
+                    "note: the data disks have a copy of the metadata, which may be newer. To restore that, leave out --backup"
+                );
+            }
+            open_backup(source, &kept, &installed, &folder)?
+        }
         Origin::Remains(_) => {
             let remains = Remains {
                 cluster,
@@ -214,11 +233,11 @@ fn restore_first<'a>(
     }
     let transfer = Transfer::of(&backup, &kept, &tables)?;
     on_each(&metadata, set_aside)?;
-    // The newest state knows who had access last.
+
     let is_newest = matches!(origin, Origin::Remains(_))
-        && !options.copy.goes_back()
+        && !options.copy.accept_older
         && !has_later_ring_key(&tables, &backup);
-    let has_access = make_first(*first, transfer, options.let_all_in || is_newest)?;
+    let has_access = make_first(*first, transfer, options.let_all_in, is_newest)?;
     start_first(*first, target, &folder)?;
     let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?))?;
     ensure!(

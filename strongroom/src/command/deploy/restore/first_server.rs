@@ -80,10 +80,15 @@ pub(super) fn set_aside(server: Server<'_>) -> Result<()> {
     }
 }
 
-/// Makes the first metadata server. Returns whether anybody has access.
-pub(super) fn make_first(first: Server<'_>, transfer: Transfer, let_all_in: bool) -> Result<bool> {
+/// Makes the first metadata server. Returns whether anybody has access. The newest state knows who had access last.
+pub(super) fn make_first(
+    first: Server<'_>,
+    transfer: Transfer,
+    let_all_in: bool,
+    is_newest: bool,
+) -> Result<bool> {
     write_line(&format!(
-        "{}: makes a metadata server from the backup",
+        "{}: makes the first metadata server",
         first.machine.name
     ))?;
     let data = first.data();
@@ -110,7 +115,7 @@ pub(super) fn make_first(first: Server<'_>, transfer: Transfer, let_all_in: bool
         .map(str::to_owned)
         .to_vec();
         words.extend(plan::addresses(first.machine, Metadata));
-        words.extend(let_all_in.then(|| "--let-all-in".to_owned()));
+        words.extend((let_all_in || is_newest).then(|| "--let-all-in".to_owned()));
         words.push(
             if transfer.tables.is_empty() {
                 "--no-group-table"
@@ -130,7 +135,14 @@ pub(super) fn make_first(first: Server<'_>, transfer: Transfer, let_all_in: bool
     let removed = first.as_user(&["rm", "-rf", &staging]);
     let printed = restored.with_context(|| format!("restoring on {}", first.machine.name))?;
     removed?;
+    let has_nothing_later = is_newest && printed.contains("access   as in the backup");
+    if has_nothing_later {
+        write_line("access   as in that state")?;
+    }
     for line in printed.lines().filter(|line| {
+        if has_nothing_later && ["access", "repeat"].iter().any(|it| line.starts_with(it)) {
+            return false;
+        }
         let mut headings = restore_report::HEADINGS.iter().chain(&["keys"]);
         headings.any(|word| line.starts_with(word))
     }) {

@@ -24,15 +24,15 @@ pub(super) struct CopyOptions {
     pub(super) authority: Option<String>,
     /// Restore the copy on the disks even if a newer state may be on disks that are missing
     #[arg(long)]
-    accept_older: bool,
+    pub(super) accept_older: bool,
     /// Restore the copy that the cluster wrote after so many restores [default: the newest]
-    #[arg(long, value_name = "N")]
-    incarnation: Option<u8>,
+    #[arg(long, value_name = "N", conflicts_with = "backup")]
+    pub(super) incarnation: Option<u8>,
 }
 
 impl CopyOptions {
     /// Whether the state may be older than the cluster's last one.
-    pub(super) fn goes_back(&self) -> bool {
+    fn goes_back(&self) -> bool {
         self.accept_older || self.incarnation.is_some()
     }
 }
@@ -121,6 +121,12 @@ impl Remains<'_> {
             "{}: name a backup, or the folder of a surviving metadata server, with --backup",
             CopyReadError::NoCopy
         );
+        if let Some(wanted) = self.options.incarnation {
+            ensure!(
+                incarnations.contains(&wanted),
+                "the disks have no copy of incarnation {wanted}, but of {incarnations:?}"
+            );
+        }
         let Some(authority) = &self.authority else {
             bail!(
                 "there is no connection file, so nothing says which authority is the cluster's. The copy on the disks \
