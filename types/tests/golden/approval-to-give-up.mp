@@ -1,0 +1,1 @@
+¦GiveUp§objects

@@ -1,0 +1,1 @@
+Çßobjects•after¿

@@ -1,0 +1,1 @@
+•¢Ok¤Done¢Ok¥Files‘ÙPcopy-1-20-3-tip-d04b72a650ce0f8ce4963330a53ee2832733d2baeffff3c1d8e256cca096d120¢Ok§ContentÄabc£Err«Unavailable¬it is absent£ErrªSuperseded

@@ -1,0 +1,1 @@
+“£off¯no_recovery_key¢on†«complete_atÍĞ©behind_msÍÜ¬recovery_key°aedd66c1bd5c2d30¨replicas¶files_lacking_replicas¨obstacle¾the ring key is being replaced

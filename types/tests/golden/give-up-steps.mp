@@ -1,0 +1,1 @@
+’§Waiting§request§Deleted‚§deleted¤nextÀ
