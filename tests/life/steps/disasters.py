@@ -50,6 +50,11 @@ def recover_from_losing(life: Life, name: str, lost: str) -> None:
         detail = f"{dry_run.out[-300:]} {answer.text[-500:]}"
         life.end(Promise.KEPT, "a restore loses nothing that was acknowledged", detail, name)
     go_on(life, name)
+    for disk in re.findall(r"^missing  (disk\w+)", answer.out, re.MULTILINE):
+        life.await_good(name)
+        remove = f"disk remove {disk}"
+        if not until(lambda remove=remove: site.ask(remove).ok):
+            life.must(name, site.run(remove), "the removal of a healed disk")
 
 
 def mistakes(life: Life) -> Iterator[tuple[str, str]]:
