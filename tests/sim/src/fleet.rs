@@ -517,6 +517,11 @@ impl Fleet {
                 let at = usize::try_from(self.draw(running.len() as u64)).expect("a few");
                 Some(running.swap_remove(at))
             }
+            // Few clusters have a reader, so it gets more than its share.
+            1 if self.size() > VOTERS => {
+                let reader = running.pop().filter(|it| self.is_reader(it.raft().id()));
+                reader.or_else(|| self.believed())
+            }
             _ => self.believed(),
         }
     }
