@@ -89,8 +89,10 @@ mod tests {
         ("rpc/src/calls/channel.rs", 1),
         ("rpc/src/calls/http2.rs", 1),
         ("rpc/src/connection/accept.rs", 1),
+        ("storage-node/src/node.rs", 2),
         // Their owners get the panic, or report it as a failure.
         ("client/src/recode/mod.rs", 1),
+        ("metadata/service/src/disk_copy/reader.rs", 1),
         ("metadata/service/src/registrar/backups.rs", 1),
         ("metadata/state/src/store/full_digest.rs", 1),
         ("strongroom/src/traces.rs", 1),

@@ -197,11 +197,13 @@ fn a_full_disk_takes_removals() {
             while serving.put(shard(DISK, stored, 5000, 0)).await.is_ok() {
                 stored += 1;
             }
-            let full = Err(PutError::Full {
-                disk: DISK,
-                by_shards: true,
-            });
-            assert_eq!(serving.put(shard(DISK, 999, 5000, 0)).await, full);
+            let full = |by_shards| {
+                Err(PutError::Full {
+                    disk: DISK,
+                    by_shards,
+                })
+            };
+            assert_eq!(serving.put(shard(DISK, 999, 5000, 0)).await, full(true));
             let mut disk = disk;
             if taken_by_others {
                 let free = disk::DiskIo::free_space(&disk).await.unwrap().get();
@@ -216,7 +218,7 @@ fn a_full_disk_takes_removals() {
                     serving = node(&disk, limits).await;
                 }
                 let put = shard(DISK, 9999, 20_000, 0);
-                assert_eq!(serving.put(put).await, full);
+                assert_eq!(serving.put(put).await, full(!taken_by_others));
                 refusals += 1;
                 let removed = delete(&serving, DISK, turn..=turn).await;
                 assert_eq!(removed.unwrap().shards, 1, "{taken_by_others} {turn}");

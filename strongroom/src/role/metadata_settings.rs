@@ -225,7 +225,12 @@ mod tests {
         let keys: MetadataArgs = toml::from_str(text).unwrap();
         let values = keys.setting_values().unwrap();
         let shown = |setting: &Setting| values.get(*setting).unwrap().to_string();
-        let shown: Vec<_> = Setting::ALL.iter().map(shown).collect();
+        // This setting has no key: below its feature level, reclaiming would wait for a copy that nobody writes.
+        assert!(toml::from_str::<MetadataArgs>("metadata_on_disks = true").is_err());
+        let with_key = Setting::ALL
+            .iter()
+            .filter(|it| **it != Setting::METADATA_ON_DISKS);
+        let shown: Vec<_> = with_key.map(shown).collect();
         assert_eq!(
             shown,
             [

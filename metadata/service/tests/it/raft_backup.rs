@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_metadata::command::{
-    ApprovalCommand, ClusterCommand, DestructionCommand, NamespaceCommand, RaiseLevel,
+    ApprovalCommand, ClusterCommand, DestructionCommand, NamespaceCommand, RaiseLevel, RingCommand,
 };
 use strongroom_metadata::feature_level::KNOWN;
 use strongroom_metadata::raft::{
@@ -22,7 +22,7 @@ use strongroom_metadata::ring_seals::open_destruction;
 use strongroom_metadata::server_secrets::{SecretsFile, ServerSecrets};
 use strongroom_metadata::tables::{
     ACCESS_KEYS, APPROVALS, AccessKeyRow, DELETION_HOLD, DISKS, GROUP_EPOCHS, GROUP_TABLE_VERSION,
-    GROUPS, INCARNATION, LEASES, NODES, REVISION, ROLES, SESSIONS, TWO_OPERATORS, USERS,
+    GROUPS, INCARNATION, LEASES, NODES, REVISION, RING_KEY, ROLES, SESSIONS, TWO_OPERATORS, USERS,
 };
 use strongroom_metadata::{
     AccessSource, ArchivedGroupTable, Command, Keyring, MetadataServer, Proposal, Refusal,
@@ -729,7 +729,7 @@ async fn a_backup_takes_its_time() {
 }
 
 /// A backup from the middle of a destruction is refused with the keys from after it, instead of restoring buckets that do
-/// not open. With the earlier keys, too, it is restored.
+/// not open. With the earlier keys, too, it is restored. None is written under a ring key that is being replaced.
 #[tokio::test]
 async fn a_backup_that_needs_erased_keys_is_refused() {
     let folder = TempDir::new().unwrap();
@@ -755,6 +755,20 @@ async fn a_backup_that_needs_erased_keys_is_refused() {
         step(DestructionCommand::Begin { number }).await,
         Reply::Done
     );
+    let refused = backup(&node, folder.path(), "monday").await;
+    assert!(
+        matches!(refused, Err(BackupError::RingReplaced)),
+        "{refused:?}"
+    );
+    let row = RING_KEY.get(&*node.unconfirmed_rows(), &()).unwrap();
+    let (version, removed) = (ring().version(), row.unwrap().removed);
+    for step in [
+        RingCommand::Reserve,
+        RingCommand::Reserve,
+        RingCommand::Use { version, removed },
+    ] {
+        propose(&node, Command::Cluster(ClusterCommand::Ring(step))).await;
+    }
     backup(&node, folder.path(), "monday").await.unwrap();
     node.shutdown().await;
 

@@ -146,7 +146,15 @@ fn a_gateway_touches_no_disk_and_no_label() {
         })
         .filter(may)
         .collect();
-    assert_eq!(open, ["/upkeep/table", "/upkeep/news", "/upkeep/health"]);
+    assert_eq!(
+        open,
+        [
+            "/upkeep/table",
+            "/upkeep/news",
+            "/upkeep/health",
+            "/upkeep/checkup"
+        ]
+    );
 }
 
 /// A caller that reaches another server than intended does not talk to it.
