@@ -67,8 +67,8 @@ fn wait_while(timeout: Duration, doubt: impl Fn() -> Option<String>) -> Result<(
 
 /// Why the cluster is not whole, if it is not.
 pub(super) fn doubt(cluster: &Cluster) -> Option<String> {
-    let found = empty_disks(cluster)
-        .and_then(|empty| look(cluster, &|status| doubt_of_status(status, &empty)));
+    let found = DisksWithSlots::ask(cluster)
+        .and_then(|used| look(cluster, &|status| doubt_of_status(status, &used)));
     found.unwrap_or_else(|error| Some(format!("{error:#}")))
 }
 
@@ -94,19 +94,27 @@ fn look(
     Ok(judge(&cluster.status()?))
 }
 
-/// The disks without slots. No data depends on them, whatever their state is.
-pub(super) fn empty_disks(cluster: &Cluster) -> Result<BTreeSet<DiskId>> {
-    let slots = cluster.ask(
-        async |servers: &RemoteMetadata| match servers.slots().await {
-            Err(MetadataError::NoSuchCall) => Ok(Vec::new()),
-            slots => Ok(slots.context("asking for the slots of the disks")?.disks),
-        },
-    )?;
-    Ok(slots
-        .iter()
-        .filter(|it| it.slots == 0)
-        .map(|it| it.disk)
-        .collect())
+/// No data depends on any other disk, whatever its state is. That includes one that was just removed, and that a gateway
+/// still lists. `None`: the leader runs an earlier build, so every disk counts.
+pub(super) struct DisksWithSlots(Option<BTreeSet<DiskId>>);
+
+impl DisksWithSlots {
+    pub(super) fn ask(cluster: &Cluster) -> Result<Self> {
+        cluster.ask(
+            async |servers: &RemoteMetadata| match servers.slots().await {
+                Err(MetadataError::NoSuchCall) => Ok(Self(None)),
+                slots => {
+                    let disks = slots.context("asking for the slots of the disks")?.disks;
+                    let used = disks.iter().filter(|it| it.slots > 0);
+                    Ok(Self(Some(used.map(|it| it.disk).collect())))
+                }
+            },
+        )
+    }
+
+    pub(super) fn includes(&self, disk: DiskId) -> bool {
+        self.0.as_ref().is_none_or(|used| used.contains(&disk))
+    }
 }
 
 fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
@@ -142,7 +150,7 @@ fn doubt_of_disks<'a>(mut disks: impl Iterator<Item = &'a DiskReport>) -> Option
     })
 }
 
-fn doubt_of_status(status: &ClusterStatus, empty: &BTreeSet<DiskId>) -> Option<String> {
+fn doubt_of_status(status: &ClusterStatus, used: &DisksWithSlots) -> Option<String> {
     // A silent server is waited for until the leader has given up its disks: it may just be starting.
     let healing = status.health.iter().flat_map(|health| &health.healing);
     let given_up: Vec<DiskId> = healing.flat_map(|it| &it.away).map(|it| it.disk).collect();
@@ -153,7 +161,7 @@ fn doubt_of_status(status: &ClusterStatus, empty: &BTreeSet<DiskId>) -> Option<S
     let disks = status
         .disks
         .iter()
-        .filter(|it| !empty.contains(&it.disk) || is_awaited(&it.disk));
+        .filter(|it| used.includes(it.disk) || is_awaited(&it.disk));
     if let Some(doubt) = doubt_of_disks(disks) {
         return Some(doubt);
     }
@@ -195,11 +203,17 @@ mod tests {
         let mut status = sound();
         lose(&mut status, 0, "it is empty", 0);
         let disk = status.disks[0].disk;
-        assert_eq!(doubt_of_status(&status, &[disk].into()), None);
+        let others = status.disks[1..].iter().map(|it| it.disk).collect();
         assert_eq!(
-            doubt_of_status(&status, &[].into()).unwrap(),
-            "disk1 is absent: it is empty"
+            doubt_of_status(&status, &DisksWithSlots(Some(others))),
+            None
         );
+        for used in [Some([disk].into()), None] {
+            assert_eq!(
+                doubt_of_status(&status, &DisksWithSlots(used)).unwrap(),
+                "disk1 is absent: it is empty"
+            );
+        }
     }
 
     /// A metadata server that is away, behind or waiting for its vote is a reason to wait.

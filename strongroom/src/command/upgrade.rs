@@ -319,10 +319,10 @@ fn note_ids(restarts: &mut [Restart], servers: &[ServerInfo]) {
 
 /// A storage server that does not answer in a whole cluster is healed, and holds nothing.
 fn leave_out_dead_servers(restarts: &mut Vec<Restart>, cluster: &Cluster) -> Result<()> {
-    let empty = health::empty_disks(cluster)?;
+    let used = health::DisksWithSlots::ask(cluster)?;
     for away in Verdict::of(&cluster.status()?).servers_away {
         let is_dead = |restart: &mut Restart| {
-            restart.node == Some(away.node) && away.disks.iter().all(|disk| empty.contains(disk))
+            restart.node == Some(away.node) && !away.disks.iter().any(|disk| used.includes(*disk))
         };
         for restart in restarts.extract_if(.., is_dead) {
             eprintln!(
