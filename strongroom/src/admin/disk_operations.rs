@@ -44,13 +44,17 @@ impl DiskOperations {
         let class = self.class_of(lost).await?;
         let reports = self.node.report().await;
         let report = reports.iter().find(|report| report.disk == lost);
+        let free_folder = || self.folders.free_folder(class.unwrap_or(DiskClass::Flash));
         let folder = match report.map(|report| &report.state) {
             Some(DiskState::Serving) => {
                 bail!("{lost} serves; only a lost disk can be replaced")
             }
-            Some(_) => self.folders.folder_of(lost).context("the disk has no folder here")?,
+            // A disk that was adopted since the start has served from a folder that counts as free.
+            Some(_) => self.folders.folder_of(lost).or_else(free_folder).context(
+                "the disk has no folder here, and no other folder of its class is empty",
+            )?,
             // The metadata servers check whether its server was revoked.
-            None => self.folders.free_folder(class.unwrap_or(DiskClass::Flash)).with_context(|| {
+            None => free_folder().with_context(|| {
                 format!(
                     "there is no {lost} on this server, and no empty folder of its class for one of a revoked server"
                 )

@@ -163,6 +163,9 @@ def lose_storage_server(life: Life, name: str, server: str) -> None:
         return life.must(name, site.run(line), f"`{line}`")
 
     def replace() -> None:
+        if (site.folder / server).exists():
+            # `deploy apply` has taken the machine back, while it mended another server.
+            return deploy(life, name)
         run(f"server revoke {server}")
         run(f"token create --role storage --out token-{life.moment}")
         places = f"--listen {address}:9100 --admin {address}:9101 --health {address}:9102"
@@ -174,11 +177,14 @@ def lose_storage_server(life: Life, name: str, server: str) -> None:
         for disk in numbers:
             until(lambda disk=disk: site.ask(f"disk adopt {disk} {number}").ok, 30)
             life.record(f"{name}: strongroom disk adopt {disk} {number}")
+
+    def mend_it() -> None:
+        replace()
         # The model does not follow disks back to a server that is gone.
         for backup in hall.backups.values():
             backup.state = "unknown" if backup.state == "restorable" else backup.state
 
-    break_(life, name, f"{server} is lost", "storage", replace)
+    break_(life, name, f"{server} is lost", "storage", mend_it)
     numbers = [site.disk_id(it) for it in folders]
     site.service("kill", server)
     shutil.rmtree(site.folder / server)
@@ -201,10 +207,10 @@ def lose_disk(life: Life, name: str, disk: str) -> None:
 
     def replace() -> None:
         # The server may have begun a volume while the folder was being emptied.
-        if site.disk_id(disk) == number and not (site.folder / disk / "stamp").exists():
+        if site.disk_id(disk) in (number, None) and not (site.folder / disk / "stamp").exists():
             empty(site.folder / disk)
-        until(lambda: site.ask(f"disk replace {number}").ok, 20)
-        if site.disk_id(disk) == number:
+        is_replaced = until(lambda: site.ask(f"disk replace {number}").ok, 20)
+        if not is_replaced and site.disk_id(disk) in (number, None):
             life.must(name, site.run(f"disk replace {number}"), "`disk replace`")
 
     break_(life, name, f"{disk} is lost", "storage", replace)
