@@ -5,6 +5,7 @@ use super::{write_json, write_line};
 use crate::admin::disk_check::{CheckOutcome, CheckStatus, DiskCheckOutcome};
 use crate::command::client::admin_api::AdminApi;
 use crate::command::client::cluster::Cluster;
+use crate::command::health::DisksWithSlots;
 use crate::command::output::display;
 use crate::command::output::progress::{self, ProgressStep, Unit};
 use anyhow::{Context, Result, bail};
@@ -44,13 +45,32 @@ pub(crate) fn run(options: Options) -> Result<()> {
     } else {
         show(&outcome)?;
     }
-    if outcome.is_clean() {
-        return Ok(());
+    let (away, checked): (Vec<_>, _) = outcome.disks.into_iter().partition(|it| it.away.is_some());
+    if (CheckOutcome { disks: checked }).is_clean() {
+        return ensure_none_has_slots(&options.cluster, &away);
     }
     if options.repair {
         bail!("the check found problems; repair has started, see `strongroom status`")
     }
     bail!("the check found problems; repair them with `strongroom check --repair`")
+}
+
+/// No data depends on a disk that is away and was healed.
+fn ensure_none_has_slots(cluster: &Cluster, away: &[DiskCheckOutcome]) -> Result<()> {
+    if away.is_empty() {
+        return Ok(());
+    }
+    let used = DisksWithSlots::ask(cluster)?;
+    if let Some(disk) = away
+        .iter()
+        .map(|it| DiskId::new(it.disk))
+        .find(|disk| used.includes(*disk))
+    {
+        bail!(
+            "the check found problems: {disk} is away, and could not be checked; bring it back, or replace it"
+        );
+    }
+    Ok(())
 }
 
 /// Starts the check on every storage server. Returns those that have begun, and the disks of the others.

@@ -230,6 +230,7 @@ mod tests {
             full: false,
             clock_ahead_ms: 0,
             row_cache: None,
+            troubles: Vec::new(),
         };
         let reader = MetadataMember {
             voter: false,

@@ -13,7 +13,7 @@ use metadata_state::placement::group_planner::{NewGroups, PlanError};
 use metadata_state::placement::racks::Racks;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{DISKS, DRAINS, GROUP_EPOCHS, LAYOUTS};
+use metadata_state::tables::{ABSENCES, DISKS, DRAINS, GROUP_EPOCHS, LAYOUTS};
 use types::id::{DiskId, GroupId, NodeId};
 use types::placement::{Disk, Group, GroupMember};
 use types::profile::{DiskClass, Profile};
@@ -205,16 +205,22 @@ impl MetadataServer {
         Ok(())
     }
 
-    /// Every admitted disk that is not drained, and whose server was not removed.
+    /// Every admitted disk that is neither drained nor healed, and whose server was not removed.
     pub(crate) async fn usable_disks(&self) -> Result<Vec<Disk>, MetadataError> {
-        self.read(|store| {
+        self.read_placed(|store, placement| {
             let disks = DISKS.scan(store, &[]).map(|row| row.map(|(_, disk)| disk));
             let mut disks = disks.collect::<Result<Vec<Disk>, StoreError>>()?;
             for row in DRAINS.entries(store, &[]) {
                 let (drained, _) = row?;
                 disks.retain(|disk| disk.id != drained);
             }
-            let out_of_reach = disks_of_removed_servers(store)?;
+            let mut out_of_reach = disks_of_removed_servers(store)?;
+            for row in ABSENCES.entries(store, &[]) {
+                let (absent, _) = row?;
+                if placement.slots_of(absent).is_empty() {
+                    out_of_reach.insert(absent);
+                }
+            }
             disks.retain(|disk| !out_of_reach.contains(&disk.id));
             Ok(disks)
         })

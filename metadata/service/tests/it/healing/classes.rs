@@ -141,3 +141,18 @@ async fn spinning_disks_alone_make_a_cluster() {
     server.create_groups(wide).await.unwrap();
     assert_eq!(server.class_profiles().await.unwrap(), [wide]);
 }
+
+/// The groups of another profile, as for a recoding, would otherwise be short of a shard from their first day.
+#[tokio::test(start_paused = true)]
+async fn new_groups_leave_out_a_healed_disk() {
+    let mut hall = Hall::new(7, 1, None).await;
+    let dead = hall.disks[0].id;
+    hall.away.insert(dead);
+    hall.pass(DUE).await;
+    hall.until_healed(dead).await;
+    let other: Profile = "3+2".parse().unwrap();
+    hall.server.create_groups(other).await.unwrap();
+    let groups = hall.table().await.groups;
+    assert!(groups.iter().any(|group| group.profile == other));
+    assert!(!groups.iter().any(|group| group.contains_disk(dead)));
+}
