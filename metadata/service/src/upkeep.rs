@@ -23,6 +23,7 @@ pub(crate) mod shard_inventory;
 pub(crate) mod slot_moves;
 mod table_updates;
 pub(crate) mod unreadable_objects;
+mod unreadable_uploads;
 
 use crate::server::MetadataServer;
 use listed_groups::ListedGroups;

@@ -250,8 +250,8 @@ fn revocation_text(disks: &[DiskSlots], objects: &[UnreadableObject], dry_run: b
             "{count} objects cannot be read until its disks, or others that are away, are back:"
         )),
     }
-    for UnreadableObject { bucket, key } in objects.iter().take(MAX_NAMED) {
-        lines.push(format!("  {bucket}/{}", key.as_str().escape_debug()));
+    for object in objects.iter().take(MAX_NAMED) {
+        lines.push(format!("  {}", super::unreadable::object_name(object)));
     }
     if objects.len() > MAX_NAMED {
         let more = objects.len() - MAX_NAMED;
@@ -286,6 +286,7 @@ mod tests {
         let object = |number: usize| UnreadableObject {
             bucket: "data".to_owned().try_into().unwrap(),
             key: format!("model-{number}\n").try_into().unwrap(),
+            upload: false,
         };
         let objects: Vec<_> = (0..158).map(object).collect();
         let text = revocation_text(&[disk], &objects, false);

@@ -68,11 +68,24 @@ pub(super) fn summary(objects: &[UnreadableObject]) -> String {
     )
 }
 
+pub(super) fn object_name(
+    UnreadableObject {
+        bucket,
+        key,
+        upload,
+    }: &UnreadableObject,
+) -> String {
+    let kind = if *upload {
+        " (an unfinished upload)"
+    } else {
+        ""
+    };
+    format!("{bucket}/{}{kind}", key.as_str().escape_debug())
+}
+
 /// A line for each of the first objects, each after a line break.
 pub(crate) fn object_lines(objects: &[UnreadableObject], most: usize) -> String {
-    let line = |UnreadableObject { bucket, key }: &UnreadableObject| {
-        format!("\n  {bucket}/{}", key.as_str().escape_debug())
-    };
+    let line = |object| format!("\n  {}", object_name(object));
     let more = objects.len().saturating_sub(most);
     let more = (more > 0).then(|| format!("\n  and {more} more"));
     objects.iter().take(most).map(line).chain(more).collect()

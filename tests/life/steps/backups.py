@@ -125,7 +125,7 @@ def restore(life: Life, name: str, backup: str) -> None:
     deleted = saved.writes() - hall.writes()
     go_back(hall, saved)
     life.must(name, site.add_second_operator(100 + life.moment), "a second operator")
-    if lost:
+    if lost or "(an unfinished upload)" in answer.out:
         give_up(life, name, lost, deleted)
     listed = life.must(name, site.run("bucket ls --json"), "`bucket ls`").json()
     levels = [row["bucket"] for row in listed]

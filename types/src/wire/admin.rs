@@ -66,6 +66,9 @@ pub struct MetadataMember {
     /// `None` while it does not answer the leader, and from earlier builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub row_cache: Option<super::row_cache::RowCacheState>,
+    /// What is half broken about it or its links.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub troubles: Vec<super::trouble::Trouble>,
 }
 
 #[expect(
@@ -362,6 +365,9 @@ pub struct DiskSlots {
 pub struct UnreadableObject {
     pub bucket: BucketName,
     pub key: ObjectKey,
+    /// It is not the object that cannot be read, but a part of an unfinished upload under its name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub upload: bool,
 }
 
 /// One page of the objects that cannot be read while some disks are unavailable.

@@ -70,6 +70,7 @@ fn messages_stay_the_same() {
         full: false,
         clock_ahead_ms: 0,
         row_cache: None,
+        troubles: Vec::new(),
     };
     golden("members", &vec![member.clone()]);
     let with_cache = |engine| MetadataMember {
@@ -250,6 +251,7 @@ fn messages_about_rows_stay_the_same() {
     let object = UnreadableObject {
         bucket: name(),
         key: key(),
+        upload: false,
     };
     let unreadable = UnreadablePage {
         objects: vec![object],

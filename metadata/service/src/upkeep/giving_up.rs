@@ -1,4 +1,4 @@
-//! Deletes object versions whose data is lost, once two operators have asked for that.
+//! Deletes object versions whose data is lost, and aborts such uploads, once two operators have asked for that.
 //!
 //! The records of missing shards only say where to look. A version is deleted if all disks answer, and these say of one
 //! of its chunks that more shards are missing or damaged than it has parity.
@@ -6,6 +6,7 @@
 use super::unreadable_objects::{
     ANSWERED_WITHIN, DegradedGroups, RunJudge, SearchPosition, chunks_with, is_readable, page,
 };
+use super::unreadable_uploads::{self, UnreadableUpload};
 use crate::disk_copy::disks::CopyDisks;
 use crate::disk_copy::placement::Fleet;
 use crate::registrar::Registrar;
@@ -15,7 +16,7 @@ use metadata_state::feature_level;
 use metadata_state::queries::versions::VersionCursor;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{GROUPS, HeadRow, REPLACEMENTS};
+use metadata_state::tables::{GROUPS, REPLACEMENTS};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
@@ -99,11 +100,13 @@ impl Registrar {
                     bucket,
                     key,
                     version: version.head.version,
+                    upload: false,
+                };
+                let walk = move |store: &Store, judge: &dyn RunJudge| {
+                    is_readable(store, judge, &version.head)
                 };
                 // A locked version is refused, and stays.
-                if self
-                    .is_lost((&disks, &fleet, &all), &groups, version.head)
-                    .await?
+                if self.is_lost((&disks, &fleet, &all), &groups, walk).await?
                     && server.propose_raw(Command::Namespace(give_up)).await? == Reply::Done
                 {
                     deleted.push(version.object);
@@ -124,6 +127,27 @@ impl Registrar {
                 Some(next) => next.cursor(),
                 None => break,
             };
+        }
+        for UnreadableUpload {
+            object,
+            key: (bucket, key, _),
+            id,
+        } in server.unreadable_uploads(&groups).await?
+        {
+            let give_up = NamespaceCommand::GiveUp {
+                bucket,
+                key,
+                version: id,
+                upload: true,
+            };
+            let walk = move |store: &Store, judge: &dyn RunJudge| {
+                unreadable_uploads::is_readable(store, judge, id)
+            };
+            if self.is_lost((&disks, &fleet, &all), &groups, walk).await?
+                && server.propose_raw(Command::Namespace(give_up)).await? == Reply::Done
+            {
+                deleted.push(object);
+            }
         }
         approval(ApprovalCommand::EndGiveUp).await?;
         Ok(GiveUpStep::Deleted {
@@ -158,16 +182,17 @@ impl Registrar {
         }
     }
 
+    /// `walk` shows a judge all runs of the version or the upload.
     async fn is_lost(
         &self,
         (disks, fleet, all): (&CopyDisks, &Fleet, &[DiskId]),
         groups: &Arc<DegradedGroups>,
-        head: HeadRow,
+        walk: impl FnOnce(&Store, &dyn RunJudge) -> Result<bool, StoreError> + Send + 'static,
     ) -> Result<bool, MetadataError> {
         let groups = Arc::clone(groups);
         let suspects = self.server().read(move |store| {
             let suspects = Suspects(&groups, Mutex::default());
-            is_readable(store, &suspects, &head)?;
+            walk(store, &suspects)?;
             Ok(std::mem::take(&mut *lock(&suspects.1)))
         });
         for SuspectChunk { shards, parity } in suspects.await? {

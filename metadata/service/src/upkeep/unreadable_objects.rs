@@ -6,6 +6,7 @@
 use crate::server::{MetadataServer, lock};
 use crate::upkeep::disks_of_servers::{disks_in, disks_of_removed_servers};
 use crate::upkeep::repair_tally::{SlotSet, slot_bit};
+use crate::upkeep::unreadable_uploads::{self, UnreadableUpload};
 use metadata_state::queries::datasets::{self, KeptObject};
 use metadata_state::queries::object_lookup::runs_covering;
 use metadata_state::queries::versions::{self, VersionCursor};
@@ -137,7 +138,7 @@ impl MetadataServer {
         }
     }
 
-    /// The same among what versions of data sets keep.
+    /// The same among what versions of data sets keep, and at the end among unfinished uploads.
     async fn unreadable_in_datasets(
         &self,
         short: Arc<DegradedGroups>,
@@ -146,16 +147,41 @@ impl MetadataServer {
         let began = Instant::now();
         let mut found = UnreadablePage::default();
         loop {
-            let short = Arc::clone(&short);
-            let page = self.read(move |store| kept_page(store, &*short, after.as_ref()));
+            let judge = Arc::clone(&short);
+            let page = self.read(move |store| kept_page(store, &*judge, after.as_ref()));
             let page = page.await?;
             found.objects.extend(page.objects);
             let is_full = found.objects.len() >= NAMED || began.elapsed() >= ANSWERED_WITHIN;
+            if page.next.is_none() {
+                let uploads = self.unreadable_uploads(&short).await?;
+                found
+                    .objects
+                    .extend(uploads.into_iter().map(|it| it.object));
+            }
             if page.next.is_none() || is_full {
                 found.next = page.next;
                 return Ok(found);
             }
             after = page.next;
+        }
+    }
+
+    /// The first of them, if there are many.
+    pub(super) async fn unreadable_uploads(
+        &self,
+        short: &Arc<DegradedGroups>,
+    ) -> Result<Vec<UnreadableUpload>, MetadataError> {
+        let (mut found, mut from) = (Vec::new(), None);
+        loop {
+            let judge = Arc::clone(short);
+            let page =
+                self.read(move |store| unreadable_uploads::page(store, &*judge, from.as_ref()));
+            let (uploads, next) = page.await?;
+            found.extend(uploads);
+            from = next;
+            if from.is_none() || found.len() >= NAMED {
+                return Ok(found);
+            }
         }
     }
 
@@ -239,6 +265,7 @@ pub(super) fn page(
             let object = UnreadableObject {
                 bucket: of.ok_or(StoreError::Damaged)?.bucket.name,
                 key: found.key.1.clone(),
+                upload: false,
             };
             let (key, head) = (found.key.clone(), HeadRow::clone(head));
             objects.push(UnreadableVersion { object, key, head });
@@ -262,7 +289,11 @@ fn kept_page(
         if !is_readable(store, judge, &head)? {
             let bucket = DATASETS.get(store, &dataset)?;
             let bucket = bucket.ok_or(StoreError::Damaged)?.name;
-            let object = UnreadableObject { bucket, key };
+            let object = UnreadableObject {
+                bucket,
+                key,
+                upload: false,
+            };
             if objects.last() != Some(&object) {
                 objects.push(object);
             }
@@ -301,7 +332,7 @@ pub(super) fn is_readable(
 }
 
 /// Whether enough shards of these bytes of a blob are within reach.
-fn has_enough_shards(
+pub(super) fn has_enough_shards(
     store: &Store,
     judge: &dyn RunJudge,
     blob: BlobId,
@@ -365,6 +396,15 @@ pub(super) fn all_unreadable(
         objects.extend(kept.objects);
         after = kept.next;
         if after.is_none() {
+            break;
+        }
+    }
+    let mut from = None;
+    loop {
+        let (uploads, next) = unreadable_uploads::page(store, judge, from.as_ref())?;
+        objects.extend(uploads.into_iter().map(|it| it.object));
+        from = next;
+        if from.is_none() {
             objects.dedup();
             return Ok(objects);
         }

@@ -106,6 +106,7 @@ async fn the_disks_of_a_revoked_server_are_out_of_reach() {
     let short = UnreadableObject {
         bucket: gateway.bucket.name.clone(),
         key: key("short"),
+        upload: false,
     };
     assert_eq!(gateway.tolerates().await, Some(1));
     gateway.pass().await;

@@ -266,7 +266,8 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
             bucket,
             key,
             version,
-        } => lost_objects::give_up(txn, &(*bucket, key.clone()), *version),
+            upload,
+        } => lost_objects::give_up(txn, &(*bucket, key.clone()), *version, *upload),
         NamespaceCommand::Class(command) => disk_classes::apply(txn, wall, command),
         NamespaceCommand::Recode(command) => recoding::apply(txn, wall, command),
         NamespaceCommand::SetObjectLock(set) => {

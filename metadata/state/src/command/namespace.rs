@@ -257,6 +257,9 @@ pub enum NamespaceCommand {
         bucket: BucketId,
         key: ObjectKey,
         version: VersionId,
+        /// The id is that of an unfinished upload, which is aborted. If it was completed meanwhile, the object stays.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        upload: bool,
     },
 }
 

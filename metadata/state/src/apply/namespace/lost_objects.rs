@@ -1,6 +1,6 @@
-//! Deletes an object version whose data is lost. The leader has asked the disks, and two operators have approved it.
+//! Deletes an object version or an upload whose data is lost. The leader has asked the disks, and two operators have approved it.
 
-use super::{object_lock, versioning};
+use super::{object_lock, uploads, versioning};
 use crate::apply::ApplyResult;
 use crate::feature_level;
 use crate::queries::versions::find_named;
@@ -16,11 +16,15 @@ pub(super) fn give_up(
     txn: &mut Txn<'_>,
     key: &(BucketId, ObjectKey),
     version: VersionId,
+    is_upload: bool,
 ) -> ApplyResult {
     if feature_level::of_namespace(txn)? < feature_level::GIVING_UP {
         return Err(Refusal::LevelTooLow.into());
     }
     let bucket = BUCKETS.get(txn, &key.0)?.ok_or(Refusal::NoSuchBucket)?;
+    if is_upload {
+        return uploads::abort_one(txn, key.0, &key.1, version);
+    }
     if let Some(found) = find_named(txn, key, ObjectVersion::Id(version))? {
         let removable = object_lock::check_removal(txn, found, false)?;
         versioning::remove(txn, bucket.named, removable)?;
