@@ -14,12 +14,13 @@ use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use serde_json::json;
 use std::path::PathBuf;
-use targets::Selection;
+use targets::{DeletionPlans, Selection};
 use types::NodeId;
 use types::wire::Destructions;
 use types::wire::destruction::{
     Destruction, DestructionRequest, DestructionStage, DestructionTarget,
 };
+use types::wire::metadata::MetadataError;
 use types::wire::records::TargetOutcome;
 use versions::ChosenVersions;
 
@@ -79,40 +80,17 @@ pub(crate) fn run(options: Options) -> Result<()> {
     let cluster = &options.cluster;
     match options.action {
         Action::Begin {
+            after,
+            selection,
+            dry_run: true,
+            ..
+        } => show_plan(cluster, after, &selection),
+        Action::Begin {
             reason,
             after,
             selection,
-            dry_run,
-        } => {
-            let (targets, chosen) = selection.find(cluster)?;
-            let with_copies = chosen.with_copies(&targets);
-            let plans = targets::count(cluster, &with_copies, after)?;
-            for warning in plans.warnings(&targets) {
-                eprintln!("strongroom: {warning}");
-            }
-            if dry_run {
-                let copies = copies::find(cluster, &with_copies)?;
-                eprintln!(
-                    "strongroom: afterwards no restore brings back anything that was deleted before the destruction \
-                     began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys"
-                );
-                match cluster.json {
-                    true => {
-                        let mut shown = plans.to_json();
-                        copies.add_to(&mut shown);
-                        write_json(&shown)?;
-                    }
-                    false if plans.is_empty() => write_line("nothing is deleted first")?,
-                    false => {
-                        let (plans, copies) = (plans.to_text(), copies.to_text());
-                        write_line(&format!("{plans}\n\n{}{copies}", chosen.to_text()))?;
-                    }
-                }
-                return plans.check(&targets);
-            }
-            plans.check(&targets)?;
-            begin(cluster, &reason, after, &targets, &chosen)
-        }
+            ..
+        } => begin(cluster, &reason, after, &selection),
         Action::Status => {
             let all = all(cluster)?;
             match cluster.json {
@@ -149,17 +127,72 @@ fn all(cluster: &Cluster) -> Result<Vec<Destruction>> {
     })
 }
 
-fn begin(
+/// Counts what goes first, and warns of what stays.
+fn plans(
     cluster: &Cluster,
-    reason: &str,
+    after_ms: u64,
+    targets: &[DestructionTarget],
+    chosen: &ChosenVersions,
+) -> Result<DeletionPlans> {
+    let plans = targets::count(cluster, &chosen.with_copies(targets), after_ms)?;
+    for warning in plans.warnings(targets) {
+        eprintln!("strongroom: {warning}");
+    }
+    Ok(plans)
+}
+
+fn show_plan(cluster: &Cluster, after_ms: u64, selection: &Selection) -> Result<()> {
+    let (targets, chosen) = selection.find(cluster)?;
+    let plans = plans(cluster, after_ms, &targets, &chosen)?;
+    let copies = copies::find(cluster, &chosen.with_copies(&targets))?;
+    eprintln!(
+        "strongroom: afterwards no restore brings back anything that was deleted before the destruction \
+         began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys"
+    );
+    match cluster.json {
+        true => {
+            let mut shown = plans.to_json();
+            copies.add_to(&mut shown);
+            write_json(&shown)?;
+        }
+        false if plans.is_empty() => write_line("nothing is deleted first")?,
+        false => {
+            let (plans, copies) = (plans.to_text(), copies.to_text());
+            write_line(&format!("{plans}\n\n{}{copies}", chosen.to_text()))?;
+        }
+    }
+    plans.check(&targets)
+}
+
+fn begin(cluster: &Cluster, reason: &str, after_ms: u64, selection: &Selection) -> Result<()> {
+    let mut may_choose_again = true;
+    loop {
+        let (targets, chosen) = selection.find(cluster)?;
+        plans(cluster, after_ms, &targets, &chosen)?.check(&targets)?;
+        let asked = cluster.ask(async |servers: &RemoteMetadata| {
+            match servers
+                .destroy(reason.to_owned(), after_ms, targets.clone())
+                .await
+            {
+                // An earlier state of the bucket may have ended meanwhile, with one of the chosen versions.
+                Err(MetadataError::Malformed(_)) if may_choose_again => Ok(None),
+                asked => asked.map(Some).context("asking for a destruction"),
+            }
+        })?;
+        match asked {
+            Some(asked) => return show_request(cluster, &asked, after_ms, &targets, &chosen),
+            None => may_choose_again = false,
+        }
+    }
+}
+
+fn show_request(
+    cluster: &Cluster,
+    asked: &DestructionRequest,
     after_ms: u64,
     targets: &[DestructionTarget],
     chosen: &ChosenVersions,
 ) -> Result<()> {
-    let asked = cluster.ask(async |servers: &RemoteMetadata| {
-        let asked = servers.destroy(reason.to_owned(), after_ms, targets.to_vec());
-        asked.await.context("asking for a destruction")
-    })?;
     if let DestructionRequest::Waiting { .. } = asked {
         let command = begin_command(after_ms, targets);
         let changed = match targets.iter().any(DestructionTarget::is_record) {
