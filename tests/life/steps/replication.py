@@ -84,7 +84,9 @@ def interrupt_replication(life: Life, bucket: Bucket) -> None:
 
 def misdirected(life: Life) -> Iterator[tuple[Bucket, Bucket]]:
     for bucket, target in each(senders(life), life.buckets()):
-        if target.site != bucket.site and target.name != bucket.name and target.names:
+        # A key does not see a bucket above its label, and may make another one of that name.
+        is_seen = target.level <= bucket.level
+        if target.site != bucket.site and target.name != bucket.name and target.names and is_seen:
             yield bucket, target
 
 
