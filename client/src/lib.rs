@@ -57,6 +57,7 @@ mod storage_class;
 mod task;
 mod transfer;
 mod version;
+mod vitals;
 mod write;
 
 pub use bucket::NewBucket;
@@ -74,6 +75,7 @@ pub use read::many::{LocatedRange, ReadMemory, WantedRange};
 pub use session::metadata_router::{LocalMetadata, MetadataRouter, ROLE_REFUSED, RemoteMetadata};
 pub use session::recalled_buckets::{KnownBucket, RecalledBuckets};
 pub use task::OwnedTask;
+pub use vitals::{GatewayFitness, VitalsReporter};
 pub use write::commit::StoredObject;
 pub use write::multipart::NewMultipartUpload;
 pub use write::upload::Upload;

@@ -27,6 +27,7 @@ mod errno;
 pub mod meter;
 mod pool;
 mod sync;
+mod write_timer;
 
 pub use buffer::{BLOCK, Buffer, free_idle_buffers};
 pub use device::{
@@ -35,3 +36,4 @@ pub use device::{
 pub use engine::sim;
 pub use engine_choice::{EngineChoice, open, open_beside};
 pub use meter::MeteredDisk;
+pub use write_timer::{RunningWrite, WriteTimer};

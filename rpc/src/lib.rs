@@ -7,7 +7,7 @@
 //!
 //! | folder | job |
 //! | --- | --- |
-//! | `connection/` | how a connection is made, accepted and kept moving |
+//! | `connection/` | how a connection is made, accepted and kept moving; what is wrong with a link |
 //! | `calls/` | many small calls over one HTTP/2 connection |
 //! | `bulk/` | shards of megabytes over HTTP/1.1 |
 //!
@@ -20,22 +20,27 @@
 //! - A caller knows whether a failed call may have been executed ([`CallError`]).
 //! - A silent peer is noticed: both ends of a connection for calls ask for signs of life, and every wait for bulk has a
 //!   limit.
+//! - A link on which calls are slow or stall is examined. Connections then get small segments, or a detour.
 
 pub mod bulk;
 mod calls;
 mod connection;
+pub mod pulse;
 mod service;
 pub mod trace;
 
 pub use calls::channel::{Body, Channel, empty_body, full_body};
 pub use calls::listener::Listener;
 pub use calls::parts::{PartError, PartReader, PartWriter, ReceiverClosed, part_channel};
+pub use calls::route::Relays;
 pub use connection::accept::{ConnectionSource, listen_tcp};
 pub use connection::addresses::{
     AddressBook, AddressResolver, FallbackAddresses, TransportStream, connect_tcp,
 };
 pub use connection::dial::{CallError, error_with_causes};
 pub use connection::large_reads::LargeReads;
+pub use connection::side_protocols::Relay;
+pub use connection::socket::{Segments, SocketOptions};
 pub use connection::throughput::{MinThroughput, StallGuard, WaitingSince};
 pub use service::{
     CallResponse, ChannelBinding, PROOF_HEADER, Request, Service, collect_body, make_response,

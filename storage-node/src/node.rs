@@ -345,6 +345,11 @@ impl Node {
         self.manager.changes.subscribe()
     }
 
+    /// How long writes take at the moment, for the metadata service. Idle disks are left out.
+    pub fn write_times(&self) -> Vec<types::wire::trouble::DiskWriteTime> {
+        self.manager.write_times()
+    }
+
     /// Capacities of all readable disks, for the metadata service.
     pub(crate) fn capacity_reports(&self) -> Vec<DiskCapacityReport> {
         self.disks().capacity_reports()

@@ -38,6 +38,7 @@ use types::placement::{Disk, GroupTable, TableUpdate};
 use types::shard::ChunkDescription;
 use types::wire::checkup::DiskProbes;
 use types::wire::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
+use types::wire::trouble::Complaint;
 use types::wire::upkeep_news::UpkeepNews;
 use types::wire::{ShardStore, UpkeepService};
 use types::{ClusterId, DiskId, NodeId, ShardKey};
@@ -152,6 +153,24 @@ impl StorageNodes {
     pub fn node_of_disk(&self, disk: DiskId) -> Option<NodeId> {
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         known.disks.get(&disk).copied()
+    }
+
+    /// What is wrong with the links to the servers.
+    pub(crate) fn complaints(&self) -> Vec<Complaint> {
+        let others = self.others.read().unwrap_or_else(PoisonError::into_inner);
+        let staying = others.iter().filter(|(node, _)| !self.is_removed(**node));
+        staying.filter_map(|(_, node)| node.complaint()).collect()
+    }
+
+    /// The disks of these servers that can be read now.
+    pub(crate) async fn readable_disks(&self, servers: &[NodeId]) -> Vec<DiskId> {
+        let reports = join_all(servers.iter().map(|node| self.report_of(*node))).await;
+        let readable = reports
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter(DiskReport::is_readable);
+        readable.map(|report| report.disk).collect()
     }
 
     /// Fetches a newer table, unless that was done a moment ago.

@@ -18,6 +18,7 @@ use types::wire::ShardStore;
 use types::wire::scrub::{DiskScrubStatus, ScrubError};
 use types::wire::shard_http::{self, MAX_RESPONSE_BYTES, MAX_SHARD_BYTES, Resource};
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use types::wire::trouble::Complaint;
 use types::{ClusterId, DiskId, NodeId, ShardKey, codec};
 
 /// One storage server.
@@ -112,6 +113,10 @@ impl RemoteStorageNode {
             disk: DiskId::new(0),
         };
         self.get_decoded(resource, away).await.ok()
+    }
+
+    pub(super) fn complaint(&self) -> Option<Complaint> {
+        self.pool.complaint()
     }
 
     /// The state of every disk of the server. `None` if the server does not answer.

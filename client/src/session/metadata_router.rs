@@ -9,6 +9,8 @@
 //! `retry.rs` decides what follows an attempt. While the leader is not connected, calls that only read go to another
 //! server, which asks the leader how recent its rows must be.
 //!
+//! While the link to the leader is bad, its connection leads through another server (`rpc::Relay`).
+//!
 //! While the leader is busy, reads of objects are spread over all servers (`read_spread.rs`). If the chosen one fails or is
 //! overdue, the leader is asked as well, and the first answer counts.
 //!
@@ -33,6 +35,7 @@ use types::wire::calls::{
     Call, Leadership, RemoteServices, RetrySafety, Transport, response_error,
 };
 use types::wire::metadata::MetadataError;
+use types::wire::trouble::Vitals;
 use types::{ClusterId, HostAddress, NodeId, ObjectKey};
 
 /// All attempts at a call together. An election takes a fifth of it.
@@ -116,6 +119,11 @@ impl MetadataRouter {
     /// Where storage servers listen, as they said when they joined.
     pub fn storage_addresses(&self) -> AddressBook {
         self.servers.storage_addresses.clone()
+    }
+
+    /// What is wrong with the links to the metadata servers, and which of them answer.
+    pub fn vitals(&self) -> Vitals {
+        self.servers.vitals()
     }
 
     /// Sends a read to the server whose share it is, and to the leader if that one does not answer in time.

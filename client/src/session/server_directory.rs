@@ -29,6 +29,7 @@ use types::wire::calls::{
     CERTIFICATES_PATH, Call, ClusterView, LEADER_PATH, Leadership, RemoteServices, Transport,
 };
 use types::wire::metadata::MetadataError;
+use types::wire::trouble::{Padded, Vitals};
 use types::{ClusterId, HostAddress, NodeId, codec};
 
 /// A server says who leads at least this often; otherwise its connection is dead.
@@ -157,14 +158,42 @@ impl ServerDirectory {
         let known = *self.leadership.borrow();
         let leader = known.leader?;
         let watched = self.watched();
-        let connected = watched.by_id.iter().filter(|(_, server)| {
-            server.origin != ServerOrigin::Outsider && server.channel.is_connected()
-        });
+        let connected = watched
+            .members()
+            .filter(|(_, server)| server.channel.is_connected());
         if connected.clone().any(|(node, _)| *node == leader) {
             return None;
         }
         let (_, server) = connected.cycle().nth(turn)?;
         Some((known, Arc::clone(&server.channel)))
+    }
+
+    /// What is wrong with the links to the members, and which of them answer.
+    pub(super) fn vitals(&self) -> Vitals {
+        let mut vitals = Vitals::default();
+        for (node, server) in self.watched().members() {
+            let complaint = server.channel.complaint();
+            if complaint.is_none()
+                && server.channel.is_connected()
+                && !self.leader_errors.has_failed(*node)
+            {
+                vitals.reached.push(*node);
+            }
+            vitals.complaints.extend(complaint);
+        }
+        vitals
+    }
+
+    /// Only the leader is worth a detour: every other server is one of several.
+    fn relays_to(&self, node: NodeId) -> Vec<Arc<Channel>> {
+        if self.leadership.borrow().leader != Some(node) {
+            return Vec::new();
+        }
+        let watched = self.watched();
+        let others = watched.members().filter(|(other, _)| **other != node);
+        others
+            .map(|(_, server)| Arc::clone(&server.channel))
+            .collect()
     }
 
     fn watched(&self) -> MutexGuard<'_, WatchedServers> {
@@ -179,7 +208,13 @@ impl ServerDirectory {
     ) {
         let peer = Identity::server(self.cluster, Role::Metadata, node);
         let addresses = Arc::clone(&self.addresses);
-        let channel = Channel::new(&self.credentials, peer, addresses);
+        let directory = Arc::downgrade(self);
+        let relays = move || {
+            directory
+                .upgrade()
+                .map_or_else(Vec::new, |all| all.relays_to(node))
+        };
+        let channel = Channel::with_relays(&self.credentials, peer, addresses, Box::new(relays));
         let channel = Arc::new(channel.expect("the credentials were checked at the start"));
         let watcher = watch_server(node, Arc::clone(&channel), Arc::downgrade(self));
         let server = WatchedServer {
@@ -285,11 +320,22 @@ impl ServerDirectory {
     }
 }
 
+impl WatchedServers {
+    fn members(&self) -> impl Iterator<Item = (&NodeId, &WatchedServer)> + Clone {
+        self.by_id
+            .iter()
+            .filter(|(_, server)| server.origin != ServerOrigin::Outsider)
+    }
+}
+
 /// Asks one server who leads, again and again, as long as the directory is in use.
 async fn watch_server(node: NodeId, channel: Arc<Channel>, directory: Weak<ServerDirectory>) {
     let mut known = Leadership::default();
     loop {
-        let asked = channel.call(LEADER_PATH, rpc::full_body(codec::encode(&known)));
+        let asked = channel.call(
+            LEADER_PATH,
+            rpc::full_body(codec::encode(&Padded::new(known))),
+        );
         let answer = tokio::time::timeout(LEADER_QUERY_TIMEOUT, asked).await;
         if let Some(directory) = directory.upgrade() {
             directory.leader_errors.note(channel.peer().node, &answer);

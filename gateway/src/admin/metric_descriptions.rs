@@ -73,6 +73,10 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "1 while a server, or a disk of it that has slots, goes away again and again",
     ),
     (
+        "strongroom_trouble_seconds",
+        "For how long a volume, a process or a link has been half broken",
+    ),
+    (
         "strongroom_repair_shards_total",
         "Missing shards that this server has rebuilt",
     ),

@@ -3,7 +3,7 @@
 //! ```text
 //! node.rs              a running server: propose, read, status, shutdown
 //! replicated_log.rs    the same as a trait: what the service needs of a log
-//! peers/               membership, health of the other servers, audits, linearizable reads
+//! peers/               membership, health of the other servers and of this one, audits, linearizable reads
 //! network/             calls between servers: in one process, or over mutual TLS
 //! state_machine/       entries as transactions of the store; builds snapshots        a cache
 //! storage/             write-ahead log and snapshot files, made of sealed frames      the truth

@@ -18,6 +18,7 @@ mod wire_client;
 mod wire_server;
 
 use crate::peers::audit_records::{AuditDigest, AuditRecords};
+use crate::peers::own_standing::OwnStanding;
 use crate::reversion::Reversion;
 use crate::state_machine::{OpenraftSnapshot, StateMachine};
 use crate::storage::disk_space::DiskSpace;
@@ -39,9 +40,11 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, Raft, ReadPolicy};
 use std::future::Future;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use types::ClusterId;
+use types::wire::trouble::Complaint;
+use types::{ClusterId, NodeId};
 use wire_client::{WireLink, WireNetwork};
 
 pub use in_process::MessageFaults;
@@ -84,11 +87,15 @@ pub(crate) struct LocalRaft {
     pub(crate) audits: Arc<AuditRecords>,
     pub(crate) wall_clock: WallClock,
     pub(crate) reversion: Arc<Reversion>,
+    pub(crate) standing: Arc<OwnStanding>,
 }
 
 impl LocalRaft {
     async fn condition(&self) -> ServerCondition {
-        let room = self.room.fits_proposals().await;
+        let room = self
+            .room
+            .fits_proposals_unless_hung(self.standing.waiting())
+            .await;
         let applied = self.raft.metrics().borrow_watched().last_applied;
         ServerCondition {
             room,
@@ -97,6 +104,7 @@ impl LocalRaft {
             needs: None,
             anew: None,
             row_cache: self.audits.store.cache_state(),
+            standing: Some(self.standing.standing()),
         }
     }
 
@@ -217,12 +225,34 @@ impl Network {
         }
     }
 
+    /// `None` for a server that was never called or was removed, and within a process.
+    fn channel(&self, target: u64) -> Option<Arc<rpc::Channel>> {
+        match &self.0 {
+            NetworkKind::Process(_) => None,
+            NetworkKind::Wire(wire) => wire.channel(target),
+        }
+    }
+
     /// Links from one server to its peers.
     pub(crate) fn links_of(&self, server: u64) -> PeerLinks {
         PeerLinks {
             network: self.clone(),
             from: server,
         }
+    }
+}
+
+/// Only leads to servers that this one has called as members.
+impl rpc::Relay for Network {
+    fn connect(
+        &self,
+        node: NodeId,
+    ) -> BoxFuture<'static, io::Result<Box<dyn rpc::TransportStream>>> {
+        let socket = self
+            .channel(node.get())
+            .and_then(|channel| channel.socket_for_relay());
+        let refused = || io::Error::other("this server has no sound link to that one");
+        socket.unwrap_or_else(|| Box::pin(std::future::ready(Err(refused()))))
     }
 }
 
@@ -233,6 +263,11 @@ pub(crate) struct PeerLinks {
 }
 
 impl PeerLinks {
+    /// What is wrong with the link to a member.
+    pub(crate) fn complaint(&self, target: u64) -> Option<Complaint> {
+        self.network.channel(target)?.complaint()
+    }
+
     /// A link to a member, at this address if it is one.
     pub(crate) fn to(&self, target: u64, address: &str) -> PeerLink {
         match &self.network.0 {

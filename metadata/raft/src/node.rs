@@ -4,6 +4,7 @@ use crate::config::NodeConfig;
 use crate::network::{LocalRaft, Network, PeerChannel, RaftHandle};
 use crate::peers::audit::Auditor;
 use crate::peers::audit_records::AuditRecords;
+use crate::peers::own_standing::OwnStanding;
 use crate::peers::peer_health::PeerMonitor;
 use crate::peers::read_rounds::{ReadIndexSource, ReadRounds};
 use crate::proposer::{Proposer, no_quorum};
@@ -181,6 +182,7 @@ impl RaftNode {
         );
         let machine = machine.map_err(StartError::Store)?;
         let upkeep = machine.upkeep(&view);
+        let standing = Arc::new(OwnStanding::new(view.timer(), Arc::clone(&gate.timer)));
         let links = network.links_of(id);
         let started = async {
             let raft = RaftHandle::build(id, Arc::new(settings), links, log_store, machine).await;
@@ -192,6 +194,7 @@ impl RaftNode {
                 audits: Arc::clone(&audits),
                 wall_clock: config.wall_clock.clone(),
                 reversion: Arc::clone(&reversion),
+                standing: Arc::clone(&standing),
             };
             network.join(id, peer);
             raft.run();
@@ -216,6 +219,7 @@ impl RaftNode {
             Arc::clone(&snapshots),
             Arc::clone(&room),
             config.wall_clock,
+            standing,
         ));
         let seen = view.clone();
         let due = SnapshotScheduler {

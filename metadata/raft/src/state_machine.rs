@@ -30,6 +30,7 @@ use crate::type_config::{
     AppliedMark, LogId, Membership, Payload, ProposalReply, SnapshotMeta, StoredMembership,
     TypeConfig,
 };
+use disk::WriteTimer;
 use futures::{Stream, StreamExt};
 use metadata_state::apply::{apply, fetch_ahead};
 use metadata_state::command::{Command, Proposal};
@@ -64,6 +65,8 @@ pub(crate) struct ApplyLock {
     pub(crate) apart: BlockingMode,
     /// Counts reads and batches.
     pub(crate) served: Arc<RequestCounter>,
+    /// Times the commits of batches.
+    pub(crate) timer: Arc<WriteTimer>,
 }
 
 /// Receives the changes of each batch in order, while a scan runs.
@@ -103,6 +106,7 @@ impl ApplyLock {
         let recorded = changing.is_some().then(|| changes.0.clone());
         {
             let _closed = self.write().await;
+            let _timed = self.timer.begin();
             (self.changed).commit(store, changes, &types::codec::encode(mark))?;
         }
         answer();

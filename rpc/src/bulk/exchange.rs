@@ -5,8 +5,8 @@
 
 use super::body::{self, ReadBodyError};
 use super::{ALLOWED_CONNECTIONS, READ_BYTES, WRITE_BYTES};
-use crate::connection::addresses::TransportStream;
-use crate::connection::dial::error_with_causes;
+use crate::connection::dial::{Stream, error_with_causes};
+use crate::connection::socket::Segments;
 use crate::trace;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -21,13 +21,10 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
-use tokio_rustls::client::TlsStream;
 use tracing::Span;
 
 /// The longest body that says why a call was refused.
 const MAX_REFUSAL_BYTES: usize = 64 << 10;
-
-type Stream = TlsStream<Box<dyn TransportStream>>;
 
 #[derive(Clone, Debug)]
 pub struct BulkRequest {
@@ -78,20 +75,25 @@ pub(super) enum AttemptError {
 pub(super) struct Connection {
     sender: SendRequest<PiecesBody>,
     socket: Socket,
+    pub(super) segments: Segments,
 }
 
 /// What reads and writes for a connection. `None` after it has ended.
 struct Socket(Option<Box<http1::Connection<TokioIo<Stream>, PiecesBody>>>);
 
 impl Connection {
-    pub(super) async fn over(mut stream: Stream) -> io::Result<Self> {
+    pub(super) async fn over(mut stream: Stream, segments: Segments) -> io::Result<Self> {
         stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
         let handshake = http1::Builder::new()
             .max_buf_size(READ_BYTES)
             .handshake(TokioIo::new(stream));
         let (sender, socket) = handshake.await.map_err(io::Error::other)?;
         let socket = Socket(Some(Box::new(socket)));
-        Ok(Self { sender, socket })
+        Ok(Self {
+            sender,
+            socket,
+            segments,
+        })
     }
 
     /// Whether the server has left it open while it was idle.

@@ -149,10 +149,13 @@ async fn serve_connection(
     callers: Arc<Callers>,
     mut stopped: watch::Receiver<bool>,
 ) -> io::Result<()> {
-    let (mut stream, caller) = tokio::select! {
+    let (stream, caller) = tokio::select! {
         accepted = entrance.handshake(stream) => accepted?,
         // No request is in progress yet, and a silent peer must not delay the end.
         _ = stopped.wait_for(|stop| *stop) => return Ok(()),
+    };
+    let Some(mut stream) = entrance.unless_side_protocol(stream, &caller).await? else {
+        return Ok(());
     };
     stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
     let seat = Arc::new(callers.seat(caller.identity().clone()));

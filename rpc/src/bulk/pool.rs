@@ -14,6 +14,8 @@ use super::exchange::{AttemptError, BulkRequest, Connection, Sink};
 use super::turns::Turns;
 use crate::connection::addresses::AddressResolver;
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
+use crate::connection::link::{Doubt, SLOW_AFTER};
+use crate::connection::socket::Segments;
 use crate::lock;
 use crate::trace;
 use bytes::Bytes;
@@ -23,6 +25,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
+use types::wire::trouble::Complaint;
 
 /// Limits of a pool. The defaults are for production.
 #[derive(Clone, Debug)]
@@ -51,7 +54,7 @@ impl Default for PoolLimits {
 
 /// Connections to one server. Dropping the pool closes them.
 pub struct ConnectionPool {
-    dialer: Dialer,
+    dialer: Arc<Dialer>,
     limits: PoolLimits,
     turns: Turns,
     idle: Mutex<Vec<(Connection, Instant)>>,
@@ -79,6 +82,11 @@ impl ConnectionPool {
     /// The server.
     pub fn peer(&self) -> &Identity {
         self.dialer.peer()
+    }
+
+    /// What is wrong with the link to the server.
+    pub fn complaint(&self) -> Option<Complaint> {
+        self.dialer.complaint()
     }
 
     /// Makes a call that is safe to repeat. The body of the answer may have `longest` bytes. If the future is dropped,
@@ -119,10 +127,16 @@ impl ConnectionPool {
     ) -> Result<(StatusCode, Bytes), CallError> {
         let broken = |why: String| self.dialer.broken(why);
         let _turn = self.turns.take().await;
+        let segments = Segments::for_link(self.dialer.symptom());
+        let mut watch = CallWatch {
+            doubt: Doubt::Lost,
+            dialer: &self.dialer,
+            began: Instant::now(),
+        };
         let exchange = async {
             // Whether an earlier attempt may have been executed.
             let mut maybe_executed = false;
-            if let Some(connection) = self.take_idle() {
+            if let Some(connection) = self.take_idle(segments) {
                 match self.exchange(connection, request, &mut sink).await {
                     Ok(answer) => return Ok(answer),
                     Err(AttemptError::Broken(why)) => return Err(broken(why)),
@@ -135,7 +149,10 @@ impl ConnectionPool {
                 true => self.dialer.broken(why),
                 false => self.dialer.not_sent(why),
             };
-            let connection = self.connect().await.map_err(unsent)?;
+            let connection = self.connect(segments).await;
+            let connection = connection
+                .inspect_err(|_| self.dialer.doubt(Doubt::Stalled))
+                .map_err(unsent)?;
             let answered = self.exchange(connection, request, &mut sink).await;
             answered.map_err(|failed| match failed {
                 AttemptError::Unsent(why) => unsent(why),
@@ -144,6 +161,9 @@ impl ConnectionPool {
         };
         let within = self.limits.connect + self.limits.answer;
         let answered = timeout(within, exchange).await;
+        if let Ok(Ok(_)) = answered {
+            watch.doubt = Doubt::Slow;
+        }
         answered.unwrap_or_else(|_| Err(broken("no answer in time".to_owned())))
     }
 
@@ -161,10 +181,13 @@ impl ConnectionPool {
     }
 
     /// The idle connection that was used last. So connections that are not needed grow old and are closed.
-    fn take_idle(&self) -> Option<Connection> {
+    fn take_idle(&self, segments: Segments) -> Option<Connection> {
         loop {
             let (mut connection, since) = lock(&self.idle).pop()?;
-            if since.elapsed() < self.limits.idle && connection.is_open() {
+            if since.elapsed() < self.limits.idle
+                && connection.segments == segments
+                && connection.is_open()
+            {
                 return Some(connection);
             }
         }
@@ -180,11 +203,27 @@ impl ConnectionPool {
     }
 
     /// A new connection, or why there is none.
-    async fn connect(&self) -> Result<Connection, String> {
-        let connect = async { Connection::over(self.dialer.connect().await?).await };
+    async fn connect(&self, segments: Segments) -> Result<Connection, String> {
+        let connect =
+            async { Connection::over(self.dialer.connect(segments.into()).await?, segments).await };
         match timeout(self.limits.connect, connect).await {
             Ok(connected) => connected.map_err(|error| error_with_causes(&error)),
             Err(_) => Err("connecting takes too long".to_owned()),
+        }
+    }
+}
+
+/// Has the link examined after a slow call, also if its caller has given it up.
+struct CallWatch<'d> {
+    dialer: &'d Arc<Dialer>,
+    began: Instant,
+    doubt: Doubt,
+}
+
+impl Drop for CallWatch<'_> {
+    fn drop(&mut self) {
+        if self.began.elapsed() >= SLOW_AFTER {
+            self.dialer.doubt(self.doubt);
         }
     }
 }

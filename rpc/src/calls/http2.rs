@@ -5,8 +5,9 @@
 //! those of other calls.
 
 use crate::Body;
-use crate::calls::{CONNECTION_WINDOW, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, STREAM_WINDOW};
+use crate::calls::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::connection::dial::error_with_causes;
+use crate::connection::link::SLOW_AFTER;
 use crate::lock;
 use bytes::{Bytes, BytesMut};
 use h2::client::{Builder, ResponseFuture, SendRequest};
@@ -15,10 +16,12 @@ use http::{Request, StatusCode};
 use http_body::Body as _;
 use http_body_util::BodyExt;
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The longest body of an answer.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
@@ -26,6 +29,15 @@ const MAX_RESPONSE_BYTES: usize = 64 << 20;
 const MAX_HEAD_BYTES: u32 = 16 << 10;
 /// Calls at a time until the server has said how many it takes. RFC 9113 recommends that servers take so many.
 const FIRST_CALLS: usize = 100;
+
+/// Between a sign of life and the request for the next one.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// A connection ends if it has brought neither that sign nor any answer for this long.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Is told for how long the server has been silent: before each request for a sign of life, and again and again while that is
+/// overdue. Returns whether the connection should end at once.
+pub(super) type Watcher = Box<dyn FnMut(Duration) -> bool + Send>;
 
 /// A connection. It ends when all its clones are dropped and its calls have ended, or the server gives no sign of life.
 #[derive(Clone)]
@@ -51,6 +63,7 @@ impl Http2Client {
     /// Begins to speak HTTP/2 on a stream, in a task of its own.
     pub(super) async fn start(
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        watch: Watcher,
     ) -> Result<Self, h2::Error> {
         let (requests, mut connection) = Builder::new()
             .initial_window_size(STREAM_WINDOW)
@@ -70,7 +83,7 @@ impl Http2Client {
             let error = tokio::select! {
                 biased;
                 ended = &mut connection => ended.err().map(|error| error_with_causes(&error)),
-                () = watched.until_silent(pings) => Some("the server gives no sign of life".to_owned()),
+                () = watched.until_silent(pings, watch) => Some("the server gives no sign of life".to_owned()),
             };
             watched.is_closed.store(true, Ordering::Release);
             if let Some(error) = error {
@@ -140,17 +153,23 @@ impl Http2Client {
 }
 
 impl Liveness {
-    /// Asks a silent server for a sign of life. Returns when it gives none.
-    async fn until_silent(&self, mut pings: PingPong) {
+    /// Asks the server for signs of life. Returns when it gives none.
+    async fn until_silent(&self, mut pings: PingPong, mut watch: Watcher) {
         loop {
-            let heard = *lock(&self.heard);
-            sleep_until(heard + KEEP_ALIVE_INTERVAL).await;
-            if *lock(&self.heard) != heard {
-                continue;
-            }
-            match timeout(KEEP_ALIVE_TIMEOUT, pings.ping(Ping::opaque())).await {
-                Ok(Ok(_)) => *lock(&self.heard) = Instant::now(),
-                Ok(Err(_)) | Err(_) => return,
+            sleep(PING_INTERVAL).await;
+            watch(Duration::ZERO);
+            let (sent, mut pong) = (Instant::now(), pin!(pings.ping(Ping::opaque())));
+            loop {
+                match timeout(SLOW_AFTER, &mut pong).await {
+                    Ok(Ok(_)) => break,
+                    Ok(Err(_)) => return,
+                    Err(_) => {}
+                }
+                // The sign may wait behind a large body, while other answers arrive.
+                let silent = sent.max(*lock(&self.heard)).elapsed();
+                if watch(silent) || silent >= SILENCE_TIMEOUT {
+                    return;
+                }
             }
         }
     }
@@ -194,7 +213,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_silent_server_is_given_up() {
         let (near, _frozen) = duplex(1 << 20);
-        let mut client = Http2Client::start(near).await.unwrap();
+        let mut client = Http2Client::start(near, Box::new(|_| false)).await.unwrap();
         let (parts, body) = part_channel();
         let feed = async {
             let mut taken = 0;

@@ -5,6 +5,7 @@ use crate::connection::accept::{
     ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, listen_tcp,
 };
 use crate::connection::addresses::TransportStream;
+use crate::connection::side_protocols::Relay;
 use crate::service::Service;
 use ca::{ALPN_HTTP2, MutualTls};
 use hyper::server::conn::http2::Builder;
@@ -16,11 +17,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
-/// The most connections at a time: a few from every server of a cluster.
-const MAX_CONNECTIONS: usize = 1024;
+/// The most connections at a time: a few from every server of a cluster, and its echoes.
+const MAX_CONNECTIONS: usize = 2048;
 
 /// Listens for calls. Dropping it closes the socket and all connections.
-pub struct Listener(ListenerHandle);
+pub struct Listener {
+    handle: ListenerHandle,
+    entrance: TlsEntrance,
+}
 
 impl Listener {
     /// Listens on a TCP address.
@@ -47,7 +51,8 @@ impl Listener {
         service: Arc<dyn Service>,
     ) -> Self {
         let entrance = TlsEntrance::new(tls, ALPN_HTTP2);
-        Self(ListenerHandle::spawn(address, |mut stopped| async move {
+        let kept = entrance.clone();
+        let handle = ListenerHandle::spawn(address, |mut stopped| async move {
             let mut connections = JoinSet::new();
             let serve = |stream| serve_connection(stream, entrance.clone(), Arc::clone(&service));
             tokio::select! {
@@ -56,17 +61,26 @@ impl Listener {
             }
             drop(source);
             connections.shutdown().await;
-        }))
+        });
+        Self {
+            handle,
+            entrance: kept,
+        }
+    }
+
+    /// From now on, connects callers with other servers if they ask. Only the first call counts.
+    pub fn relay_by(&self, relay: impl Relay) {
+        self.entrance.relay.get_or_init(|| Box::new(relay));
     }
 
     /// The address, with the port that the system chose.
     pub fn address(&self) -> SocketAddr {
-        self.0.address()
+        self.handle.address()
     }
 
     /// Closes the socket and all connections. Returns when no task is left.
     pub async fn close(&self) {
-        self.0.close().await;
+        self.handle.close().await;
     }
 }
 
@@ -76,6 +90,9 @@ async fn serve_connection(
     service: Arc<dyn Service>,
 ) -> io::Result<()> {
     let (stream, caller) = entrance.handshake(stream).await?;
+    let Some(stream) = entrance.unless_side_protocol(stream, &caller).await? else {
+        return Ok(());
+    };
     let calling = caller.clone();
     let handle = service_fn(move |request| {
         let answer = calling.clone().call(Arc::clone(&service), request);

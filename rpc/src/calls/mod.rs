@@ -6,8 +6,9 @@ pub(crate) mod channel;
 mod http2;
 pub(crate) mod listener;
 pub(crate) mod parts;
+pub(crate) mod route;
 
-/// How often each end asks the other for a sign of life, and how long the answer may take.
+/// After how much silence a server asks its caller for a sign of life, and how long the answer may take.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many bytes may be in transit unread. A connection carries large bodies (snapshots) beside urgent calls.

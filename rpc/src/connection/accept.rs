@@ -6,6 +6,7 @@
 use crate::connection::CHANNEL_BINDING_LABEL;
 use crate::connection::addresses::TransportStream;
 use crate::connection::large_reads::LargeReads;
+use crate::connection::side_protocols::{self, ALPN_ECHO, ALPN_RELAY, Relay};
 use crate::service::{CallResponse, ChannelBinding, Request, Service, make_response};
 use crate::trace;
 use ca::{AdmissionPolicy, Identity, MutualTls, PeerCertificate};
@@ -15,7 +16,7 @@ use hyper::StatusCode;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -34,6 +35,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Connections that may wait to be accepted, as far as `net.core.somaxconn` allows. Beyond the usual 128, the kernel drops
 /// them, and their callers try again after one second, three and seven.
 const BACKLOG: u32 = 4096;
+
+type ServerStream = TlsStream<Box<dyn TransportStream>>;
 
 /// Where connections arrive.
 pub trait ConnectionSource: Send + Sync + 'static {
@@ -171,6 +174,8 @@ async fn accept(
 pub(crate) struct TlsEntrance {
     tls: TlsAcceptor,
     admission: AdmissionPolicy,
+    /// Empty: this server relays nothing.
+    pub(crate) relay: Arc<OnceLock<Box<dyn Relay>>>,
 }
 
 /// The caller on an open connection.
@@ -188,18 +193,38 @@ impl TlsEntrance {
             mut config,
             admission,
         } = tls;
-        config.alpn_protocols = vec![protocol.to_vec()];
+        config.alpn_protocols = [protocol, ALPN_ECHO, ALPN_RELAY].map(<[u8]>::to_vec).into();
         Self {
             tls: TlsAcceptor::from(Arc::new(config)),
             admission,
+            relay: Arc::default(),
         }
+    }
+
+    /// Serves a connection for an echo or a relay to its end. Returns any other one.
+    pub(crate) async fn unless_side_protocol(
+        &self,
+        stream: ServerStream,
+        caller: &AuthenticatedCaller,
+    ) -> io::Result<Option<ServerStream>> {
+        match (stream.get_ref().1.alpn_protocol(), self.relay.get()) {
+            (Some(ALPN_ECHO), _) => side_protocols::answer_echo(stream).await?,
+            (Some(ALPN_RELAY), Some(relay)) => {
+                caller
+                    .serve(side_protocols::answer_relay(stream, &**relay))
+                    .await?
+            }
+            (Some(ALPN_RELAY), None) => {}
+            _ => return Ok(Some(stream)),
+        }
+        Ok(None)
     }
 
     /// Does the TLS handshake, which proves who calls.
     pub(crate) async fn handshake(
         &self,
         stream: Box<dyn TransportStream>,
-    ) -> io::Result<(TlsStream<Box<dyn TransportStream>>, AuthenticatedCaller)> {
+    ) -> io::Result<(ServerStream, AuthenticatedCaller)> {
         let stream: Box<dyn TransportStream> = Box::new(LargeReads::new(stream));
         let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.tls.accept(stream)).await;
         let stream =

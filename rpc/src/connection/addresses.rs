@@ -1,5 +1,6 @@
 //! Where servers listen at the moment, and how to connect to them. That is TCP, unless an implementation replaces it.
 
+use crate::connection::socket::SocketOptions;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -20,9 +21,13 @@ pub trait AddressResolver: Send + Sync + 'static {
     fn resolve(&self, node: NodeId) -> Option<HostAddress>;
 
     /// Connects to a server.
-    fn connect(&self, node: NodeId) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
+    fn connect(
+        &self,
+        node: NodeId,
+        options: SocketOptions,
+    ) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
         let address = self.resolve(node);
-        async move { open(address, "").await }.boxed()
+        async move { open(address, "", &options).await }.boxed()
     }
 }
 
@@ -32,20 +37,28 @@ pub trait AddressResolver: Send + Sync + 'static {
 /// # Errors
 /// When the name has no IP address, or none of them accepts the connection.
 pub async fn connect_tcp(address: &HostAddress, written_in: &str) -> io::Result<TcpStream> {
-    let socket = match address {
-        HostAddress::Ip(address) => TcpStream::connect(address).await?,
-        HostAddress::Name { name, port } => {
-            let found = tokio::net::lookup_host((name.as_str(), *port)).await;
-            let found = found.map(Vec::from_iter);
-            let found = found.map_err(|error| unresolved(name, written_in, &error.to_string()))?;
-            if found.is_empty() {
-                return Err(unresolved(name, written_in, "it has no IP address"));
-            }
-            TcpStream::connect(&found[..]).await?
-        }
+    connect_with(address, written_in, &SocketOptions::default()).await
+}
+
+async fn connect_with(
+    address: &HostAddress,
+    written_in: &str,
+    options: &SocketOptions,
+) -> io::Result<TcpStream> {
+    let (name, port) = match address {
+        HostAddress::Ip(address) => return options.connect(*address).await,
+        HostAddress::Name { name, port } => (name.as_str(), *port),
     };
-    socket.set_nodelay(true)?;
-    Ok(socket)
+    let found = tokio::net::lookup_host((name, port)).await;
+    let found = found.map_err(|error| unresolved(name, written_in, &error.to_string()))?;
+    let mut failure = unresolved(name, written_in, "it has no IP address");
+    for address in found {
+        match options.connect(address).await {
+            Ok(socket) => return Ok(socket),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
 }
 
 fn unresolved(name: &str, written_in: &str, why: &str) -> io::Error {
@@ -61,9 +74,10 @@ fn unresolved(name: &str, written_in: &str, why: &str) -> io::Error {
 async fn open(
     address: Option<HostAddress>,
     written_in: &str,
+    options: &SocketOptions,
 ) -> io::Result<Box<dyn TransportStream>> {
     let address = address.ok_or_else(|| io::Error::other("its address is not known"))?;
-    let socket = connect_tcp(&address, written_in).await?;
+    let socket = connect_with(&address, written_in, options).await?;
     Ok(Box::new(socket))
 }
 
@@ -103,9 +117,13 @@ impl AddressResolver for AddressBook {
         book.get(&node).cloned()
     }
 
-    fn connect(&self, node: NodeId) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
+    fn connect(
+        &self,
+        node: NodeId,
+        options: SocketOptions,
+    ) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
         let (address, place) = (self.resolve(node), Arc::clone(&self.written_in));
-        async move { open(address, &place).await }.boxed()
+        async move { open(address, &place, &options).await }.boxed()
     }
 }
 
@@ -133,13 +151,17 @@ impl AddressResolver for FallbackAddresses {
             .or_else(|| self.discovered.resolve(node))
     }
 
-    fn connect(&self, node: NodeId) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
+    fn connect(
+        &self,
+        node: NodeId,
+        options: SocketOptions,
+    ) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
         let only_discovered =
             self.configured.resolve(node).is_none() && self.discovered.resolve(node).is_some();
         if only_discovered {
-            self.discovered.connect(node)
+            self.discovered.connect(node, options)
         } else {
-            self.configured.connect(node)
+            self.configured.connect(node, options)
         }
     }
 }
@@ -160,9 +182,14 @@ mod tests {
         );
         let set = |address: String| book.set(node, address.parse::<HostAddress>().unwrap());
         set(format!("localhost:{port}"));
-        assert!(book.connect(node).await.is_ok());
+        assert!(book.connect(node, SocketOptions::default()).await.is_ok());
         set(format!("nowhere.invalid:{port}"));
-        let error = book.connect(node).await.err().unwrap().to_string();
+        let error = book
+            .connect(node, SocketOptions::default())
+            .await
+            .err()
+            .unwrap()
+            .to_string();
         let expected =
             "the host name nowhere.invalid, which is written in [metadata] of gateway.toml, cannot";
         assert!(error.starts_with(expected), "{error}");

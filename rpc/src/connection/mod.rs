@@ -4,6 +4,9 @@ pub(crate) mod accept;
 pub(crate) mod addresses;
 pub(crate) mod dial;
 pub(crate) mod large_reads;
+pub(crate) mod link;
+pub(crate) mod side_protocols;
+pub(crate) mod socket;
 pub(crate) mod throughput;
 
 /// The label under which both ends of a TLS connection export the same bytes, which no other connection has (RFC 5705).

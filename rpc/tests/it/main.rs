@@ -1,5 +1,7 @@
 //! Calls over real sockets.
 
+mod links;
+
 use bytes::Bytes;
 use ca::{Authority, Credentials, Identity, PeerCertificate, Role};
 use futures::FutureExt;

@@ -28,6 +28,7 @@ use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use types::background::essential;
+use types::wire::trouble::DiskWriteTime;
 use types::{ClusterId, DiskId};
 
 /// The task that checks the disks. It ends when this is dropped.
@@ -90,6 +91,20 @@ impl DiskManager {
             .iter()
             .for_each(disk_metrics::record_report);
         disk::free_idle_buffers();
+    }
+
+    /// Of the disks that write now, or have just written.
+    pub(crate) fn write_times(&self) -> Vec<DiskWriteTime> {
+        let time = |open_disk: &Arc<DiskHandle>| {
+            let timer = &open_disk.shared().latencies.writer;
+            let waiting = Some(timer.waiting()).filter(|waiting| !waiting.is_zero());
+            let millis = u64::try_from(timer.usual().max(waiting)?.as_millis()).ok()?;
+            Some(DiskWriteTime {
+                disk: open_disk.id(),
+                millis,
+            })
+        };
+        self.disks().open_disks.values().filter_map(time).collect()
     }
 
     /// Starts a check of one disk, unless the last one still runs.

@@ -22,6 +22,7 @@ use types::wire::healing::{DiskProgress, RepairOrders};
 use types::wire::metadata::{MetadataError, MetadataFuture};
 use types::wire::scrub::ScrubNews;
 use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use types::wire::trouble::{DiskWriteTime, Vitals};
 use types::wire::upkeep::*;
 use types::wire::upkeep_news::{SlotSizes, UpkeepNews};
 use types::wire::{ShardStore, UpkeepService};
@@ -161,6 +162,15 @@ impl UpkeepService for Service {
 
     fn checkup(&self, _: u64) -> MetadataFuture<'_, types::wire::checkup::Checkup> {
         unreachable!("the upkeep asks for no checkup")
+    }
+
+    fn note_vitals(
+        &self,
+        _: types::NodeId,
+        _: Vitals,
+        _: Vec<DiskWriteTime>,
+    ) -> MetadataFuture<'_, ()> {
+        unreachable!("the upkeep reports no vitals")
     }
 
     fn note_scrub(&self, disk: DiskId, news: ScrubNews) -> MetadataFuture<'_, ()> {

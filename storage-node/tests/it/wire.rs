@@ -123,9 +123,13 @@ impl AddressResolver for Counted {
         self.book.resolve(node)
     }
 
-    fn connect(&self, node: NodeId) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
+    fn connect(
+        &self,
+        node: NodeId,
+        options: rpc::SocketOptions,
+    ) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
         self.connections.fetch_add(1, Ordering::SeqCst);
-        self.book.connect(node)
+        self.book.connect(node, options)
     }
 }
 

@@ -11,6 +11,7 @@ use types::wire::checkup::{
     ReplicaProgress,
 };
 use types::wire::healing::Seconds;
+use types::wire::trouble::Trouble;
 
 /// Something that the checkup has found.
 #[derive(Debug)]
@@ -57,6 +58,7 @@ pub(crate) fn findings(status: &ClusterStatus) -> Vec<Finding> {
     }
     if let Some(checkup) = &status.checkup {
         all.extend(no_gateway(&checkup.gateways));
+        all.extend(checkup.troubles.iter().map(trouble));
         all.extend(checkup.replicas.iter().filter_map(replica));
         all.extend(checkup.gateways.iter().filter_map(gateway));
         all.extend(flapping(&checkup.flapping));
@@ -138,6 +140,15 @@ fn gateway(check: &GatewayCheck) -> Option<Finding> {
     })
 }
 
+fn trouble(trouble: &Trouble) -> Finding {
+    let title = match trouble.symptom.part() {
+        "volume" => "A volume hangs or is slow",
+        "process" => "A process hardly runs",
+        _ => "A link is half broken",
+    };
+    Finding::new(Level::Warn, title, "trouble", trouble.to_string())
+}
+
 fn replica(check: &ReplicaCheck) -> Option<Finding> {
     let finding = |title, what: &str| {
         Finding::new(
@@ -209,6 +220,7 @@ mod tests {
     use crate::admin::status::samples::sound;
     use crate::admin::verdict::Verdict;
     use types::DiskId;
+    use types::wire::trouble::Symptom;
 
     fn flap(checkup: &mut Checkup, remedy: FlappingRemedy) {
         let (part, node) = (Part::Disk(DiskId::new(1)), NodeId::new(4));
@@ -229,7 +241,16 @@ mod tests {
         use GatewayState::{Fails, Silent, Unknown};
         use Level::{Bad, Good, Warn};
         type Change = fn(&mut Checkup);
-        let cases: [(Change, Level, bool, &str); 15] = [
+        let cases: [(Change, Level, bool, &str); 16] = [
+            (
+                |it| {
+                    it.troubles
+                        .push(Trouble::new(NodeId::new(1), Symptom::Unreachable, 9))
+                },
+                Warn,
+                true,
+                "A link is half broken",
+            ),
             (|_| (), Good, true, "All your data"),
             (
                 |it| it.gateways[0].state = Silent,
@@ -331,7 +352,7 @@ mod tests {
             let mut checkup = Checkup {
                 gateways: [7, 8].map(gateway).into(),
                 replicas: [1, 2, 3].map(replica).into(),
-                flapping: Vec::new(),
+                ..Checkup::default()
             };
             change(&mut checkup);
             let status = ClusterStatus {

@@ -121,6 +121,32 @@ impl ClusterMetrics {
             .filter(|it| it.remedy != FlappingRemedy::Healed);
         let flapping: BTreeSet<(NodeId, bool)> = flapping.map(|it| (it.node, true)).collect();
         each("strongroom_flapping", flapping.into_iter().collect());
+        let troubles = checkup.troubles.iter().map(|it| {
+            let peer = match it.peers[..] {
+                [peer] => peer.to_string(),
+                _ => String::new(),
+            };
+            let symptom = it.symptom.name().to_owned();
+            (
+                [
+                    ("server", it.server.to_string()),
+                    ("symptom", symptom),
+                    ("peer", peer),
+                    (
+                        "disk",
+                        it.disk
+                            .map(|disk| disk.get().to_string())
+                            .unwrap_or_default(),
+                    ),
+                ],
+                it.seconds,
+            )
+        });
+        let troubles: Vec<_> = troubles.collect();
+        self.metric(
+            "strongroom_trouble_seconds",
+            troubles.iter().map(|(labels, value)| (&labels[..], value)),
+        );
     }
 
     fn classes(&mut self, classes: &[ClassStatus]) {

@@ -14,6 +14,7 @@ use crate::admin::verdict::Verdict;
 use crate::admin::withheld_events::WithheldAt;
 use crate::listen_address::optional_listen_address;
 use anyhow::{Context, Result, ensure};
+use client::GatewayFitness;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join, join4};
 use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusReporter};
@@ -98,8 +99,8 @@ pub(crate) enum ReadyWhen {
     /// A disk serves, and no serving disk lacks anything. So servers can be restarted one after the other, each once
     /// the one before is ready.
     DisksComplete,
-    /// Most groups can be read.
-    MostGroupsReadable,
+    /// This gateway reaches the leader and is not to blame for trouble, and most groups can be read.
+    Serving(Arc<GatewayFitness>),
 }
 
 impl Report {
@@ -260,14 +261,15 @@ impl Report {
         if let ReadyWhen::Member(node) = &self.ready {
             return ensure_member(node);
         }
+        if let ReadyWhen::Serving(fitness) = &self.ready {
+            fitness.check().map_err(anyhow::Error::msg)?;
+        }
         let sources = self.disks.as_ref().context("the process has no disks")?;
         let table = sources.table().await?;
         match self.ready {
             ReadyWhen::Member(_) | ReadyWhen::MetadataAnswers => Ok(()),
             ReadyWhen::DisksComplete => sources.ensure_complete().await,
-            ReadyWhen::MostGroupsReadable => {
-                ensure_readable(&table, &sources.listed.report().await)
-            }
+            ReadyWhen::Serving(_) => ensure_readable(&table, &sources.listed.report().await),
         }
     }
 }
@@ -532,7 +534,7 @@ mod tests {
         let report = report(
             disk(DiskState::Serving),
             None,
-            ReadyWhen::MostGroupsReadable,
+            ReadyWhen::Serving(Arc::default()),
         );
         let began = Instant::now();
         let status = report.collect_status().await;

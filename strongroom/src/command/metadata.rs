@@ -366,6 +366,12 @@ fn trouble_text(member: &MetadataMember) -> String {
         let side = if off > 0 { "ahead of" } else { "behind" };
         trouble.push(format!("clock {seconds} s {side} the leader's"));
     }
+    trouble.extend(
+        member
+            .troubles
+            .iter()
+            .map(|it| it.symptom.summary().to_owned()),
+    );
     trouble.join(", ")
 }
 
@@ -423,6 +429,7 @@ mod tests {
             full: false,
             clock_ahead_ms: -900,
             row_cache: None,
+            troubles: Vec::new(),
         };
         assert_eq!(trouble_text(&well), "");
         let unwell = MetadataMember {

@@ -22,7 +22,7 @@ use crate::shutdown_signal::ShutdownSignal;
 use crate::stdout::write_endpoints;
 use anyhow::{Context, Result, bail};
 use ca::Role;
-use client::{ClientConfig, RemoteMetadata, StorageNodes};
+use client::{ClientConfig, GatewayFitness, RemoteMetadata, StorageNodes, VitalsReporter};
 use gateway::{
     AdminOperations, DrainSignal, EventConfig, IdentityProvider, Limits, MetricsRecorder,
     SharingConfig, TlsEndpoint,
@@ -296,7 +296,7 @@ pub(crate) struct RunningGateway {
     pub(crate) part: GatewayPart,
     health: HealthEndpoint,
     drain: Duration,
-    _tasks: [BackgroundTask; 2],
+    _tasks: [BackgroundTask; 3],
 }
 
 impl RunningGateway {
@@ -309,10 +309,6 @@ impl RunningGateway {
         let metrics = MetricsRecorder::install();
         let table = wait_for_group_table(&servers).await;
         let process = &config.process;
-        let tasks = [
-            process.start_renewal(&servers),
-            process.start_remembering(&servers),
-        ];
         let mut nodes = StorageNodes::new(
             process.credentials.clone(),
             process.cluster,
@@ -326,6 +322,13 @@ impl RunningGateway {
         }
         nodes.update_table(&table);
         let nodes = Arc::new(nodes);
+        let fitness = Arc::<GatewayFitness>::default();
+        let reporter = VitalsReporter::new(process.node, Arc::clone(&servers), Arc::clone(&nodes));
+        let tasks = [
+            process.start_renewal(&servers),
+            process.start_remembering(&servers),
+            BackgroundTask::spawn("vitals", reporter.run_for_gateway(Arc::clone(&fitness))),
+        ];
         let drain = DrainSignal::default();
         let mut disks = DiskSources {
             known_table: Mutex::default(),
@@ -344,7 +347,7 @@ impl RunningGateway {
             metadata_servers: process.metadata_servers(&servers),
             disks: None,
             metrics,
-            ready: ReadyWhen::MostGroupsReadable,
+            ready: ReadyWhen::Serving(fitness),
             drain: drain.clone(),
             encryption: Some(seal::provider::fastest().name()),
             events: config.events.as_ref().map(|events| events.status.clone()),

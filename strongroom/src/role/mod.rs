@@ -50,6 +50,7 @@ pub(crate) fn run_server(role: &str, serve: impl Future<Output = Result<()>>) ->
     let traces = TraceExporter::start(role)?;
     crate::logging::start(traces.as_ref());
     crate::panics::watch();
+    rpc::pulse::watch().context("starting a thread")?;
     match disk::descriptors::raise_limit() {
         Ok(files) => tracing::debug!(files, "limit of open files"),
         Err(error) => tracing::warn!("the limit of open files was not raised: {error}"),

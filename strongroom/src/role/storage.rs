@@ -29,7 +29,7 @@ use crate::shutdown_signal::ShutdownSignal;
 use crate::stdout::{write_endpoints, write_line};
 use anyhow::{Context, Result};
 use ca::{PeerCertificate, Role};
-use client::{RemoteMetadata, StorageNodes};
+use client::{RemoteMetadata, StorageNodes, VitalsReporter};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use gateway::ClusterSetup;
@@ -225,6 +225,7 @@ pub(crate) struct RunningStorageServer {
     pub(crate) shards: ShardServer,
     admin: Option<AdminServer>,
     health: HealthEndpoint,
+    vitals: Option<BackgroundTask>,
     _tasks: [BackgroundTask; 2],
 }
 
@@ -272,10 +273,16 @@ impl RunningStorageServer {
             },
             setup: config.setup,
         };
+        let mut reporter = None;
         let storage = StoragePart::start(part, &table, &upkeep, |own| {
-            let all = peers.with_own(identity.node, own);
+            let all = Arc::new(peers.with_own(identity.node, own));
             all.update_table(&table);
-            Arc::new(all)
+            reporter = Some(VitalsReporter::new(
+                identity.node,
+                Arc::clone(&servers),
+                Arc::clone(&all),
+            ));
+            all
         });
         let storage = storage.await;
 
@@ -323,18 +330,25 @@ impl RunningStorageServer {
         let listen = listen_address("listen", &config.listen).await?;
         let shards = ShardServer::start_with(listen, credentials, own, extra, limits);
         let shards = shards.await?;
+        // Only now, since the leader takes a report for the sign that this server can be reached.
+        let node = Arc::clone(&storage.node);
+        let vitals = reporter.map(|it| {
+            BackgroundTask::spawn("vitals", it.run_for_storage(move || node.write_times()))
+        });
         let health = HealthEndpoint::start(process.health.as_ref(), report, drain).await?;
         Ok(Self {
             storage,
             shards,
             admin,
             health,
+            vitals,
             _tasks: tasks,
         })
     }
 
     pub(crate) async fn stop(self) {
         self.health.drain();
+        drop(self.vitals);
         self.shards.shutdown().await;
         self.storage.stop().await;
         if let Some(admin) = self.admin {

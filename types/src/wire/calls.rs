@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The path that returns who leads. The body is the caller's [`Leadership`]. The server answers with a [`ClusterView`]
-/// when it knows another leadership, or after a while.
+/// when it knows another leadership, or after a while. Both are [`Padded`](super::trouble::Padded).
 pub const LEADER_PATH: &str = "/leader";
 
 /// The path that returns which certificates are admitted, as far as the server knows. The body is empty, the answer a

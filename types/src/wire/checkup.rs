@@ -10,6 +10,7 @@
 //! docs/design/verdict.md explains the whole.
 
 use super::shard_store::PutError;
+use super::trouble::Trouble;
 use crate::id::{DiskId, NodeId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -27,6 +28,8 @@ pub struct Checkup {
     /// The voters and readers among the metadata servers, by id.
     pub replicas: Vec<ReplicaCheck>,
     pub flapping: Vec<Flapping>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub troubles: Vec<Trouble>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

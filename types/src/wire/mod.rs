@@ -38,6 +38,7 @@ pub mod shares;
 pub mod sites;
 pub mod stopping;
 pub mod trail;
+pub mod trouble;
 pub mod upkeep;
 pub mod upkeep_news;
 pub mod usage;

@@ -11,6 +11,7 @@ use super::recovery::RecoveryStatus;
 use super::redundancy::{DiskContent, DiskLoss};
 use super::scrub::ScrubNews;
 use super::service::service;
+use super::trouble::{DiskWriteTime, Vitals};
 use super::upkeep_news::{SlotSizes, UpkeepNews};
 use crate::id::{ChunkId, DiskId, GroupId, NodeId};
 use crate::placement::{Disk, Epoch, GroupTable, Slot};
@@ -272,6 +273,10 @@ service! {
         /// is. Takes up to three seconds. Servers of older builds do not know the call.
         #[call(Idempotent, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
         fn checkup(max_age_ms: u64) -> Checkup;
+        /// Reports what a storage server notices in its own work. To be repeated every few seconds. Servers of older builds
+        /// do not know the call.
+        #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_id(server))]
+        fn note_vitals(server: NodeId, vitals: Vitals, disks: Vec<DiskWriteTime>) -> ();
         /// Reports what the scrub of a disk has found, for the log of events. Servers of older builds do not know the
         /// call.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]

@@ -98,6 +98,7 @@ fn metadata_calls(line: &Line) {
     send(line.feature_level());
     send(line.recode_tasks(super::recoding::request()));
     send(line.next_probe(NODE, super::checkup::report()));
+    send(line.note_gateway_vitals(NODE, super::checkup::gateway_vitals()));
     send(line.commit_recoded(super::recoding::recoded()));
     send(line.bucket_report(super::trail::bucket_report()));
     let [of_part, _]: [QuotaCheck; 2] = stored("fits");
@@ -312,6 +313,11 @@ fn upkeep_calls(line: &Line) {
     send(line.note_found_disk(DISK, Some(DISK)));
     send(line.checkup(1000));
     send(line.note_scrub(DISK, super::checkup::SCRUB_ENDED));
+    send(line.note_vitals(
+        NODE,
+        super::checkup::gateway_vitals().vitals,
+        vec![super::checkup::WRITE_TIME],
+    ));
     send(line.access(Some(7)));
 }
 

@@ -1,11 +1,13 @@
 //! The checkup and the question whether servers may stop, against golden files.
 
 use super::{golden, profile, types};
+use types::wire::calls::Leadership;
 use types::wire::checkup::*;
 use types::wire::scrub::ScrubNews;
 use types::wire::shard_store::PutError;
 use types::wire::stopping::*;
-use types::{DiskId, NodeId};
+use types::wire::trouble::*;
+use types::{DiskId, NodeId, codec};
 
 const NODE: NodeId = NodeId::new(2);
 const DISK: DiskId = DiskId::new(4);
@@ -20,6 +22,67 @@ pub(super) fn report() -> ProbeReport {
         asked: Some(8),
         ended: Some((7, ProbeOutcome::Failed("why".into()))),
     }
+}
+
+pub(super) const WRITE_TIME: DiskWriteTime = DiskWriteTime {
+    disk: DISK,
+    millis: 3,
+};
+
+pub(super) fn gateway_vitals() -> GatewayVitals {
+    let complaint = Complaint {
+        symptom: Symptom::PacketsLost,
+        peer: Some(NODE),
+        seconds: 9,
+    };
+    GatewayVitals {
+        vitals: Vitals {
+            complaints: vec![complaint],
+            reached: vec![NODE],
+        },
+        readable: vec![DISK],
+    }
+}
+
+#[test]
+fn troubles_stay_the_same() {
+    use Symptom::*;
+    let symptoms = [
+        VolumeHangs,
+        VolumeSlow,
+        Starved,
+        Unreachable,
+        Unresponsive,
+        LargeFramesLost,
+        PacketsLost,
+    ];
+    golden("symptoms", &symptoms);
+    for symptom in symptoms {
+        assert_eq!(serde_json::json!(symptom), symptom.name());
+    }
+    let trouble = Trouble {
+        disk: Some(DISK),
+        peers: vec![NODE],
+        ..Trouble::new(NODE, Starved, 9)
+    };
+    golden(
+        "advice",
+        &Advice {
+            step_aside: Some(trouble),
+            silent_servers: vec![NODE],
+        },
+    );
+}
+
+#[test]
+fn padding_fills_a_jumbo_frame_and_changes_nothing() {
+    let message = Leadership {
+        term: 3,
+        leader: Some(NODE),
+    };
+    let padded = codec::encode(&Padded::new(message));
+    assert!(padded.len() > JUMBO_FRAME_BYTES);
+    assert_eq!(codec::decode::<Leadership>(&padded).unwrap(), message);
 }
 
 pub(super) fn question() -> StopQuestion {
@@ -67,6 +130,7 @@ fn checkups_stay_the_same() {
         flapping: [(server, Nothing), (disk, Healing), (disk, Healed)]
             .map(flapping)
             .into(),
+        troubles: Vec::new(),
     };
     golden("checkup", &checkup);
     let outcomes = [

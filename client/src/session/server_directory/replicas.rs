@@ -1,6 +1,6 @@
 //! Keeps track of which servers get a share of the reads. `read_spread.rs` has the rules.
 
-use super::{ServerDirectory, ServerOrigin, SingleServer, WatchedServers};
+use super::{ServerDirectory, SingleServer, WatchedServers};
 use crate::session::read_spread::{KeyHash, ReadKind, ReplicaReads, SpreadRead};
 use rpc::Channel;
 use std::sync::Arc;
@@ -93,9 +93,7 @@ impl ServerDirectory {
 
 impl WatchedServers {
     fn choose(&self, leader: NodeId, hash: KeyHash) -> Option<NodeId> {
-        let all = self.by_id.iter();
-        let members = all.filter(|(_, server)| server.origin != ServerOrigin::Outsider);
-        let members = members.map(|(node, server)| (*node, &server.reads));
+        let members = self.members().map(|(node, server)| (*node, &server.reads));
         Some(hash.choose((leader, self.reads(leader)?), members))
     }
 

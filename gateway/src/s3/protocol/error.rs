@@ -5,7 +5,8 @@
 //! -------------------------------------  --------------------------  ------
 //! SlowDown (memory, metadata, disks)     SlowDown                    503
 //! Unavailable (too few shards)           ServiceUnavailable          503
-//! OutcomeUnknown, Refused, Damaged       InternalError               500
+//! OutcomeUnknown (of a commit)           ServiceUnavailable          503
+//! Refused, Damaged                       InternalError               500
 //! NoSuchBucket, NoSuchObject             NoSuchBucket, NoSuchKey     404
 //! NoSuchVersion                          NoSuchVersion               404
 //! DeleteMarker, if it is current         NoSuchKey                   404
@@ -89,6 +90,7 @@ impl ToS3 for PutError {
             Self::ConditionFailed => S3ErrorCode::PreconditionFailed.into(),
             Self::NoSuchUpload => S3ErrorCode::NoSuchUpload.into(),
             Self::QuotaExceeded(exceeded) => quota_exceeded(exceeded),
+            Self::OutcomeUnknown(_) => log_and_hide(S3ErrorCode::ServiceUnavailable, &self),
             Self::Full => storage_full(),
             Self::NoDisks(disks) => storage_class::no_disks(disks),
             Self::Length { .. } => S3ErrorCode::IncompleteBody.into(),
@@ -407,8 +409,8 @@ mod tests {
         is(GetError::Damaged { segment: 1 }, "InternalError", 500);
         is(
             PutError::OutcomeUnknown(String::new()),
-            "InternalError",
-            500,
+            "ServiceUnavailable",
+            503,
         );
         is(GetError::NoSuchBucket, "NoSuchBucket", 404);
         is(GetError::NoSuchObject, "NoSuchKey", 404);

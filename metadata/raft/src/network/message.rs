@@ -14,7 +14,7 @@
 //! | `/raft/rows-offered` | the names of the files that a manifest names; the receiver gives up its other spares | the entry of its own layered snapshot, or none |
 //! | `/raft/rows-held` | the name and digest of such a file | whether the receiver has it, verified |
 //! | `/raft/rows` | the parts of such a file, in the same way as a snapshot's | nothing |
-//! | `/raft/condition` | nothing | [`ServerCondition`] |
+//! | `/raft/condition` | padding | [`ServerCondition`], padded |
 //! | `/raft/restore` | a snapshot's parts, in the same way | nothing |
 //! | `/raft/restore-all` | [`LogRestart`], then a snapshot's parts, in the same way | nothing |
 //!
@@ -24,6 +24,7 @@
 //! not make servers of two builds misunderstand each other.
 
 use super::AppendOutcome;
+use crate::peers::fitness::Standing;
 use crate::type_config::{Entry, LogId, LogPosition, StoredEntry, StoredVote, TypeConfig, Vote};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest,
@@ -296,8 +297,8 @@ pub(crate) struct AuditVerdict {
     pub(crate) right: [u8; 32],
 }
 
-/// The condition of a server. Its leader asks for it every second.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The condition of a server. Its peers ask for it every second.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ServerCondition {
     /// Whether its disk has room for proposals.
     pub(crate) room: bool,
@@ -314,6 +315,9 @@ pub(crate) struct ServerCondition {
     pub(crate) anew: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) row_cache: Option<types::wire::row_cache::RowCacheState>,
+    /// `None` from earlier builds, and while it waits for what it has lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) standing: Option<Standing>,
 }
 
 impl ServerCondition {
@@ -506,26 +510,36 @@ mod tests {
             needs: None,
             anew: None,
             row_cache: None,
+            standing: None,
         };
         golden("condition", &well);
         golden(
             "condition-applied",
             &ServerCondition {
                 applied: Some(69),
-                ..well
+                ..well.clone()
             },
         );
         let lost = ServerCondition {
             room: false,
             needs: Some(70),
-            ..well
+            ..well.clone()
         };
         golden("condition-lost", &lost);
         let lost = ServerCondition {
             anew: Some(71),
-            ..well
+            ..well.clone()
         };
         golden("condition-lost-log", &lost);
+        let standing = Some(Standing {
+            volume_ms: Some(4),
+            resting: true,
+            ..Standing::default()
+        });
+        let resting = ServerCondition { standing, ..well };
+        golden("condition-standing", &resting);
+        let padded = codec::encode(&types::wire::trouble::Padded::new(&resting));
+        assert_eq!(codec::decode::<ServerCondition>(&padded).unwrap(), resting);
         let vote = StoredVote::from(&vote);
         golden("anew", &LogRestart { wait: 71, vote });
         golden("read-index", &LogPosition::from(id(7)));

@@ -33,6 +33,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
+use types::wire::trouble::Padded;
 use types::{ClusterId, HostAddress, NodeId};
 
 /// How long the answer to a vote, to entries or to a heartbeat may take. The peer may have to sync first. Openraft suggests
@@ -89,6 +90,16 @@ impl WireNetwork {
 
     pub(super) fn leave(&self) {
         self.calls.answer_for(None);
+    }
+
+    pub(super) fn channel(&self, to: u64) -> Option<Arc<Channel>> {
+        let is_removed = self.shared.credentials.trust().is_removed(NodeId::new(to));
+        let channels = self
+            .shared
+            .channels
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        channels.get(&to).filter(|_| !is_removed).cloned()
     }
 
     /// A link to a member, at this address if it is one. Otherwise `addresses` resolves the member.
@@ -173,7 +184,7 @@ impl WireLink {
     }
 
     pub(super) async fn condition(&self, limit: Duration) -> Result<ServerCondition, String> {
-        let asked = self.ask(CONDITION_PATH, &(), limit).await;
+        let asked = self.ask(CONDITION_PATH, &Padded::new(()), limit).await;
         asked.map_err(|error| error.to_string())
     }
 

@@ -19,12 +19,13 @@ use futures::future::BoxFuture;
 use metadata_state::feature_level;
 use rpc::{CallResponse, Incoming, PartError, PartReader, StatusCode, make_response};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use snapshots::{receive_snapshot, transfer};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use types::codec::{self, DecodeError};
+use types::wire::trouble::Padded;
 
 /// Longest call apart from snapshots. The longest entries that are sent at once fit into it.
 const LONGEST: usize = 32 << 20;
@@ -52,7 +53,7 @@ struct PendingRestore {
 
 /// What the waiting server hears.
 enum RestoreEvent {
-    /// A leader exists: it has asked for the condition, or sent a part of a snapshot.
+    /// A leader exists: it or a follower has asked for the condition, or it has sent a part of a snapshot.
     Leader,
     /// The snapshot has arrived, and the vote for a new log.
     Snapshot(Option<StoredVote>),
@@ -175,7 +176,10 @@ impl RaftCallHandler {
         }
         let (server, snapshots, audits) = (&own.raft, &own.snapshots, &own.audits);
         match path {
-            CONDITION_PATH => encode_answer(&own.condition().await),
+            CONDITION_PATH => {
+                read::<IgnoredAny>(body).await?;
+                encode_answer(&Padded::new(own.condition().await))
+            }
             APPEND_PATH => {
                 let append: AppendCall = read(body).await?;
                 if !own.takes(append.entries.len()).await {
@@ -289,6 +293,7 @@ impl PendingRestore {
                     needs,
                     anew,
                     row_cache: None,
+                    standing: None,
                 })
             }
             RESTORE_PATH => {

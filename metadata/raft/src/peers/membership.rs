@@ -74,12 +74,13 @@ impl RaftNode {
                 } else {
                     silent_for(&metrics, id).map(millis)
                 },
-                full: known.is_some_and(|known| !known.room),
-                clock_ahead_ms: known.map_or(0, |known| known.wall_ms),
+                full: known.as_ref().is_some_and(|known| !known.room),
+                clock_ahead_ms: known.as_ref().map_or(0, |known| known.wall_ms),
                 row_cache: match own {
                     true => self.applied_rows().cache_state(),
                     false => known.and_then(|known| known.row_cache),
                 },
+                troubles: Vec::new(),
             }
         };
         addresses(membership).into_iter().map(member).collect()
@@ -218,8 +219,8 @@ impl RaftNode {
         }
     }
 
-    /// Hands leadership to a reachable voter: the requested one, or the one that is least behind. Returns the new
-    /// leader.
+    /// Hands leadership to a reachable voter: the requested one, or a sound one that is least behind. Returns the
+    /// new leader.
     ///
     /// # Errors
     /// When this server does not lead, there is no such voter, or it does not take over in time.
@@ -244,7 +245,9 @@ impl RaftNode {
                         && to.is_none_or(|to| to.get() == *voter)
                         && self.answers(&metrics, *voter)
                 });
-                best_successor(&metrics, there)
+                let is_rested = |id: &u64| self.peers.known(*id).is_none_or(|it| !it.is_resting());
+                best_successor(&metrics, there.clone().filter(is_rested))
+                    .or_else(|| best_successor(&metrics, there))
             };
             let Some(heir) = heir else {
                 let text = match to {

@@ -1,24 +1,23 @@
-//! The health of the other servers, as the leader knows it, and whether the leader itself is fit to lead.
+//! Watches the other servers, and acts on what it finds.
 //!
 //! ```text
-//! every second   the leader asks each server for its condition: room on its disk, wall clock
-//! unfit          the leader's disk is almost full, or its clock differs from most others
-//!                --> it hands over to a voter without these problems
+//! every second   the leader asks each server for its condition; the others ask the voters, while somebody leads
+//! unfit          the leader hands over to a voter that is fit (`fitness.rs`)
+//! resting        this server stands for election only if its log stands still (`own_standing.rs`)
 //! no room        on most voters' disks --> this server refuses proposals, before logs grow that nobody can commit
 //! lost state     --> the leader sends its snapshot
 //! lost log       --> the leader makes a new snapshot, and sends it with its vote
 //! no leader      for ten seconds --> a server asks the others anyway, and logs why they do not answer
 //! ```
 //!
-//! Cluster time is made of ticks, so no wall clock changes it. But the leader's clock sets the time of an object, the
-//! day of its expiry, the end of a retention and the lifetime of a certificate. A server alone cannot know that its
-//! clock is wrong. So the leader compares clocks, and the majority is right. A voter that does not answer counts against
-//! the majority.
+//! The way to a handover never waits for this server's disk.
 
 use crate::network::{
     LogRestart, LostData, PeerLink, PeerLinks, RaftHandle, ServerCondition, read_index,
 };
+use crate::peers::fitness::{PeerHealth, UnfitReason, VoterHealth, close};
 use crate::peers::members::{best_successor, current_members};
+use crate::peers::own_standing::OwnStanding;
 use crate::state_machine::snapshot_schedule::take_snapshot;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::snapshot::SnapshotStore;
@@ -31,16 +30,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
+use types::NodeId;
 use types::background::essential;
+use types::wire::trouble::Vitals;
 
-/// How often the leader asks the others.
+/// How often a server asks the others.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a server may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long it may take to make and send a snapshot.
 const RESTORED_WITHIN: Duration = Duration::from_secs(600);
-/// Wall clocks that differ by at most this much count as equal.
-const MAX_CLOCK_SKEW_MS: u64 = 10_000;
+/// A leader adds an entry every second. A log that has not grown for this long has none that works.
+const STANDS_STILL_AFTER: Duration = Duration::from_secs(4);
 /// How long there may be no leader before it is logged, and how long until it is logged again.
 const LEADERLESS: Duration = Duration::from_secs(10);
 const TOLD_AGAIN: Duration = Duration::from_secs(60);
@@ -49,85 +50,6 @@ const PAUSE: Duration = Duration::from_secs(5);
 
 type OpenraftState = openraft::RaftState<TypeConfig>;
 
-/// What is known about a server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PeerHealth {
-    /// Whether its disk has room for proposals.
-    pub(crate) room: bool,
-    /// How many milliseconds its wall clock is ahead of the asking server's.
-    pub(crate) wall_ms: i64,
-    pub(crate) row_cache: Option<types::wire::row_cache::RowCacheState>,
-}
-
-impl PeerHealth {
-    const WELL: Self = Self {
-        room: true,
-        wall_ms: 0,
-        row_cache: None,
-    };
-}
-
-/// Why a leader should hand over if another server can lead.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum UnfitReason {
-    /// Its disk is almost full.
-    Full,
-    /// Its wall clock differs from most others.
-    Clock,
-}
-
-/// Whether two wall clocks count as equal.
-fn close(one: i64, other: i64) -> bool {
-    one.abs_diff(other) <= MAX_CLOCK_SKEW_MS
-}
-
-/// What is known about the voters, including the leader.
-struct VoterHealth<'a> {
-    voters: &'a BTreeSet<u64>,
-    known: &'a BTreeMap<u64, PeerHealth>,
-}
-
-impl VoterHealth<'_> {
-    fn of(&self) -> impl Iterator<Item = (u64, PeerHealth)> {
-        let known = |voter: &u64| Some((*voter, *self.known.get(voter)?));
-        self.voters.iter().filter_map(known)
-    }
-
-    /// Whether most clocks agree with this one.
-    fn is_right(&self, wall_ms: i64) -> bool {
-        let alike = self.of().filter(|(_, one)| close(one.wall_ms, wall_ms));
-        alike.count() > self.voters.len() / 2
-    }
-
-    /// The voters that are fit to lead.
-    fn fit(&self) -> BTreeSet<u64> {
-        let fit = |one: &PeerHealth| one.room && self.is_right(one.wall_ms);
-        let fit = self.of().filter(|(_, one)| fit(one));
-        fit.map(|(id, _)| id).collect()
-    }
-
-    /// Why a server is unfit. `None` if no other voter is fit.
-    fn unfit(&self, id: u64) -> Option<UnfitReason> {
-        let own = self.known.get(&id)?;
-        if self.fit().is_empty() {
-            None
-        } else if !own.room {
-            Some(UnfitReason::Full)
-        } else if !self.is_right(own.wall_ms) {
-            Some(UnfitReason::Clock)
-        } else {
-            None
-        }
-    }
-
-    /// Whether most disks are almost full.
-    fn most_are_full(&self) -> bool {
-        let full = self.of().filter(|(_, one)| !one.room).count();
-        self.voters.len() - full <= self.voters.len() / 2
-    }
-}
-
-/// Watches the other servers while this one leads.
 pub(crate) struct PeerMonitor {
     id: u64,
     raft: RaftHandle,
@@ -135,8 +57,9 @@ pub(crate) struct PeerMonitor {
     snapshots: Arc<SnapshotStore>,
     room: Arc<DiskSpace>,
     pub(crate) wall_clock: WallClock,
-    /// All servers, including this one. Empty while another server leads.
-    known: Mutex<BTreeMap<u64, PeerHealth>>,
+    pub(crate) own: Arc<OwnStanding>,
+    /// The servers that have answered, including this one, and when they were asked.
+    known: Mutex<(BTreeMap<u64, PeerHealth>, Instant)>,
     most_are_full: AtomicBool,
     /// The servers that were sent what they had lost, until the log of events has taken them.
     restored: Mutex<BTreeSet<u64>>,
@@ -150,6 +73,7 @@ impl PeerMonitor {
         snapshots: Arc<SnapshotStore>,
         room: Arc<DiskSpace>,
         wall_clock: WallClock,
+        own: Arc<OwnStanding>,
     ) -> Self {
         Self {
             id,
@@ -158,15 +82,25 @@ impl PeerMonitor {
             snapshots,
             room,
             wall_clock,
-            known: Mutex::default(),
+            own,
+            known: Mutex::new((BTreeMap::new(), Instant::now())),
             most_are_full: AtomicBool::new(false),
             restored: Mutex::default(),
         }
     }
 
-    /// What this leader knows about a server.
     pub(crate) fn known(&self, id: u64) -> Option<PeerHealth> {
-        self.held().get(&id).copied()
+        self.held().0.get(&id).cloned()
+    }
+
+    /// Of each server that has answered the last question, and when that was asked.
+    pub(super) fn vitals(&self) -> (Vec<(NodeId, Vitals)>, Instant) {
+        let (known, asked) = &*self.held();
+        let vitals = |one: &PeerHealth| one.standing.clone().unwrap_or_default().vitals;
+        let all = known
+            .iter()
+            .map(|(id, one)| (NodeId::new(*id), vitals(one)));
+        (all.collect(), *asked)
     }
 
     /// Whether this leader knows that most disks are almost full.
@@ -182,7 +116,7 @@ impl PeerMonitor {
         std::mem::take(&mut self.restored.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn held(&self) -> MutexGuard<'_, BTreeMap<u64, PeerHealth>> {
+    fn held(&self) -> MutexGuard<'_, (BTreeMap<u64, PeerHealth>, Instant)> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -193,6 +127,8 @@ impl PeerMonitor {
         let mut restoring = JoinSet::new();
         let mut not_before = Instant::now();
         let mut complain_at = Instant::now() + LEADERLESS;
+        let mut grown = (self.last_entry(), Instant::now());
+        let mut reported = Vec::new();
         loop {
             interval.tick().await;
             while restoring.try_join_next().is_some() {}
@@ -202,14 +138,35 @@ impl PeerMonitor {
                 self.log_unreachable_peers().await;
                 complain_at = Instant::now() + TOLD_AGAIN;
             }
-            if !self.raft.is_leader() {
-                let known = std::mem::take(&mut *self.held());
+            if self.last_entry() != grown.0 {
+                grown = (self.last_entry(), Instant::now());
+            }
+            let (leads, is_led) = (
+                self.raft.is_leader(),
+                grown.1.elapsed() < STANDS_STILL_AFTER,
+            );
+            let (mut members, voters) = current_members(&self.raft);
+            // A server that waits for what it has lost takes a question for the sign of a leader.
+            members.retain(|id, _| leads || is_led && voters.contains(id));
+            let lost = self.look(members, &voters).await;
+            let may_stand = !is_led || !self.own.standing().resting;
+            if may_stand != self.raft.runtime_config().is_elect_enabled() {
+                self.raft.runtime_config().elect(may_stand);
+            }
+            if !leads {
                 // Another leader reports them now.
-                report_health(known.keys().map(|id| (*id, PeerHealth::WELL)));
+                report_health(
+                    std::mem::take(&mut reported)
+                        .iter()
+                        .map(|id| (id, &PeerHealth::WELL)),
+                );
                 self.most_are_full.store(false, Ordering::Relaxed);
                 continue;
             }
-            let lost = self.ask_all_peers().await;
+            if Instant::now() >= not_before && self.give_way_if_unfit(&voters).await {
+                not_before = Instant::now() + PAUSE;
+            }
+            reported = self.report(&voters);
             if restoring.is_empty()
                 && let Some((peer, address, lost)) = lost
             {
@@ -218,54 +175,88 @@ impl PeerMonitor {
                     Arc::clone(&self).restore(peer, address, lost),
                 ));
             }
-            if Instant::now() >= not_before && self.yield_leadership_if_unfit().await {
-                not_before = Instant::now() + PAUSE;
-            }
         }
     }
 
-    /// Asks all servers. Returns one that has lost data, with its address and what it has lost.
-    async fn ask_all_peers(&self) -> Option<(u64, String, LostData)> {
-        let (members, voters) = current_members(&self.raft);
-        let mut lost = None;
-        let mut known = BTreeMap::new();
-        let room = self.room.fits_proposals().await;
-        known.insert(
-            self.id,
-            PeerHealth {
-                room,
-                ..PeerHealth::WELL
-            },
-        );
+    /// Asks these servers, and judges this one beside them. Returns one that has lost data, with its address and what it has
+    /// lost.
+    async fn look(
+        &self,
+        members: BTreeMap<u64, String>,
+        voters: &BTreeSet<u64>,
+    ) -> Option<(u64, String, LostData)> {
+        let (mut known, mut lost, began) = (BTreeMap::new(), None, Instant::now());
         for (id, asked) in self.ask(members.clone()).await {
             let Ok((condition, wall_ms)) = asked else {
                 continue;
             };
-            let (room, row_cache) = (condition.room, condition.row_cache);
+            if let Some(what) = condition.lost() {
+                lost = Some((id, members[&id].clone(), what));
+            }
+            let ServerCondition {
+                room,
+                row_cache,
+                standing,
+                ..
+            } = condition;
             known.insert(
                 id,
                 PeerHealth {
                     room,
                     wall_ms,
                     row_cache,
+                    standing,
                 },
             );
-            if let Some(what) = condition.lost() {
-                let address = members.get(&id).cloned();
-                lost = Some((id, address.unwrap_or_default(), what));
-            }
         }
-        let judged = VoterHealth {
-            voters: &voters,
-            known: &known,
+        let links = Vitals {
+            complaints: members
+                .keys()
+                .filter_map(|id| self.links.complaint(*id))
+                .collect(),
+            reached: known.keys().copied().map(NodeId::new).collect(),
         };
-        let full = judged.most_are_full();
+        let volumes = voters.iter().filter_map(|id| known.get(id)?.volume_time());
+        self.own.look(links, volumes.min()).await;
+        let room = self
+            .room
+            .fits_proposals_unless_hung(self.own.waiting())
+            .await;
+        let standing = Some(self.own.standing());
+        known.insert(
+            self.id,
+            PeerHealth {
+                room,
+                standing,
+                ..PeerHealth::WELL
+            },
+        );
+        if (VoterHealth {
+            voters,
+            known: &known,
+        })
+        .lasting_symptom(self.id)
+        .is_some()
+        {
+            self.own.note_unsound();
+        }
+        *self.held() = (known, began);
+        lost
+    }
+
+    /// What only a leader reports. Returns the servers that it has reported on.
+    fn report(&self, voters: &BTreeSet<u64>) -> Vec<u64> {
+        let known = &self.held().0.clone();
+        let full = VoterHealth { voters, known }.most_are_full();
         if full != self.most_are_full.swap(full, Ordering::Relaxed) {
             tracing::error!(full, "most metadata disks are almost full, or no longer");
         }
-        report_health(known.iter().map(|(id, one)| (*id, *one)));
-        *self.held() = known;
-        lost
+        report_health(known.iter());
+        known.keys().copied().collect()
+    }
+
+    fn last_entry(&self) -> Option<u64> {
+        self.raft.metrics().borrow_watched().last_log_index
     }
 
     /// The conditions of the others, and how many milliseconds their clocks are ahead. Or why they do not answer.
@@ -280,7 +271,10 @@ impl PeerMonitor {
             let now = self.wall_clock.now().0;
             (
                 id,
-                condition.map(|told| (told, difference(told.wall.0, now))),
+                condition.map(|told| {
+                    let ahead = difference(told.wall.0, now);
+                    (told, ahead)
+                }),
             )
         });
         futures::future::join_all(asked).await
@@ -303,26 +297,27 @@ impl PeerMonitor {
         }
     }
 
-    /// Hands leadership to a fit voter if this server is unfit. Returns whether it did.
-    async fn yield_leadership_if_unfit(&self) -> bool {
-        let (_, voters) = current_members(&self.raft);
-        let known = self.held().clone();
-        let judged = VoterHealth {
-            voters: &voters,
-            known: &known,
-        };
-        let Some(why) = judged.unfit(self.id) else {
+    /// Hands leadership to a fit voter if this server is unfit. Returns whether it has tried.
+    async fn give_way_if_unfit(&self, voters: &BTreeSet<u64>) -> bool {
+        let known = &self.held().0.clone();
+        let volume_time = self.own.volume_time().unwrap_or_default();
+        let Some((why, heirs)) = (VoterHealth { voters, known }).successors(self.id, volume_time)
+        else {
             return false;
         };
-        let heir = {
-            let metrics = self.raft.metrics();
-            let metrics = metrics.borrow_watched();
-            best_successor(&metrics, judged.fit().into_iter())
-        };
+        let heir = best_successor(&self.raft.metrics().borrow_watched(), heirs.into_iter());
         let Some(heir) = heir else { return false };
+        if let UnfitReason::Unsound(_) = why {
+            self.own
+                .note_gave_way(self.raft.metrics().borrow_watched().current_term);
+        }
+        // A Raft that waits for the disk takes no orders. It sends no heartbeats either, so the others elect a leader.
+        let asked =
+            tokio::time::timeout(ANSWER_TIMEOUT, self.raft.trigger().transfer_leader(heir)).await;
+        // Only now, since the process's own log may lie on the volume that hangs.
         tracing::error!(?why, heir, "this server is unfit to lead, and hands over");
-        if let Err(error) = self.raft.trigger().transfer_leader(heir).await {
-            tracing::warn!(%error, "leadership was not handed over");
+        if !matches!(asked, Ok(Ok(()))) {
+            tracing::warn!("leadership was not handed over");
         }
         true
     }
@@ -420,108 +415,12 @@ fn difference(one: u64, other: u64) -> i64 {
     if one < other { -size } else { size }
 }
 
-fn report_health(known: impl Iterator<Item = (u64, PeerHealth)>) {
+fn report_health<'k>(known: impl Iterator<Item = (&'k u64, &'k PeerHealth)>) {
     for (id, one) in known {
         let server = id.to_string();
         let full = if one.room { 0.0 } else { 1.0 };
         metrics::gauge!("strongroom_metadata_disk_full", "server" => server.clone()).set(full);
         metrics::gauge!("strongroom_metadata_wall_clock_ahead_seconds", "server" => server)
             .set(one.wall_ms as f64 / 1000.0);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const YEARS: i64 = 14 * 365 * 24 * 3_600_000;
-
-    fn known(all: &[(u64, bool, i64)]) -> BTreeMap<u64, PeerHealth> {
-        let one = |&(id, room, wall_ms): &(u64, bool, i64)| {
-            (
-                id,
-                PeerHealth {
-                    room,
-                    wall_ms,
-                    row_cache: None,
-                },
-            )
-        };
-        all.iter().map(one).collect()
-    }
-
-    /// A leader hands over when its disk is full or its clock is wrong, and only to a voter without these problems. A
-    /// clock is wrong if most others disagree with it, and never because of a single server.
-    #[test]
-    fn who_gives_way_to_whom() {
-        let voters = BTreeSet::from([1, 2, 3]);
-        // Server 1 leads.
-        for (told, unfit, fit) in [
-            (
-                vec![(1, true, 0), (2, true, 5), (3, true, -900)],
-                None,
-                vec![1, 2, 3],
-            ),
-            (
-                vec![(1, false, 0), (2, true, 0), (3, false, 0)],
-                Some(UnfitReason::Full),
-                vec![2],
-            ),
-            (
-                vec![(1, false, 0), (2, false, 0), (3, false, 0)],
-                None,
-                vec![],
-            ),
-            (
-                vec![(1, true, 0), (2, true, -YEARS), (3, true, -YEARS)],
-                Some(UnfitReason::Clock),
-                vec![2, 3],
-            ),
-            (
-                vec![(1, true, 0), (2, true, YEARS), (3, true, 0)],
-                None,
-                vec![1, 3],
-            ),
-            // Two clocks that differ: either may be wrong.
-            (vec![(1, true, 0), (2, true, YEARS)], None, vec![]),
-            (
-                vec![(1, true, 0), (2, true, YEARS), (3, true, -YEARS)],
-                None,
-                vec![],
-            ),
-            // The voter with the right clock is full.
-            (
-                vec![(1, true, 0), (2, false, -YEARS), (3, true, -YEARS)],
-                Some(UnfitReason::Clock),
-                vec![3],
-            ),
-            (vec![(1, true, 0)], None, vec![]),
-        ] {
-            let known = known(&told);
-            let judged = VoterHealth {
-                voters: &voters,
-                known: &known,
-            };
-            assert_eq!(judged.unfit(1), unfit, "{told:?}");
-            assert_eq!(judged.fit(), fit.into_iter().collect(), "{told:?}");
-        }
-    }
-
-    /// Proposals are refused when most disks are full. A voter that has not answered counts as having room.
-    #[test]
-    fn when_most_are_full() {
-        let voters = BTreeSet::from([1, 2, 3]);
-        for (told, full) in [
-            (vec![(1, true, 0), (2, false, 0), (3, true, 0)], false),
-            (vec![(1, true, 0), (2, false, 0), (3, false, 0)], true),
-            (vec![(1, true, 0), (2, false, 0)], false),
-        ] {
-            let known = known(&told);
-            let judged = VoterHealth {
-                voters: &voters,
-                known: &known,
-            };
-            assert_eq!(judged.most_are_full(), full, "{told:?}");
-        }
     }
 }

@@ -3,13 +3,16 @@
 
 use crate::node::RaftNode;
 use crate::peers::members::entries_behind;
+use disk::WriteTimer;
 use futures::future::{BoxFuture, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::NodeId;
 use types::wire::admin::MetadataMember;
 use types::wire::checkup::{ReplicaCheck, ReplicaProgress};
+use types::wire::trouble::Vitals;
 
 /// Between two questions to a server that is behind. A commit reaches a sound follower within this time.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -28,6 +31,16 @@ impl RaftNode {
             )
             .await
         })
+    }
+
+    /// What the members have last said about themselves and their links, this one included, and when they were asked.
+    pub fn vitals(&self) -> (Vec<(NodeId, Vitals)>, Instant) {
+        self.peers.vitals()
+    }
+
+    /// Calls wait for these writes, too. So this server is unfit to lead while they hang or are slow.
+    pub fn depend_on(&self, writes: Arc<WriteTimer>) {
+        self.peers.own.watch(writes);
     }
 
     /// The servers that this leader has sent what they had lost, since the last call.
@@ -54,8 +67,13 @@ impl RaftNode {
         };
         let id = member.node.get();
         if id == self.id {
-            (check.full, check.state) =
-                (!self.room.fits_proposals().await, ReplicaProgress::Current);
+            (check.full, check.state) = (
+                !self
+                    .room
+                    .fits_proposals_unless_hung(self.peers.own.waiting())
+                    .await,
+                ReplicaProgress::Current,
+            );
             return check;
         }
         let (link, deadline) = (

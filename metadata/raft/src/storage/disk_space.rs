@@ -53,6 +53,19 @@ impl DiskSpace {
         self.measure().await.0
     }
 
+    /// The same, but by the last measurement if the volume does not answer. A write to it has been `waiting` so long.
+    pub(crate) async fn fits_proposals_unless_hung(&self, waiting: Duration) -> bool {
+        if waiting < MEASUREMENT_TTL
+            && let Ok(fits) = tokio::time::timeout(MEASUREMENT_TTL, self.fits_proposals()).await
+        {
+            return fits;
+        }
+        self.last_reported
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .0
+    }
+
     /// Whether there is room for a leader's entries.
     pub(crate) async fn fits_entries(&self) -> bool {
         self.measure().await.1

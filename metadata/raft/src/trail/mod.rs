@@ -31,6 +31,7 @@ pub use store::{StoreFuture, StoredTrail, TrailStore};
 use crate::storage::frame_file::{FrameFileKind, FrameSealer};
 use chain::TrailFrame;
 use disk::DiskIo;
+use disk::WriteTimer;
 use files::{TrailFile, TrailSealing, file_name, file_numbers};
 use packer::{Packer, PackingOrder};
 use seal::{Provider, StorageKey};
@@ -85,6 +86,7 @@ pub struct AuditTrail {
     orders: watch::Sender<PackingOrder>,
     /// As in [`Packer`].
     names: Arc<tokio::sync::Mutex<()>>,
+    timer: Arc<WriteTimer>,
     /// The writer and the packer.
     tasks: [JoinHandle<()>; 2],
 }
@@ -113,7 +115,9 @@ impl AuditTrail {
             orders.clone(),
             file_size,
         );
-        let writer = tokio::spawn(essential("audit writer", writer.await?.run(incoming)));
+        let timer = Arc::<WriteTimer>::default();
+        let writer = writer.await?.run(incoming, Arc::clone(&timer));
+        let writer = tokio::spawn(essential("audit writer", writer));
         let names = Arc::default();
         let packer = Packer {
             disk: Arc::clone(&disk),
@@ -129,11 +133,17 @@ impl AuditTrail {
             live,
             orders,
             names,
+            timer,
             tasks: [
                 writer,
                 tokio::spawn(essential("packing of the audit", packer.run(to_pack))),
             ],
         })
+    }
+
+    /// For [`RaftNode::depend_on`](crate::RaftNode::depend_on).
+    pub fn timer(&self) -> Arc<WriteTimer> {
+        Arc::clone(&self.timer)
     }
 
     /// Appends records, and returns once they are durable.

@@ -14,6 +14,7 @@ use crate::trail::chain::TrailFrame;
 use crate::trail::files::{TrailFile, TrailSealing, file_name, file_numbers};
 use crate::trail::packer::PackingOrder;
 use crate::trail::{Append, TrailError, TrailState, lock};
+use disk::WriteTimer;
 use disk::{BLOCK, Buffer, DiskIo};
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -73,7 +74,11 @@ impl TrailWriter {
     }
 
     /// Runs until nobody can append any more.
-    pub(super) async fn run(mut self, mut incoming: mpsc::Receiver<Append>) {
+    pub(super) async fn run(
+        mut self,
+        mut incoming: mpsc::Receiver<Append>,
+        timer: Arc<WriteTimer>,
+    ) {
         while let Some(first) = incoming.recv().await {
             let length = |append: &Append| append.records.iter().map(Vec::len).sum::<usize>();
             let mut bytes = length(&first);
@@ -84,7 +89,9 @@ impl TrailWriter {
                 bytes += length(&next);
                 appends.push(next);
             }
+            let timed = timer.begin();
             let written = self.write(&appends).await;
+            drop(timed);
             let written = written.map_err(|error| TrailError::Disk(error.to_string()));
             self.report(written.as_ref().err());
             for done in appends.into_iter().filter_map(|append| append.done) {

@@ -6,10 +6,16 @@
 //! | file | job |
 //! | --- | --- |
 //! | `gateways` | what the leader has heard from gateways, and what follows for each |
+//! | `vitals` | the reports of servers about their own work, and the answers to them |
+//! | `troubles` | who is to blame for what they report |
+//! | `disk_times` | which data disks hang or are slow |
 //! | `stopping` | whether servers may stop now |
 
+pub(crate) mod disk_times;
 pub(crate) mod gateways;
 mod stopping;
+pub(crate) mod troubles;
+mod vitals;
 
 use crate::server::{MetadataServer, lock};
 use crate::upkeep::healing::Maintenances;
@@ -63,6 +69,7 @@ impl MetadataServer {
             gateways: gateways?,
             replicas,
             flapping: flapping?,
+            troubles: self.troubles(),
         })
     }
 

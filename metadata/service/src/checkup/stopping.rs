@@ -38,7 +38,13 @@ impl MetadataServer {
     /// # Errors
     /// When one of them does not exist, or the service does not answer.
     pub async fn may_stop(&self, mut question: StopQuestion) -> Result<StopAnswer, MetadataError> {
-        let checkup = self.checkup(PROBES_LAST_MS).await?;
+        let mut checkup = self.checkup(PROBES_LAST_MS).await?;
+        // Load balancers send such a gateway no clients, however well its probe has gone.
+        for gateway in &mut checkup.gateways {
+            if let Some(trouble) = self.stands_aside(gateway.node) {
+                gateway.state = GatewayState::Fails(trouble.to_string());
+            }
+        }
         // A shard that was left out a moment ago counts.
         self.invalidate_tally().await;
         let tally = self.tally().await?;
@@ -269,7 +275,7 @@ mod tests {
             checkup: &Checkup {
                 gateways: (21..=22).filter(exists).map(gateway).collect(),
                 replicas: (11..=13).filter(exists).map(replica).collect(),
-                flapping: Vec::new(),
+                ..Checkup::default()
             },
             disks: &disks,
             groups: vec![&group],

@@ -23,6 +23,11 @@ types::upkeep_calls!(scoped by NodeScoped);
 
 /// The steps that the declarations of the calls name as their `scope` ([`types::scoped_call`]).
 impl NodeScoped {
+    async fn own_id(&self, server: &mut NodeId) -> Result<(), MetadataError> {
+        *server = self.node;
+        Ok(())
+    }
+
     async fn own_disk(&self, disk: &DiskId) -> Result<(), MetadataError> {
         let node = self.server.node_of(*disk).await?;
         self.check_owner(*disk, node)

@@ -111,7 +111,7 @@ impl Replica {
                 let opened = opened.map_err(ReplicaError::Trail)?;
                 let has_run = metadata_raft::log_exists(&*log).await;
                 let has_run = has_run.map_err(ReplicaError::Disk)?;
-                Some(CallAudit::new(opened, node, has_run))
+                Some((opened.timer(), CallAudit::new(opened, node, has_run)))
             }
             None => None,
         };
@@ -139,6 +139,7 @@ impl Replica {
             address: config.listen,
             source,
         })?;
+        listener.relay_by(network.clone());
         // This comes first, because a server that has lost its state needs an address to get it.
         config.book.set(node, listener.address());
         let raft = RaftNode::start(
@@ -159,7 +160,8 @@ impl Replica {
         let server = MetadataServer::start(Arc::clone(&raft), keys, config.service);
         server.settings.assume(&raft.applied_rows());
         server.sign_with(config.credentials.clone());
-        if let Some(audit) = trail {
+        if let Some((writes, audit)) = trail {
+            raft.depend_on(writes);
             server.start_audit(audit).await;
         }
         let trust = config.credentials.trust();

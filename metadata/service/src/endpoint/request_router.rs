@@ -45,6 +45,7 @@ use types::wire::calls::{
 use types::wire::certificates::CertificateRole;
 use types::wire::metadata::MetadataError;
 use types::wire::service::CallSpec;
+use types::wire::trouble::Padded;
 use types::wire::{
     UpkeepService, account_calls, admin_calls, approval_calls, destruction_calls, downtime_calls,
     enrolment_calls, event_calls, find_call, label_calls, metadata_calls, recoding_calls,
@@ -218,7 +219,7 @@ async fn serve(
             certificates: trust.version(),
             reads: registrar.read_offer(),
         };
-        return make_response(StatusCode::OK, codec::encode(&told));
+        return make_response(StatusCode::OK, codec::encode(&Padded::new(told)));
     }
     if path == CERTIFICATES_PATH {
         let mut list = trust.current();

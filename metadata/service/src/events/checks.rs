@@ -1,4 +1,4 @@
-//! The events for gateways, and for parts that flap. This module does no I/O.
+//! The events for gateways, for parts that flap, and for what is half broken. This module does no I/O.
 
 use super::transitions::Observation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,11 +6,15 @@ use std::time::Duration;
 use types::NodeId;
 use types::wire::checkup::{Flapping, GatewayCheck, GatewayState, Part};
 use types::wire::events::EventKind::{Failure, Recovery};
+use types::wire::trouble::Trouble;
 
 /// A restart of a gateway takes less.
 const GATEWAY_SETTLES: Duration = Duration::from_secs(14);
 /// The subjects are stored, so this never changes.
 const FLAPPING_SUBJECT: &str = "flapping ";
+const TROUBLE_SUBJECT: &str = "trouble of ";
+/// A symptom may pause, or turn out to be another one.
+const TROUBLE_ENDS: Duration = Duration::from_secs(6);
 
 pub(super) fn gateway(check: &GatewayCheck) -> Observation {
     let (node, state) = (check.node, &check.state);
@@ -63,6 +67,39 @@ pub(super) fn flapping(all: &[Flapping], recorded: &BTreeMap<String, String>) ->
             subject.clone(),
             Observation::in_state(subject, "on", Failure, &text),
         );
+    }
+    observations.into_values().collect()
+}
+
+/// One subject for each symptom of a server. A leader that `is_informed` has listened for long
+/// enough to know that a trouble has ended.
+pub(super) fn troubles(
+    all: &[Trouble],
+    recorded: &BTreeMap<String, String>,
+    is_informed: bool,
+) -> Vec<Observation> {
+    let mut observations = BTreeMap::new();
+    for subject in recorded.keys().filter(|it| it.starts_with(TROUBLE_SUBJECT)) {
+        let ended = Observation::normal(subject, Recovery, &format!("the {subject} has ended"));
+        let seen = match is_informed {
+            true => ended.lasting(TROUBLE_ENDS),
+            false => Observation::unknown(subject),
+        };
+        observations.insert(subject.clone(), seen);
+    }
+    for trouble in all {
+        let Trouble {
+            server, symptom, ..
+        } = trouble;
+        let subject = format!("{TROUBLE_SUBJECT}{server} ({})", symptom.summary());
+        // With a second link, the server itself turns out to be the culprit.
+        let state = if trouble.peers.len() > 1 {
+            "several"
+        } else {
+            "on"
+        };
+        let seen = Observation::in_state(&subject, state, Failure, &trouble.to_string());
+        observations.insert(subject, seen);
     }
     observations.into_values().collect()
 }

@@ -3,7 +3,9 @@
 //! No run is read: a storage server knows how many shards each of its disks has. The count for a disk that is away is
 //! its last report, less the share of the slots that have moved to other disks since.
 
+use crate::checkup::disk_times::DiskTimes;
 use crate::checkup::gateways::GatewayRoll;
+use crate::checkup::troubles::ComplaintBoard;
 use crate::server::{MetadataServer, lock};
 use metadata_state::tables::{DISK_CONTENTS, DiskContentRow};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,11 +51,26 @@ pub(crate) struct Sightings {
     /// Those that operators should know about.
     pub(super) row_caches: Vec<(NodeId, RowCacheState)>,
     pub(crate) gateways: GatewayRoll,
+    pub(crate) complaints: ComplaintBoard,
+    pub(crate) disk_times: DiskTimes,
     /// Absences that have ended, and are not in the rows yet.
     pub(crate) interruptions: Vec<(Part, Absence)>,
 }
 
 impl Sightings {
+    /// A gateway reads this disk, although the disk does not report. It stays as it has last reported.
+    pub(crate) fn note_readable(&mut self, disk: DiskId) {
+        let unknown = Sighting {
+            at: Instant::now(),
+            held: None,
+            is_full: false,
+            is_read_only: false,
+            open_seconds: None,
+        };
+        let sighting = self.disks.entry(disk).or_insert(unknown);
+        (sighting.at, sighting.open_seconds) = (unknown.at, None);
+    }
+
     pub(crate) fn note_interruption(&mut self, part: Part, absence: Option<Absence>) {
         if self.interruptions.len() < MAX_UNRECORDED {
             self.interruptions

@@ -198,6 +198,14 @@ impl Watch {
         let mut observations = scene.observations();
         observations.extend(server.known_gateways().await?.iter().map(checks::gateway));
         observations.extend(checks::flapping(&server.flapping().await?, &rows.states));
+        let is_informed = lock(&server.sightings)
+            .complaints
+            .is_informed(Instant::now());
+        observations.extend(checks::troubles(
+            &server.troubles(),
+            &rows.states,
+            is_informed,
+        ));
         let transitions = self
             .unsettled
             .transitions(Instant::now(), rows.states, observations);

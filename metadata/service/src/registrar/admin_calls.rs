@@ -22,7 +22,12 @@ types::admin_calls!(answered by Registrar);
 
 impl Registrar {
     async fn members(&self) -> Result<Vec<MetadataMember>, MetadataError> {
-        Ok(self.node().members())
+        let (mut members, troubles) = (self.node().members(), self.server().troubles());
+        for member in &mut members {
+            let own = troubles.iter().filter(|it| it.points_at(member.node));
+            member.troubles = own.cloned().collect();
+        }
+        Ok(members)
     }
 
     async fn transfer(&self, from: NodeId, to: Option<NodeId>) -> Result<NodeId, MetadataError> {

@@ -42,6 +42,8 @@ pub(crate) struct DiskReports {
     pub(super) capacities: HashMap<DiskId, ByteCount>,
     /// Disks that refuse writes: when that was last reported, and for how long it had lasted then.
     pub(super) failing: HashMap<DiskId, (Instant, Duration)>,
+    /// When a gateway has last reached disks whose servers this leader does not hear.
+    readable: HashMap<DiskId, Instant>,
     /// Groups whose moving slot is completely copied to the target disk.
     pub(super) arrived: HashMap<GroupId, (DiskId, MoveTask)>,
     pub(super) leads_since: Option<Instant>,
@@ -132,7 +134,7 @@ pub(super) struct TargetDisks {
 }
 
 impl DiskReports {
-    /// Disks that have asked for slots, and so are working. `None` until this server has led for long enough to know.
+    /// Disks that have asked for slots, or that a gateway reads. `None` until this server has led for long enough to know.
     pub(crate) fn reached(&self) -> Option<BTreeSet<DiskId>> {
         self.leads_since
             .filter(|since| since.elapsed() > HEARD_WITHIN)?;
@@ -140,7 +142,32 @@ impl DiskReports {
             .heard
             .iter()
             .filter(|(_, (at, _))| at.elapsed() < HEARD_WITHIN);
-        Some(heard.map(|(disk, _)| *disk).collect())
+        let readable = self
+            .readable
+            .iter()
+            .filter(|(_, at)| at.elapsed() < HEARD_WITHIN);
+        Some(
+            heard
+                .map(|(disk, _)| *disk)
+                .chain(readable.map(|(disk, _)| *disk))
+                .collect(),
+        )
+    }
+
+    /// When a disk has last shown this leader that it can be read.
+    pub(crate) fn last_reported(&self, disk: DiskId) -> Option<Instant> {
+        let asked = self.heard.get(&disk).map(|(at, _)| *at);
+        asked.max(self.failing.get(&disk).map(|(at, _)| *at))
+    }
+
+    /// When it has last shown that to anybody.
+    pub(super) fn last_reached(&self, disk: DiskId) -> Option<Instant> {
+        self.last_reported(disk)
+            .max(self.readable.get(&disk).copied())
+    }
+
+    pub(crate) fn note_readable(&mut self, disk: DiskId) {
+        self.readable.insert(disk, Instant::now());
     }
 
     pub(super) fn takers(&self, all: &BTreeSet<DiskId>) -> TargetDisks {

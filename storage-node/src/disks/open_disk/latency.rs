@@ -62,6 +62,8 @@ pub(crate) struct DiskLatencies {
     pub(crate) stamp_reads: LatencyWindow,
     /// Stored shards, from their arrival until they are durable.
     pub(crate) writes: LatencyWindow,
+    /// The actions of its writer, for the comparison with the disks of other servers.
+    pub(crate) writer: disk::WriteTimer,
     /// Indexed by [`IoKind`].
     slow_reasons: Mutex<[Option<String>; 2]>,
 }

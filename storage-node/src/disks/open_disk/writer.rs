@@ -52,7 +52,9 @@ pub(crate) async fn run(
         written = !queue.waiting.is_empty();
         while !queue.waiting.is_empty() {
             open_disk.writer_watchdog.begin();
+            let timed = open_disk.latencies.writer.begin();
             let done = perform_next(&open_disk, &mut volume_list, &mut queue).await;
+            drop(timed);
             open_disk.end_call(&open_disk.writer_watchdog);
             match done {
                 Ok(()) => {}

@@ -33,6 +33,7 @@ use crate::wire::checkup::ProbeReport;
 use crate::wire::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
 use crate::wire::service::service;
 use crate::wire::trail::{BucketReport, BucketReportPage};
+use crate::wire::trouble::{Advice, GatewayVitals};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -419,6 +420,10 @@ service! {
         /// a few seconds. To be repeated all the time. Servers of older builds do not know the call.
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_id(gateway))]
         fn next_probe(gateway: NodeId, report: ProbeReport) -> Option<u64>;
+        /// Reports what the gateway notices in its own work. To be repeated every few seconds. Servers of older builds do
+        /// not know the call.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_id(gateway))]
+        fn note_gateway_vitals(gateway: NodeId, report: GatewayVitals) -> Advice;
         /// Switches a blob to the runs that the gateway has written for it. `RunOverlaps` if the call is repeated.
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
                scope: own_session(recoded.session), instead commit_covered_recoded)]

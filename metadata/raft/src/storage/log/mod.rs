@@ -37,6 +37,7 @@ pub use reader::{LoggedEntry, LoggedPayload};
 
 use crate::storage::frame_file::{FrameError, FrameFile, FrameSealer};
 use crate::type_config::{LogPosition, StoredVote};
+use disk::WriteTimer;
 use disk::{BLOCK, DiskIo};
 use memory::{InMemoryLog, LogGapError};
 use record::Checkpoint;
@@ -182,6 +183,7 @@ struct SharedLog {
     verified: Arc<VerifiedSnapshot>,
     /// Files up to this number take no more frames.
     closed: AtomicU32,
+    timer: Arc<WriteTimer>,
     config: LogConfig,
 }
 
@@ -212,6 +214,10 @@ impl LogView {
     /// Reports how much of the log is durable.
     pub(crate) fn progress(&self) -> watch::Receiver<LogProgress> {
         self.shared.progress.subscribe()
+    }
+
+    pub(crate) fn timer(&self) -> Arc<WriteTimer> {
+        Arc::clone(&self.shared.timer)
     }
 
     /// The last entry purged.
@@ -313,6 +319,7 @@ pub(crate) async fn open(
         progress: watch::Sender::new(progress),
         verified,
         closed: AtomicU32::new(0),
+        timer: Arc::default(),
         config,
     });
     let (close, asked) = oneshot::channel();

@@ -158,7 +158,9 @@ impl LogWriter {
     async fn run(mut self, close: oneshot::Receiver<()>) {
         let segment = self.shared.config.segment;
         self.reserve.fill(self.disk.as_ref(), segment).await;
+        let timer = Arc::clone(&self.shared.timer);
         while self.wait_for_work().await {
+            let _timed = timer.begin();
             let items = self.take();
             if let Err(error) = self.write_and_settle(items).await {
                 self.fail(&error).await;

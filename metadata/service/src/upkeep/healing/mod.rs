@@ -79,10 +79,8 @@ impl HealingMemory {
 impl DiskReports {
     /// Whether a disk has shown recently that it can be read.
     fn is_present(&self, disk: DiskId) -> bool {
-        let asked = self.heard.get(&disk).map(|(at, _)| at);
-        let read_only = self.failing.get(&disk).map(|(at, _)| at);
-        let last = asked.max(read_only);
-        last.is_some_and(|at| at.elapsed() < ABSENT_AFTER)
+        self.last_reached(disk)
+            .is_some_and(|at| at.elapsed() < ABSENT_AFTER)
     }
 
     /// How long this server still has to lead before it knows which disks are there.

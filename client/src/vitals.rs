@@ -1,0 +1,116 @@
+//! A gateway or a storage server tells the leader what it notices in its own work (`docs/design/half-broken.md`).
+
+use crate::lock::lock;
+use crate::{RemoteMetadata, StorageNodes};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use types::NodeId;
+use types::wire::metadata::MetadataError;
+use types::wire::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
+use types::wire::{MetadataService, UpkeepService};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// While the leader runs an earlier build.
+const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(3);
+/// An election or the search for a detour takes less.
+const LEADER_MISSED_AFTER: Duration = Duration::from_secs(8);
+
+pub struct VitalsReporter {
+    node: NodeId,
+    metadata: Arc<RemoteMetadata>,
+    storage: Arc<StorageNodes>,
+}
+
+/// Whether clients should use a gateway, as far as the leader's answers show.
+pub struct GatewayFitness(Mutex<(Instant, Option<Trouble>)>);
+
+impl VitalsReporter {
+    pub fn new(node: NodeId, metadata: Arc<RemoteMetadata>, storage: Arc<StorageNodes>) -> Self {
+        Self {
+            node,
+            metadata,
+            storage,
+        }
+    }
+
+    /// Does not end.
+    pub async fn run_for_storage(self, disks: impl Fn() -> Vec<DiskWriteTime>) {
+        loop {
+            let answer = self
+                .metadata
+                .note_vitals(self.node, self.vitals(), disks())
+                .await;
+            sleep(pause_after(&answer)).await;
+        }
+    }
+
+    /// Does not end. Asking the servers that the leader misses may take seconds, so it holds up no report.
+    pub async fn run_for_gateway(self, fitness: Arc<GatewayFitness>) {
+        let (missed, mut to_ask) = watch::channel(Vec::new());
+        let found = Mutex::new(Vec::new());
+        let report = async {
+            loop {
+                let readable = std::mem::take(&mut *lock(&found));
+                let report = GatewayVitals {
+                    vitals: self.vitals(),
+                    readable,
+                };
+                let answer = self.metadata.note_gateway_vitals(self.node, report).await;
+                let pause = pause_after(&answer);
+                let advice = match answer {
+                    Err(MetadataError::NoSuchCall) => Some(Advice::default()),
+                    answer => answer.ok(),
+                };
+                if let Some(advice) = advice {
+                    *lock(&fitness.0) = (Instant::now(), advice.step_aside);
+                    missed.send_replace(advice.silent_servers);
+                }
+                sleep(pause).await;
+            }
+        };
+        let ask = async {
+            while to_ask.changed().await.is_ok() {
+                let servers = to_ask.borrow_and_update().clone();
+                let readable = self.storage.readable_disks(&servers).await;
+                *lock(&found) = readable;
+            }
+        };
+        futures::join!(report, ask);
+    }
+
+    fn vitals(&self) -> Vitals {
+        let mut vitals = self.metadata.0.vitals();
+        vitals.complaints.extend(self.storage.complaints());
+        vitals.complaints.extend(rpc::pulse::complaint());
+        vitals
+    }
+}
+
+fn pause_after<T>(answer: &Result<T, MetadataError>) -> Duration {
+    match answer {
+        Err(MetadataError::NoSuchCall) => UNSUPPORTED_PAUSE,
+        _ => INTERVAL,
+    }
+}
+
+impl Default for GatewayFitness {
+    fn default() -> Self {
+        Self(Mutex::new((Instant::now(), None)))
+    }
+}
+
+impl GatewayFitness {
+    /// # Errors
+    /// Why clients should use another gateway.
+    pub fn check(&self) -> Result<(), String> {
+        match &*lock(&self.0) {
+            (answered, _) if answered.elapsed() >= LEADER_MISSED_AFTER => {
+                Err("no leader of the metadata servers answers".to_owned())
+            }
+            (_, Some(trouble)) => Err(trouble.to_string()),
+            (_, None) => Ok(()),
+        }
+    }
+}

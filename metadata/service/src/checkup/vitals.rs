@@ -1,0 +1,124 @@
+//! The leader receives what servers notice in their own work, and advises gateways. It proposes nothing for that.
+
+use super::troubles::Reporter;
+use crate::server::{MetadataServer, lock};
+use metadata_raft::RaftNode;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use types::wire::metadata::MetadataError;
+use types::wire::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
+use types::{DiskId, NodeId};
+
+/// A disk reports every five seconds. Gateways are asked about it well before it counts as absent.
+const MISSED_AFTER: Duration = Duration::from_secs(7);
+
+impl MetadataServer {
+    /// Reports on disks of other servers are dropped.
+    pub(crate) async fn note_vitals(
+        &self,
+        server: NodeId,
+        vitals: Vitals,
+        disks: Vec<DiskWriteTime>,
+    ) -> Result<(), MetadataError> {
+        let (placement, now) = (lock(&self.placement).clone(), Instant::now());
+        let own = placement.disks.iter().filter(|disk| disk.node == server);
+        let own: BTreeSet<DiskId> = own.map(|disk| disk.id).collect();
+        let mut sightings = lock(&self.sightings);
+        for time in disks.into_iter().filter(|it| own.contains(&it.disk)) {
+            sightings.disk_times.hear(time, now);
+        }
+        sightings
+            .complaints
+            .hear(server, Reporter::Storage, vitals, now);
+        Ok(())
+    }
+
+    pub(crate) async fn note_gateway_vitals(
+        &self,
+        gateway: NodeId,
+        report: GatewayVitals,
+    ) -> Result<Advice, MetadataError> {
+        let (silent, now) = (self.silent_servers(), Instant::now());
+        let placement = lock(&self.placement).clone();
+        let readable: BTreeSet<_> = report.readable.into_iter().collect();
+        for disk in &placement.disks {
+            if readable.contains(&disk.id) && silent.contains(&disk.node) {
+                lock(&self.disk_reports).note_readable(disk.id);
+                let mut sightings = lock(&self.sightings);
+                sightings.note_readable(disk.id);
+                sightings.complaints.hear_second_hand(disk.node, now);
+            }
+        }
+        lock(&self.sightings)
+            .complaints
+            .hear(gateway, Reporter::Gateway, report.vitals, now);
+        Ok(Advice {
+            step_aside: self.stands_aside(gateway),
+            silent_servers: silent.into_iter().collect(),
+        })
+    }
+
+    /// What is half broken now, as far as this leader has heard. No data depends on a disk without slots.
+    pub(crate) fn troubles(&self) -> Vec<Trouble> {
+        let placement = lock(&self.placement).clone();
+        let disks = placement
+            .disks
+            .iter()
+            .filter(|disk| !placement.slots_of(disk.id).is_empty());
+        let mut troubles = lock(&self.sightings)
+            .disk_times
+            .troubles(disks, Instant::now());
+        troubles.extend_from_slice(&self.troubles_of_servers());
+        troubles
+    }
+
+    fn troubles_of_servers(&self) -> Arc<[Trouble]> {
+        let placement = lock(&self.placement).clone();
+        let mut known: BTreeSet<NodeId> = placement.disks.iter().map(|disk| disk.node).collect();
+        let node = self.raft_node();
+        known.extend(
+            node.iter()
+                .flat_map(|it| it.membership().1.into_keys().map(NodeId::new)),
+        );
+        let members = node.map(RaftNode::vitals);
+        let board = &mut lock(&self.sightings).complaints;
+        if let Some((all, asked)) = members {
+            for (member, vitals) in all {
+                board.hear(member, Reporter::Metadata, vitals, asked);
+            }
+        }
+        board.troubles(node.map(RaftNode::id), &known, Instant::now())
+    }
+
+    /// Why a gateway is told to report "not ready".
+    pub(super) fn stands_aside(&self, gateway: NodeId) -> Option<Trouble> {
+        let troubles = self.troubles_of_servers();
+        lock(&self.sightings)
+            .complaints
+            .reason_to_step_aside(gateway, &troubles, Instant::now())
+    }
+
+    /// The storage servers that have slots, and of which this leader hears nothing.
+    fn silent_servers(&self) -> BTreeSet<NodeId> {
+        let placement = lock(&self.placement).clone();
+        let (mut with_slots, mut heard) = (BTreeSet::new(), BTreeSet::new());
+        {
+            let reports = lock(&self.disk_reports);
+            for disk in &placement.disks {
+                if reports
+                    .last_reported(disk.id)
+                    .is_some_and(|at| at.elapsed() < MISSED_AFTER)
+                {
+                    heard.insert(disk.node);
+                } else if !placement.slots_of(disk.id).is_empty() {
+                    with_slots.insert(disk.node);
+                }
+            }
+        }
+        let (board, now) = (&lock(&self.sightings).complaints, Instant::now());
+        with_slots.retain(|node| !heard.contains(node) && board.misses_storage_server(*node, now));
+        with_slots
+    }
+}
