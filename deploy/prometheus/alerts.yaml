@@ -91,6 +91,15 @@ groups:
           description: '`strongroom status` shows how often, and whether its disks are healed. Check its log and its links.'
           runbook: docs/operating/monitoring.md#checkup
 
+      - alert: StrongroomHalfBroken
+        expr: max by (job, server, symptom, peer, disk) (strongroom_trouble_seconds)
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.server }} of {{ $labels.job }} is half broken: {{ $labels.symptom }} {{ $labels.peer }}{{ $labels.disk }}'
+          description: 'It has lasted {{ $value | humanizeDuration }}. `strongroom status` names the likely cause.'
+          runbook: docs/operating/monitoring.md#trouble
+
       - alert: StrongroomSpaceLow
         expr: >-
           sum by (job) (strongroom_disk_space_bytes{state="free"})

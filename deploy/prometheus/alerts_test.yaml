@@ -66,6 +66,8 @@ tests:
         values: 0x20
       - series: strongroom_flapping{job="strongroom", instance="a", server="server4"}
         values: 1x20
+      - series: strongroom_trouble_seconds{job="strongroom", instance="a", server="server1", symptom="volume_hangs"}
+        values: 5+60x20
     promql_expr_test:
       - expr: count by (alertname, server) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -73,6 +75,8 @@ tests:
           - labels: '{alertname="StrongroomGatewayFails", server="server7"}'
             value: 1
           - labels: '{alertname="StrongroomReplicaNotCurrent", server="server2"}'
+            value: 1
+          - labels: '{alertname="StrongroomHalfBroken", server="server1"}'
             value: 1
           - labels: '{alertname="StrongroomFlapping", server="server4"}'
             value: 1
