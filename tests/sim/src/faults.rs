@@ -5,7 +5,7 @@
 
 use crate::bay::lock;
 use crate::fleet::LOG_FILE;
-use crate::wires::End;
+use crate::wires::{BadLink, End};
 use crate::world::World;
 use disk::DiskIo;
 use disk::sim::{CallOutcome, Operation, SimDisk};
@@ -28,7 +28,7 @@ pub struct Faults(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 
 impl Faults {
     /// All kinds of faults.
-    pub const KINDS: [&'static str; 42] = [
+    pub const KINDS: [&'static str; 46] = [
         "power of a disk",
         "power of a metadata server",
         "full disk of a metadata server",
@@ -71,6 +71,10 @@ impl Faults {
         "locked version",
         "days that passed",
         "stalled copy on the disks",
+        "hung volume of a metadata server",
+        "slow volume of a metadata server",
+        "cut link",
+        "port that drops large frames",
     ];
 
     pub(crate) fn note(&self, kind: &'static str) {
@@ -93,6 +97,7 @@ pub(crate) struct Nemesis {
     losing: tokio::sync::Mutex<()>,
     metadata: tokio::sync::Mutex<()>,
     wires: tokio::sync::Mutex<()>,
+    link: tokio::sync::Mutex<()>,
     clocks: tokio::sync::Mutex<()>,
     ends: AtomicBool,
 }
@@ -107,6 +112,7 @@ impl Nemesis {
             losing: tokio::sync::Mutex::default(),
             metadata: tokio::sync::Mutex::default(),
             wires: tokio::sync::Mutex::default(),
+            link: tokio::sync::Mutex::default(),
             clocks: tokio::sync::Mutex::default(),
             ends: AtomicBool::new(false),
         }
@@ -116,7 +122,7 @@ impl Nemesis {
     pub(crate) async fn torment(self: Arc<Self>, mut dice: Dice) -> Result<(), String> {
         while !self.ends.load(Ordering::Relaxed) {
             self.pause(&mut dice, 100).await;
-            match dice.below(15) {
+            match dice.below(17) {
                 0 => self.cut_metadata(&mut dice).await,
                 // Few runs have servers whose logs may be damaged.
                 6 if self.world.fleet.may_heal() => self.cut_metadata(&mut dice).await,
@@ -124,6 +130,8 @@ impl Nemesis {
                 12 => drop(self.world.replace_key().await),
                 13 => self.drain_disk(&mut dice).await?,
                 14 => self.set_clock_wrong(&mut dice).await,
+                15 => self.stall_metadata(&mut dice).await,
+                16 => self.break_link(&mut dice).await,
                 1 | 2 => self.lose_disk(&mut dice).await?,
                 3 | 4 => self.cut_off(&mut dice).await,
                 5 => self.damage_disk(&mut dice).await,
@@ -193,6 +201,58 @@ impl Nemesis {
         fleet.revive().await;
     }
 
+    /// Every second time the leader, otherwise any metadata server.
+    fn often_the_leader(&self, dice: &mut Dice) -> usize {
+        let fleet = &self.world.fleet;
+        let any = usize::try_from(dice.below(fleet.size() as u64)).expect("a few");
+        fleet.leads().filter(|_| dice.below(2) == 0).unwrap_or(any)
+    }
+
+    /// The syncs of a metadata server hang for a while, or each takes up to 400 ms. Its heartbeats go on.
+    async fn stall_metadata(&self, dice: &mut Dice) {
+        let _one_at_a_time = self.metadata.lock().await;
+        let disk = self.world.fleet.disk(self.often_the_leader(dice));
+        disk.script(|call| match call.operation {
+            Operation::Sync => CallOutcome::Stall,
+            _ => CallOutcome::Proceed,
+        });
+        let (kind, stalls, millis) = *dice.pick(&[
+            ("hung volume of a metadata server", 1, 8000),
+            ("slow volume of a metadata server", 30, 400),
+        ]);
+        self.faults.note(kind);
+        for _ in 0..stalls {
+            self.pause(dice, millis).await;
+            disk.release();
+        }
+        calm(&disk);
+    }
+
+    /// One link of a metadata server is cut for a while, or its port drops large frames.
+    async fn break_link(&self, dice: &mut Dice) {
+        let _one_at_a_time = self.link.lock().await;
+        let fleet = &self.world.fleet;
+        let server = fleet.end(self.often_the_leader(dice));
+        let peers = [
+            End::Storage,
+            End::Gateway(1),
+            End::Gateway(2),
+            fleet.end(0),
+            fleet.end(fleet.size() - 1),
+        ];
+        let peer = *dice.pick(&peers);
+        let (link, kind) = *dice.pick(&[
+            (BadLink::OneWay(server, peer), "cut link"),
+            (BadLink::OneWay(peer, server), "cut link"),
+            (BadLink::BothWays(server, peer), "cut link"),
+            (BadLink::SmallFrames(server), "port that drops large frames"),
+        ]);
+        self.faults.note(kind);
+        self.world.wires.set_bad_link(Some(link));
+        self.pause(dice, 8000).await;
+        self.world.wires.set_bad_link(None);
+    }
+
     /// Sets the wall clock of a metadata server wrong for a while, by seconds up to years.
     async fn set_clock_wrong(&self, dice: &mut Dice) {
         let _one_at_a_time = self.clocks.lock().await;
@@ -223,10 +283,8 @@ impl Nemesis {
                 ["gateway cut off", "gateway stands still"],
             ),
             _ => {
-                let any = usize::try_from(dice.below(fleet.size() as u64)).expect("a few");
-                let leads = fleet.leads().filter(|_| dice.below(2) == 0);
                 let kinds = ["metadata server cut off", "metadata server stands still"];
-                (fleet.end(leads.unwrap_or(any)), kinds)
+                (fleet.end(self.often_the_leader(dice)), kinds)
             }
         };
         // Sometimes a gateway is disconnected for longer than its session lives.

@@ -240,6 +240,7 @@ impl Fleet {
             .expect("credentials");
         let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = Listener::open(pipes.door(member.id), nowhere, tls, front.clone());
+        listener.relay_by(network.clone());
         (network, Some((front, listener)))
     }
 

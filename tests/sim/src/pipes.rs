@@ -5,7 +5,7 @@ use crate::bay::lock;
 use crate::wires::{End, Wires};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use rpc::{AddressResolver, ConnectionSource, TransportStream};
+use rpc::{AddressResolver, ConnectionSource, Segments, SocketOptions, TransportStream};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -41,9 +41,14 @@ impl Pipes {
         Arc::new(Seen { pipes, from })
     }
 
-    async fn connect(&self, from: End, server: NodeId) -> io::Result<Box<dyn TransportStream>> {
+    async fn connect(
+        &self,
+        from: End,
+        server: NodeId,
+        segments: Segments,
+    ) -> io::Result<Box<dyn TransportStream>> {
         let to = End::Metadata(server.get());
-        self.wires.flow(from, to).await?;
+        self.wires.flow(from, to, 0).await?;
         let (near, ours) = duplex(ROOM);
         let (far, theirs) = duplex(ROOM);
         let door = lock(&self.doors).get(&server).cloned();
@@ -54,8 +59,8 @@ impl Pipes {
         tokio::spawn(async move {
             let ((from_near, to_near), (from_far, to_far)) = (split(ours), split(theirs));
             tokio::select! {
-                () = carry(&wires, from, to, from_near, to_far) => {}
-                () = carry(&wires, to, from, from_far, to_near) => {}
+                () = carry(&wires, (from, to), segments, from_near, to_far) => {}
+                () = carry(&wires, (to, from), segments, from_far, to_near) => {}
             }
         });
         Ok(Box::new(near))
@@ -65,15 +70,18 @@ impl Pipes {
 /// Carries bytes in one direction until the pipe breaks or its beginning is closed.
 async fn carry(
     wires: &Wires,
-    from: End,
-    to: End,
+    (from, to): (End, End),
+    segments: Segments,
     mut source: ReadHalf<DuplexStream>,
     mut sink: WriteHalf<DuplexStream>,
 ) {
     let mut bytes = vec![0; ROOM];
     while let Ok(count) = source.read(&mut bytes).await
         && count > 0
-        && wires.flow(from, to).await.is_ok()
+        && wires
+            .flow(from, to, if segments == Segments::Full { count } else { 0 })
+            .await
+            .is_ok()
         && sink.write_all(&bytes[..count]).await.is_ok()
     {}
 }
@@ -88,9 +96,13 @@ impl AddressResolver for Seen {
         None
     }
 
-    fn connect(&self, node: NodeId) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
+    fn connect(
+        &self,
+        node: NodeId,
+        options: SocketOptions,
+    ) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
         let (pipes, from) = (Arc::clone(&self.pipes), self.from);
-        async move { pipes.connect(from, node).await }.boxed()
+        async move { pipes.connect(from, node, options.segments).await }.boxed()
     }
 }
 

@@ -45,6 +45,8 @@ const LATE: u64 = 4;
 /// timeout.
 const GIVEN_UP: Duration = Duration::from_secs(30);
 
+const SMALL_FRAME: usize = 1500;
+
 /// An end of a wire.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum End {
@@ -63,6 +65,16 @@ impl fmt::Display for End {
     }
 }
 
+/// A fault that leaves its ends reachable in other ways.
+#[derive(Clone, Copy)]
+pub(crate) enum BadLink {
+    /// Nothing passes from the first end to the second.
+    OneWay(End, End),
+    BothWays(End, End),
+    /// Only small frames pass to and from this end. Function calls have no frames.
+    SmallFrames(End),
+}
+
 /// All connections.
 pub(crate) struct Wires {
     dice: Mutex<Dice>,
@@ -70,6 +82,7 @@ pub(crate) struct Wires {
     bad: Mutex<bool>,
     cut: Mutex<BTreeSet<End>>,
     held: Mutex<BTreeSet<End>>,
+    bad_link: Mutex<Option<BadLink>>,
     pub(crate) faults: Faults,
     pub(crate) trace: Trace,
     pub(crate) watch: Watch,
@@ -82,6 +95,7 @@ impl Wires {
             bad: Mutex::default(),
             cut: Mutex::default(),
             held: Mutex::default(),
+            bad_link: Mutex::default(),
             faults,
             trace,
             watch,
@@ -106,6 +120,21 @@ impl Wires {
         } else {
             off.remove(&end);
         }
+    }
+
+    pub(crate) fn set_bad_link(&self, link: Option<BadLink>) {
+        self.trace
+            .note(format_args!("a link is bad: {}", link.is_some()));
+        *lock(&self.bad_link) = link;
+    }
+
+    fn loses(&self, from: End, to: End, frame: usize) -> bool {
+        let on_link = lock(&self.bad_link).is_some_and(|link| match link {
+            BadLink::OneWay(one, other) => (one, other) == (from, to),
+            BadLink::BothWays(one, other) => [(one, other), (other, one)].contains(&(from, to)),
+            BadLink::SmallFrames(end) => frame > SMALL_FRAME && [from, to].contains(&end),
+        });
+        on_link || self.is_cut(from) || self.is_cut(to)
     }
 
     /// Suspends one end, or lets it continue. Its messages arrive afterwards.
@@ -141,17 +170,17 @@ impl Wires {
         if lost {
             self.faults.note(kind);
         }
-        let arrives = !lost && !self.is_cut(from) && !self.is_cut(to);
+        let arrives = !lost && !self.loses(from, to, 0);
         self.trace
             .note(format_args!("{from} -> {to}: arrives: {arrives}"));
         arrives
     }
 
-    /// Carries some bytes through a connection. Waits while an end is disconnected.
+    /// Carries some bytes through a connection, in frames of up to this length. Waits while they are lost.
     ///
     /// # Errors
     /// If the connection breaks.
-    pub(crate) async fn flow(&self, from: End, to: End) -> io::Result<()> {
+    pub(crate) async fn flow(&self, from: End, to: End, frame: usize) -> io::Result<()> {
         let (lost, millis) = self.weather(BROKEN);
         if millis > 0 {
             self.slow(millis).await;
@@ -161,7 +190,7 @@ impl Wires {
             self.faults.note("broken connection");
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        while self.is_cut(from) || self.is_cut(to) {
+        while self.loses(from, to, frame) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         self.both_go_on(from, to).await;
