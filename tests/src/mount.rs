@@ -1,9 +1,9 @@
-//! A folder with its own small file system, which a test can fill. It needs root, a loop device and ext4.
+//! A folder with its own small file system, which a test can fill or hang. It needs root, a loop device and ext4.
 
 use anyhow::{Context, Result, ensure};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 
 /// ext4 does not give its last bytes to a single file.
 const LEFT: u64 = 64 << 10;
@@ -65,6 +65,19 @@ impl Mount {
             }
         }
         filled
+    }
+
+    /// Makes every write wait for this long. Another process ends that, so it ends however the test does.
+    pub fn hang(&self, seconds: u64) -> Result<Child> {
+        let script = format!(
+            "trap '' INT TERM; fsfreeze -f \"$0\" || exit; sleep {seconds}; fsfreeze -u \"$0\""
+        );
+        let mut shell = Command::new("sh");
+        shell
+            .args(["-c", &script])
+            .arg(&self.folder)
+            .stderr(Stdio::null());
+        shell.spawn().context("starting a shell")
     }
 
     /// Frees the space again.

@@ -124,6 +124,37 @@ impl Wires {
         Ok(())
     }
 
+    /// Loses all packets from this machine to one of the others, or no longer.
+    pub fn hide(&self, machine: usize, hidden: bool) -> Result<()> {
+        let to = self.address_of(machine).to_string();
+        let entry = ["dev", &self.bridge, "nud", "permanent"];
+        match hidden {
+            true => ip(&[&["neigh", "replace", &to, "lladdr", NOBODY][..], &entry].concat()),
+            false => ip(&[&["neigh", "flush", "to", &to][..], &entry].concat()),
+        }
+    }
+
+    /// Has a machine's port drop jumbo frames, or no longer.
+    pub fn shrink_port(&self, machine: usize, is_small: bool) -> Result<()> {
+        // Otherwise the kernel passes many frames on as one, whatever the size that the port takes.
+        ip(&[
+            "-n",
+            &self.machines[machine],
+            "link",
+            "set",
+            "eth0",
+            "gso_max_segs",
+            "1",
+        ])?;
+        ip(&[
+            "link",
+            "set",
+            &self.wire(machine),
+            "mtu",
+            if is_small { "1500" } else { MTU },
+        ])
+    }
+
     /// Connects all machines again after any number of splits.
     pub fn unite(&self) -> Result<()> {
         self.machines.iter().try_for_each(|machine| {

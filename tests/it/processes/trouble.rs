@@ -1,9 +1,12 @@
 //! Injects faults into metadata servers, and ends them.
 
+use std::process::Child;
 use std::time::Duration;
 use strongroom_tests::{Dice, Joined, wait_until};
 
 const SOON: Duration = Duration::from_secs(60);
+/// The leader gives way after two seconds.
+const HANG_SECONDS: u64 = 4;
 /// Changes of a clock, in seconds: to 2040, and back by a week.
 const JUMPS: [i64; 2] = [14 * 365 * 24 * 3600, -7 * 24 * 3600];
 
@@ -39,13 +42,19 @@ pub(super) enum Fault {
     FillLeader,
     /// The disk of this server is full.
     Fill(usize),
+    /// The volume of the leader's log hangs.
+    HangLeader,
+    /// The leader's port drops jumbo frames.
+    ShrinkLeader,
+    /// Gateways reach all servers but the leader.
+    HideLeader,
 }
 
 /// A random fault. Most of them affect the leader.
 pub(super) fn fault(dice: &mut Dice, servers: usize) -> Fault {
     let any = usize::try_from(dice.below(servers as u64)).expect("a few");
     let jump = JUMPS[usize::from(dice.below(2) == 1)];
-    match dice.below(26) {
+    match dice.below(29) {
         0..3 => Fault::KillLeader,
         3 => Fault::Kill(any),
         4..7 => Fault::FreezeLeader,
@@ -60,16 +69,22 @@ pub(super) fn fault(dice: &mut Dice, servers: usize) -> Fault {
         19..21 => Fault::FillLeader,
         21 => Fault::Fill(any),
         22..24 => Fault::SplitLeader,
+        24 => Fault::HangLeader,
+        25 => Fault::ShrinkLeader,
+        26 => Fault::HideLeader,
         _ => Fault::Split(any),
     }
 }
 
 /// Faults of the first rounds of each run.
-pub(super) const FIRST: [Fault; 4] = [
+pub(super) const FIRST: [Fault; 7] = [
     Fault::FillLeader,
     Fault::JumpLeader(JUMPS[0]),
     Fault::SplitLeader,
     Fault::Split(0),
+    Fault::HangLeader,
+    Fault::ShrinkLeader,
+    Fault::HideLeader,
 ];
 
 /// The current faults.
@@ -82,6 +97,10 @@ pub(super) struct Trouble {
     split: Vec<usize>,
     full: Vec<usize>,
     jumped: Vec<usize>,
+    /// Each ends a hang.
+    hangs: Vec<Child>,
+    shrunk: Vec<usize>,
+    hidden: Vec<usize>,
 }
 
 impl Trouble {
@@ -145,6 +164,20 @@ impl Trouble {
                 self.fill(cluster, at);
             }
             Fault::Fill(at) => self.fill(cluster, at),
+            Fault::HangLeader => {
+                let hang = cluster.log_disk(leader()).hang(HANG_SECONDS);
+                self.hangs.push(hang.unwrap());
+            }
+            Fault::ShrinkLeader => {
+                let at = leader();
+                cluster.wires().shrink_port(at, true).unwrap();
+                self.shrunk.push(at);
+            }
+            Fault::HideLeader => {
+                let at = leader();
+                cluster.wires().hide(at, true).unwrap();
+                self.hidden.push(at);
+            }
         }
     }
 
@@ -194,6 +227,15 @@ impl Trouble {
     }
 
     pub(super) fn heal(self, cluster: &mut Joined) {
+        for mut hang in self.hangs {
+            hang.wait().unwrap();
+        }
+        for at in self.shrunk {
+            cluster.wires().shrink_port(at, false).unwrap();
+        }
+        for at in self.hidden {
+            cluster.wires().hide(at, false).unwrap();
+        }
         for at in self.full {
             cluster.log_disk(at).relieve().unwrap();
         }
