@@ -11,7 +11,10 @@ esac
 case $1 in
 start | restart)
     runs && exit
-    "$LIFE_PROGRAM" "$3" --config "$2/$3/$3.toml" </dev/null >>"$2/$3.log" 2>&1 &
+    # Packet filters tell a gateway by its group.
+    grouped="setpriv --regid 9443 --clear-groups"
+    [ "$3" = gateway ] && $grouped true 2>/dev/null || grouped=
+    $grouped "$LIFE_PROGRAM" "$3" --config "$2/$3/$3.toml" </dev/null >>"$2/$3.log" 2>&1 &
     echo $! >"$pid"
     ;;
 *) rm -f "$pid" ;;

@@ -12,6 +12,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     disasters,
     failover,
     faults,
+    half_broken,
     media,
     mirrors,
     objects,
