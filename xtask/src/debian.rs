@@ -11,8 +11,10 @@ use std::process::Command;
 pub(crate) fn program(name: &str, packages: &[&str]) -> Result<PathBuf> {
     let find = || {
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let places = std::env::split_paths(&path).map(|folder| folder.join(name));
-        places.into_iter().find(|place| place.is_file())
+        let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
+        folders
+            .map(|folder| folder.join(name))
+            .find(|place| place.is_file())
     };
     if let Some(found) = find() {
         return Ok(found);

@@ -4,7 +4,7 @@
 use crate::python::{self, Python};
 use crate::steps::Report;
 use crate::workspace::Workspace;
-use crate::{build, run};
+use crate::{build, debian, run};
 use anyhow::Result;
 use std::process::Command;
 
@@ -15,15 +15,19 @@ const SEEDS: [&str; 8] = ["3", "6", "8", "9", "11", "18", "19", "20"];
 pub(crate) fn command(arguments: &[String]) -> Result<()> {
     let workspace = Workspace::read()?;
     let python = Python::ready(&workspace)?;
+    run_on_program(life(&workspace, &python)?, arguments)
+}
+
+/// Runs a test in Python that takes `--program`.
+pub(crate) fn run_on_program(mut test: Command, arguments: &[String]) -> Result<()> {
     let needs_no_build = |word: &String| {
         word.starts_with("--program") || ["--help", "-h", "--list"].contains(&word.as_str())
     };
-    let mut life = life(&workspace, &python);
     if !arguments.iter().any(needs_no_build) {
         build::program()?;
-        life.arg("--program").arg(strongroom_tests::program()?);
+        test.arg("--program").arg(strongroom_tests::program()?);
     }
-    run::run(life.args(arguments))
+    run::run(test.args(arguments))
 }
 
 /// The steps of the suite: the tests of the judge, and the fixed seeds. The program must be built.
@@ -34,20 +38,26 @@ pub(crate) fn in_suite(report: &Report, workspace: &Workspace, python: &Python) 
         .arg(workspace.root().join("tests/life"))
         .env("STRONGROOM_BIN", &program);
     report.go_on(report.tests_beside("judge of life", leave_no_files(workspace, &mut tests)));
-    let mut seeds = life(workspace, python);
+    let mut seeds = life(workspace, python)?;
     // Shortening takes longer than the suite may.
     seeds.arg("--program").arg(program).arg("--no-shorten");
     seeds.args(["--steps", "40", "--jobs", "8"]);
     report.tests_beside("life", seeds.arg("--seeds").args(SEEDS))
 }
 
-fn life(workspace: &Workspace, python: &Python) -> Command {
-    let mut life = python.program("python");
-    life.args(["-P", "-u", "-m", "life", "--folder"])
-        .arg(workspace.target().join("life"))
+fn life(workspace: &Workspace, python: &Python) -> Result<Command> {
+    test_module(workspace, python, "life")
+}
+
+/// A folder of `tests/` that starts servers in namespaces, and drops their packets. Its files go to `target/`.
+pub(crate) fn test_module(workspace: &Workspace, python: &Python, name: &str) -> Result<Command> {
+    debian::program("nft", &["nftables"])?;
+    let mut test = python.program("python");
+    test.args(["-P", "-u", "-m", name, "--folder"])
+        .arg(workspace.target().join(name))
         .env("PYTHONPATH", workspace.root().join("tests"));
-    leave_no_files(workspace, &mut life);
-    life
+    leave_no_files(workspace, &mut test);
+    Ok(test)
 }
 
 fn leave_no_files<'a>(workspace: &Workspace, python: &'a mut Command) -> &'a mut Command {

@@ -20,6 +20,7 @@ mod fips;
 mod full_disk;
 mod fuzz;
 mod go;
+mod half_broken;
 mod install;
 mod life;
 mod many;
@@ -101,6 +102,12 @@ enum Command {
     /// Let two sites of real processes live through random steps, and judge each; `life --help` lists the options
     #[command(disable_help_flag = true)]
     Life {
+        #[arg(allow_hyphen_values = true, value_name = "OPTION")]
+        arguments: Vec<String>,
+    },
+    /// Hang volumes, starve processes and break links of a cluster under load; `half-broken --help` lists the options
+    #[command(disable_help_flag = true)]
+    HalfBroken {
         #[arg(allow_hyphen_values = true, value_name = "OPTION")]
         arguments: Vec<String>,
     },
@@ -243,6 +250,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
             operations,
         ),
         Command::Life { arguments } => life::command(&arguments),
+        Command::HalfBroken { arguments } => half_broken::command(&arguments),
         Command::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
         Command::FullDisk => full_disk::run(),
         Command::Sanitize {

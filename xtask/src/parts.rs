@@ -20,6 +20,8 @@ pub(crate) enum Part {
     Seeds,
     /// Long tests of real processes under load and faults
     Faults,
+    /// Each role with each way of being half broken, and overload
+    HalfBroken,
     /// Random lives of two sites, with new seeds
     Life,
     /// S3 clients and programs of others, the console, monitoring, key services, migration and transfers
@@ -72,6 +74,7 @@ impl Part {
                 Command("soak failover"),
                 Command("bench s3 --short"),
             ],
+            Self::HalfBroken => &[Command("half-broken"), Command("half-broken --overload 10")],
             Self::Life => &[Command("life --expected"), Command("life --minutes 50")],
             Self::Clients => &[
                 Command("clients"),
