@@ -8,6 +8,7 @@ from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
 from strongroom.errors import ErasedError
 from strongroom.order import Permutation
+from strongroom.part import Part
 from strongroom.reads import Reads, run
 
 S = TypeVar("S")
@@ -35,8 +36,21 @@ class Undecodable(NamedTuple):
     error: Exception
 
 
+class Ordering(NamedTuple):
+    """What decides the order of a run beside seed and epoch. A state has it."""
+
+    version: int = 1
+    """The `order` of `StreamingDataset`."""
+    batch_size: int = 1
+    readers: int = 1
+    """Ranks times workers at the beginning of the epoch. Each reads a batch in turn."""
+
+
 class Source(ABC, Generic[S]):
     """Samples whose reads can be combined with others."""
+
+    follows_readers = False
+    """Whether its order depends on `Ordering.batch_size` and `Ordering.readers`."""
 
     @abstractmethod
     def __len__(self) -> int: ...
@@ -76,6 +90,18 @@ class Source(ABC, Generic[S]):
     def order(self, seed: int | None, epoch: int) -> Order:
         """The order of an epoch. Without a seed, it is not shuffled."""
         return _plain_order(len(self), seed, epoch)
+
+    def order_of_part(self, part: Part, seed: int | None, epoch: int) -> Callable[[int], int]:
+        """From a position to a number in the part. It keeps together what `order` keeps together."""
+        return _plain_order(len(part), seed, epoch)
+
+    def in_order(self, ordering: Ordering) -> Source[S]:
+        """The same samples with the same fingerprint, and this kind of order. It changes nothing."""
+        return self
+
+    def poor_order(self, ordering: Ordering) -> str | None:
+        """A warning for a shuffled run that has this `ordering` now. It says what to do."""
+        return None
 
 
 def order_of(samples: Samples[Any], seed: int | None, epoch: int) -> Order:

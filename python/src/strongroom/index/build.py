@@ -88,7 +88,8 @@ def refuse_compressed(kind: Kind, folder: Folder, found: dict[str, Listed]) -> N
     for name, each in found.items():
         plain = _plain(name)
         is_compressed = plain.lower() != name.lower()
-        if is_compressed and plain not in found and kind.is_shard(each._replace(name=plain)):
+        is_lost = is_compressed and plain not in found and not kind.is_shard(each)
+        if is_lost and kind.is_shard(each._replace(name=plain)):
             raise ValueError(
                 f"{folder.address(name)} is compressed, so no sample can be read by itself. "
                 f"Upload it decompressed as {folder.address(plain)}, or move it elsewhere"
@@ -97,7 +98,7 @@ def refuse_compressed(kind: Kind, folder: Folder, found: dict[str, Listed]) -> N
 
 def warn_of_other_files(kind: Kind, folder: Folder, found: dict[str, Listed]) -> None:
     """Names what may be data and is left out, and what is read although it is hidden."""
-    shards = {name: each for name, each in found.items() if kind.is_shard(each)}
+    shards = kind.shards(found)
     if hidden := next(filter(is_hidden, shards), None):
         _log.warning("%s is read, although it is hidden", folder.address(hidden))
     known = {*shards, *map(kind.companion, shards), INDEX}
@@ -142,9 +143,10 @@ def _indexed(
         yield from (Indexed(Entry(*each, units=1)) for each in listing if kind.is_shard(each))
         return
     found = {each.name: each for each in listing}
+    kind.check_folder(folder, found)
     refuse_compressed(kind, folder, found)
     warn_of_other_files(kind, folder, found)
-    shards = filter(kind.is_shard, found.values())
+    shards = kind.shards(found).values()
     tasks = (partial(_index_shard, kind, folder, shard, found, is_kept) for shard in shards)
     with ThreadPoolExecutor(READERS, "strongroom-index") as readers:
         yield from in_order(readers, tasks, 2 * READERS)

@@ -125,6 +125,24 @@ class Kind:
     def is_shard(self, listed: Listed) -> bool:
         return listed.name.lower().endswith(self.suffixes) and not is_hidden(listed.name)
 
+    def shards(self, found: dict[str, Listed]) -> dict[str, Listed]:
+        """The files that are read, of a folder that is named as a whole.
+
+        Of a large folder with a stored index, `found` is only the first page of the listing.
+        """
+        return {name: each for name, each in found.items() if self.is_shard(each)}
+
+    def check_folder(self, folder: Folder, found: dict[str, Listed]) -> None:
+        """Raises a `ValueError` if the folder's description says that its shards would be misread.
+
+        It is called with or without a stored index, and for a pattern, but not for named files.
+        `found` is as for `shards`.
+        """
+
+    def is_known(self, name: str) -> bool:
+        """Whether a file belongs to this kind's folders and has no samples. No warning names it."""
+        return False
+
     def options(self) -> str:
         """For `python -m strongroom index`."""
         return f"--kind {self.name}"

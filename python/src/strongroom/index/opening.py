@@ -134,7 +134,7 @@ def _difference(kind: Kind, index: Index, page: list[Listed]) -> str | None:
     """Names a shard that was added or removed. One that was replaced is an error."""
     folder, is_whole = index.folder, len(page) < PAGE
     found = {each.name: each for each in page}
-    shards = {each.name: each for each in page if kind.is_shard(each)}
+    shards = kind.shards(found)
     entries = run(index.first_entries(len(shards) + 1))
     removed = []
     for entry in entries:

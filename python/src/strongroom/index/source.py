@@ -15,6 +15,9 @@ class IndexedSource(Source[S]):
 
     _index: Index
 
+    def _prepare(self) -> None:
+        """Sets all that follows from `_index`, such as caches. A copy may get another index."""
+
     def __len__(self) -> int:
         return len(self._index)
 
