@@ -288,3 +288,32 @@ def test_a_stale_index_is_no_missing_item(
         s3.get("corpus", items)
     with pytest.raises(StaleIndexError, match="s3://corpus/0007.tar"):
         s3.get("corpus", items, missing="mark")
+
+
+def test_the_default_client_is_shared_until_the_environment_changes(
+    store: Store, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    keys, bodies = fill(store, 3)
+    shared = client.default_client()
+    assert shared.get("corpus", keys) == bodies
+    assert client.default_client() is shared is pickle.loads(pickle.dumps(shared))
+    child = os.fork()
+    if not child:
+        os._exit(client.default_client().get("corpus", keys) != bodies)
+    assert os.waitpid(child, 0)[1] == 0
+    for name in ("AWS_SECRET_ACCESS_KEY", "AWS_CA_BUNDLE", "SLURM_JOB_NAME", "no_proxy"):
+        with monkeypatch.context() as changed:
+            changed.setenv(name, "other")
+            assert client.default_client() is not shared
+    assert client.default_client() is shared
+
+
+def test_a_default_client_that_opened_another_store_is_not_handed_out(
+    store: Store, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "of-this-test")
+    early = client.default_client()
+    with monkeypatch.context() as changed:
+        changed.setenv("AWS_ENDPOINT_URL", f"{store.url}/other")
+        _ = early.s3
+    assert client.default_client().s3.meta.endpoint_url == store.url

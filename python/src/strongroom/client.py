@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from typing import Any, Literal, NamedTuple, TypeAlias, TypeVar, overload
+from weakref import WeakValueDictionary
 
 from botocore.exceptions import ClientError
 
@@ -25,8 +26,8 @@ from strongroom.call import missing_error as missing_error
 from strongroom.errors import BrokenAnswerError
 from strongroom.outage import Outage, error_code, may_pass, status
 from strongroom.response import Response
+from strongroom.session import Environment, environment, open_s3
 from strongroom.session import models as models
-from strongroom.session import open_s3
 from strongroom.targets import Into, Targets
 
 T = TypeVar("T")
@@ -49,10 +50,36 @@ _without_batches: dict[str, float] = {}
 """By endpoint, the time until which it is not asked for batches."""
 _without_etags: dict[str, float] = {}
 """The same for batches with ETags, which gateways of earlier releases refuse."""
+_defaults: WeakValueDictionary[tuple[str | None, Environment], Client] = WeakValueDictionary()
+"""The shared clients that are in use, by job and environment."""
+
+
+def default_client() -> Client:
+    """A `Client()` that all callers with the same settings in the environment share.
+
+    A forked process shares its own connections in the same way, and so does one that unpickles it.
+    """
+    return _default_client(_job_name(), was_reached=False)
+
+
+def _default_client(job: str | None, was_reached: bool) -> Client:
+    settings = environment()
+    client = _defaults.get((job, settings))
+    # A client reads the environment at its first use, and that may have been another by then.
+    if client is None or (client._opened and client._opened.environment != settings):
+        client = _defaults[job, settings] = Client(job=job)
+        client._is_default = True
+    client._was_reached |= was_reached
+    return client
+
+
+def _job_name() -> str | None:
+    return next(filter(None, map(os.environ.get, JOB_VARIABLES)), None)
 
 
 class _Opened(NamedTuple):
     process: int
+    environment: Environment
     s3: Any
     threads: ThreadPoolExecutor
 
@@ -66,6 +93,7 @@ class Client:
 
     _connections = 1
     """For a client that an earlier release has pickled."""
+    _is_default = False
 
     def __init__(
         self,
@@ -86,7 +114,7 @@ class Client:
         if connections < 1:
             raise ValueError(f"connections={connections}: at least 1")
         self._connections = connections
-        self._job = job or next(filter(None, map(os.environ.get, JOB_VARIABLES)), None)
+        self._job = job or _job_name()
         self._profile = profile_name
         self._options = {
             "endpoint_url": endpoint_url,
@@ -97,6 +125,11 @@ class Client:
         self._patience = patience
         self._was_reached = False
         self._opened: _Opened | None = None
+
+    def __reduce_ex__(self, protocol: Any) -> Any:
+        if self._is_default:
+            return _default_client, (self._job, self._was_reached)
+        return super().__reduce_ex__(protocol)
 
     def __getstate__(self) -> dict[str, Any]:
         return {**self.__dict__, "_opened": None}
@@ -232,7 +265,8 @@ class Client:
         if opened is None or opened.process != os.getpid():
             connections = max(self._threads, self._connections)
             s3 = open_s3(self._profile, self._job, connections, self._options)
-            opened = _Opened(os.getpid(), s3, ThreadPoolExecutor(self._threads, "strongroom"))
+            threads = ThreadPoolExecutor(self._threads, "strongroom")
+            opened = _Opened(os.getpid(), environment(), s3, threads)
             self._opened = opened
         return opened
 

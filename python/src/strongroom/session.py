@@ -16,6 +16,19 @@ from botocore.loaders import create_loader
 from botocore.utils import parse_timestamp
 
 CRC_HEADER = "x-amz-checksum-crc32"
+OTHER_VARIABLES = {"HOME", "BOTO_CONFIG", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE", "SSL_CERT_DIR"}
+"""What a client depends on, beside `AWS_…` and `…_proxy`."""
+
+Environment = frozenset[tuple[str, str]]
+
+
+def environment() -> Environment:
+    """The variables that decide what a new client does."""
+    return frozenset(
+        (name, os.environ.get(name, ""))
+        for name in os.environ
+        if name.startswith("AWS_") or name in OTHER_VARIABLES or name.lower().endswith("_proxy")
+    )
 
 
 def models() -> Path:
