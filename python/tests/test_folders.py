@@ -31,9 +31,28 @@ def test_files_that_are_left_out_are_named(store, s3, caplog, is_indexed):
     store.put("corpus", "1.json.gz", bytes(50))
     assert len(Lines("corpus", client=s3)) == 100
     assert "such as s3://corpus/1.json.gz" in caplog.text
-    store.put("corpus", "2.jsonl.gz", gzip.compress(b"2"))
-    with pytest.raises(ValueError, match="2.jsonl.gz is compressed"):
+    store.put("corpus", "2.jsonl.xz", bytes(50))
+    with pytest.raises(ValueError, match="2.jsonl.xz is compressed"):
         Lines("corpus", client=s3)
+
+
+@pytest.mark.parametrize(
+    ("read", "left_out"),
+    [
+        ("part-0-c000.json part-1-c000.json", "_SUCCESS _committed.json run.json"),
+        ("a.json b.json", "dataset_info.json state.json x/manifest.json a.meta.json a_stats.json"),
+        ("c4-train.0.json.gz", "dataset_infos.json metadata.json.gz settings.json"),
+        ("a.jsonl manifest.jsonl", "meta.json b.json c.json.gz a.jsonl.gz"),
+        ("a.json", "a.json.gz"),
+        ("a.jsonl b.jsonl.gz c.ndjson.GZ", "b.jsonl.gzip"),
+    ],
+)
+def test_the_files_that_have_lines(store, s3, read, left_out):
+    for name in f"{read} {left_out}".split():
+        line = f'"{name}"\n'.encode()
+        store.put("corpus", name, gzip.compress(line) if ".gz" in name.lower() else line)
+    samples = Lines("corpus", client=s3)
+    assert samples.read(range(len(samples))) == read.split()
 
 
 def test_readers_of_whole_folders_skip_the_index(store):
