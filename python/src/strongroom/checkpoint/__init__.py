@@ -13,7 +13,8 @@ never touches the data of a checkpoint that is already there.
     commit          begins and publishes a save
     cleanup         deletes after a save
     ranges          reads and verifies stored ranges
-    streams, writer, reader   the interfaces of PyTorch; only these import it
+    copies          finds values that differ between ranks, of which PyTorch saves only one
+    streams, writer, reader   the interfaces of PyTorch; only these and `copies` import it
 """
 
 from __future__ import annotations
