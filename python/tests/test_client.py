@@ -141,6 +141,7 @@ def test_an_outage_is_waited_for(either: Store, monkeypatch: pytest.MonkeyPatch)
 
 def test_a_wrong_address_is_an_error_at_once(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """Method: a port of ours that nobody serves."""
+    monkeypatch.setattr(client, "_reached", set())
     monkeypatch.setenv("AWS_MAX_ATTEMPTS", "1")
     with socket.create_server(("127.0.0.1", 0)) as ours:
         url = f"http://127.0.0.1:{ours.getsockname()[1]}"

@@ -7,6 +7,7 @@ objects one by one from stores that do not know the call.
 
 from __future__ import annotations
 
+import logging
 import os
 import threading
 import time
@@ -23,6 +24,7 @@ from strongroom.ahead import in_order
 from strongroom.batch import Item, Missing, address, entries, request_line
 from strongroom.call import TOO_MANY, Body, Call, Items, Part, read_ahead_of_use
 from strongroom.call import missing_error as missing_error
+from strongroom.credentials import REFUSED
 from strongroom.errors import BrokenAnswerError
 from strongroom.outage import Outage, error_code, may_pass, status
 from strongroom.response import Response
@@ -40,6 +42,8 @@ PATIENCE = 120.0
 THREADS = 16
 UNKNOWN_CALL = {400, 404, 405, 411, 412, 415, 501}
 """How S3 stores answer a call that they do not know."""
+NOT_ABOUT_THE_CALL = {*REFUSED, "AuthorizationHeaderMalformed", "RequestTimeout"}
+"""Codes with such a status that any request can get."""
 ASKED_AGAIN = 600.0
 """Seconds after which a store without batches is asked again: it may have been upgraded."""
 
@@ -50,6 +54,8 @@ _without_batches: dict[str, float] = {}
 """By endpoint, the time until which it is not asked for batches."""
 _without_etags: dict[str, float] = {}
 """The same for batches with ETags, which gateways of earlier releases refuse."""
+_reached: set[str] = set()
+"""The endpoints that have answered any client of this process."""
 _defaults: WeakValueDictionary[tuple[str | None, Environment], Client] = WeakValueDictionary()
 """The shared clients that are in use, by job and environment."""
 
@@ -88,12 +94,13 @@ class Client:
     """Reads from one S3 endpoint. Threads and forked processes may share it, and it can be pickled.
 
     Without arguments, everything is as for awscli and boto3: `AWS_ENDPOINT_URL`, `AWS_PROFILE`,
-    `AWS_CA_BUNDLE` and so on, and the files in `~/.aws`.
+    `AWS_CA_BUNDLE` and so on, and the files in `~/.aws`. But no service has a default address.
     """
 
     _connections = 1
     """For a client that an earlier release has pickled."""
     _is_default = False
+    _expects_store = False
 
     def __init__(
         self,
@@ -238,6 +245,12 @@ class Client:
         request = partial(getattr(self.s3, operation), **parameters)
         return self._insist(request, f"s3://{parameters['Bucket']}/{what}")
 
+    def expect_store(self) -> None:
+        """From now on, waits also for a store that has never answered. That suits a checkpoint:
+        to lose one costs more than to learn late of a wrong address.
+        """
+        self._expects_store = True
+
     def _insist(self, request: Callable[[], T], what: str) -> T:
         """Repeats a request while the store does not answer. An error names `what`."""
         outage = Outage()
@@ -247,15 +260,23 @@ class Client:
             except Exception as error:
                 if isinstance(error, ClientError) and not may_pass(error):
                     error.args = (f"{what}: {error}",)
-                outage.wait(error, what, self._patience_now)
+                self._wait(outage, error, what)
             else:
-                self._was_reached = True
+                self._note_answer()
                 return answer
 
-    @property
-    def _patience_now(self) -> float:
+    def _note_answer(self) -> None:
+        self._was_reached = True
+        _reached.add(self.s3.meta.endpoint_url)
+
+    def _wait(self, outage: Outage, error: Exception, what: str) -> None:
         """Until the store was reached, a wrong address is more likely than an outage."""
-        return self._patience if self._was_reached else 0
+        opened = self._opened
+        is_known = self._was_reached or bool(opened and opened.s3.meta.endpoint_url in _reached)
+        if self._expects_store and not is_known and may_pass(error) and not outage.has_begun:
+            message = "%s: %s. Waiting up to %.0f s for the store. Is its address right?"
+            logging.getLogger("strongroom").warning(message, what, error, self._patience)
+        outage.wait(error, what, self._patience if is_known or self._expects_store else 0)
 
     def _open(self) -> _Opened:
         """Sockets and threads belong to the process that opened them: a forked one opens its
@@ -287,7 +308,7 @@ class Client:
                     outage = Outage()
                 if arrived < len(asked.items):
                     what = address(call.bucket, asked.items[arrived])
-                    outage.wait(error, what, self._patience_now)
+                    self._wait(outage, error, what)
             part = Part(call, part.first + arrived, part.items[arrived:])
             # An item that cannot be read breaks the answer. Asked for alone, it has the cause as
             # its status.
@@ -299,7 +320,7 @@ class Client:
         if answer is None:
             yield from self._one_by_one(part)
             return
-        self._was_reached = True
+        self._note_answer()
         count = 0
         with closing(Response(answer)) as response:
             for body in entries(response, part.memory if part.call.targets else None):
@@ -322,7 +343,7 @@ class Client:
         try:
             return self._ask_batch(bucket, items)
         except ClientError as error:
-            if may_pass(error):
+            if not _is_refusal_of("BatchGetObjects", error):
                 raise
             if error_code(error) == "InvalidRequest" and "unknown field `etag`" in str(error):
                 _without_etags[endpoint] = time.monotonic() + ASKED_AGAIN
@@ -333,7 +354,7 @@ class Client:
         try:
             self._ask_batch(bucket, ["a"]).close()
         except ClientError as error:
-            if may_pass(error):
+            if not _is_refusal_of("BatchGetObjects", error):
                 raise
             if error_code(error) == "NoSuchBucket":
                 # That says nothing about the store. Strongroom would have marked the item.
@@ -392,6 +413,15 @@ class Client:
         try:
             return self._insist(read, address(bucket, item))
         except ClientError as error:
-            if status(error) in (404, 410, 412, 416) or error_code(error) == "AccessDenied":
+            is_missing = (
+                status(error) in (404, 410, 412, 416) or error_code(error) == "AccessDenied"
+            )
+            if is_missing and _is_refusal_of("GetObject", error):
                 return Missing(status(error), error_code(error))
             raise
+
+
+def _is_refusal_of(operation: str, error: ClientError) -> bool:
+    """Whether an error is about the request. It may also be one of STS, raised while signing."""
+    is_general = may_pass(error) or error_code(error) in NOT_ABOUT_THE_CALL
+    return error.operation_name == operation and not is_general

@@ -1,16 +1,58 @@
 """`strongroom://BUCKET/KEY` for pandas, pyarrow, Hugging Face `datasets` and everything else that
 uses fsspec.
 
-It is s3fs with the settings of awscli and boto3. The other protocol keeps `s3://` free for another
-store, and needs no option where a program takes none.
+It is s3fs with the addresses and credentials of `Client`. The other protocol keeps `s3://` free for
+another store, and needs no option where a program takes none.
 """
 
 from __future__ import annotations
 
+import copy
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+
+from aiobotocore.config import AioConfig
+from aiobotocore.credentials import create_credential_resolver
+from aiobotocore.httpsession import AIOHTTPSession
 from s3fs import S3FileSystem
+
+from strongroom.addresses import Addresses, store_address
+from strongroom.credentials import AsyncRenewed, Lookup
 
 
 class StrongroomFileSystem(S3FileSystem):
     """Takes the options of `s3fs.S3FileSystem`."""
 
     protocol = ("strongroom",)
+
+    @property
+    def session(self) -> Any:
+        return self._aio_session
+
+    @session.setter
+    def session(self, session: Any) -> None:
+        """s3fs first sets the caller's session or none, and later each session that it makes."""
+        if session is not None and "_aio_session" in vars(self):
+            session.create_client = Addresses(session, _without_redirects)
+            renewed = AsyncRenewed(Lookup(session, create_credential_resolver))
+            session.register_component("credential_provider", renewed)
+        elif session is not None:
+            # The caller may use this session for other things, so it is not changed.
+            store_address(session, self.endpoint_url or self.client_kwargs.get("endpoint_url"))
+        self._aio_session = session
+
+
+class _DirectSession(AIOHTTPSession):
+    """aiohttp would follow a redirect to any host, with the body of the request."""
+
+    async def _get_session(self, proxy_url: Any) -> Any:
+        session = await super()._get_session(proxy_url)
+        return SimpleNamespace(request=partial(session.request, allow_redirects=False))
+
+
+def _without_redirects(config: Any) -> Any:
+    config = copy.copy(config) if isinstance(config, AioConfig) else AioConfig().merge(config)
+    if config.http_session_cls is AIOHTTPSession:
+        config.http_session_cls = _DirectSession
+    return config

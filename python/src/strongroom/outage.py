@@ -38,6 +38,10 @@ class Outage:
         self._begin: float | None = None
         self._pause = FIRST_PAUSE
 
+    @property
+    def has_begun(self) -> bool:
+        return self._begin is not None
+
     def wait(self, error: Exception, what: str, patience: float) -> None:
         """Returns when it is time for the next attempt. If no attempt can help, or if the outage
         lasts longer than `patience` seconds, raises an error that names `what`.

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import functools
 import os
-import re
 from datetime import datetime
 from pathlib import Path
 from typing import Any, cast
-from urllib.parse import urlsplit
 
 import botocore.session
 from botocore.config import Config
+from botocore.credentials import create_credential_resolver
 from botocore.loaders import create_loader
 from botocore.utils import parse_timestamp
+
+from strongroom.addresses import Addresses
+from strongroom.credentials import Lookup, Renewed
+from strongroom.transport import send_uploads_through, upload_config
 
 CRC_HEADER = "x-amz-checksum-crc32"
 OTHER_VARIABLES = {"HOME", "BOTO_CONFIG", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE", "SSL_CERT_DIR"}
@@ -39,6 +42,9 @@ def models() -> Path:
 def open_s3(profile: str | None, job: str | None, connections: int, options: dict[str, Any]) -> Any:
     """A client that knows the batch call. `options` are those of `create_client`."""
     session = botocore.session.Session(profile=profile)
+    session.create_client = Addresses(session)
+    renewed = Renewed(Lookup(session, create_credential_resolver))
+    session.register_component("credential_provider", renewed)
     session.register_component("data_loader", _loader(os.environ.get("AWS_DATA_PATH")))
     parsers = session.get_component("response_parser_factory")
     parsers.set_parser_defaults(timestamp_parser=_parse_time)
@@ -46,7 +52,8 @@ def open_s3(profile: str | None, job: str | None, connections: int, options: dic
     if job:
         config = config.merge(Config(user_agent_appid=job))
     s3 = session.create_client("s3", config=config, **options)
-    _check_endpoint(options["endpoint_url"], s3.meta.endpoint_url)
+    uploads = session.create_client("s3", config=config.merge(upload_config()), **options)
+    send_uploads_through(s3, uploads)
     s3.meta.events.register("before-sign.s3.UploadPart", _declare_checksum)
     s3.meta.events.register("before-sign.s3.ListObjectsV2", _ask_for_first_etags)
     return s3
@@ -56,16 +63,6 @@ def _ask_for_first_etags(request: Any, **_: Any) -> None:
     """A shard gets a new ETag when a member is erased. Indexes and states go by its first one."""
     if "x-strongroom-etags" not in request.headers:
         request.headers["x-strongroom-etags"] = "first"
-
-
-def _check_endpoint(given: str | None, found: str) -> None:
-    """Without an address, botocore sends everything to AWS. Nobody's data leaves by mistake."""
-    variables = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
-    is_given = given or any(map(os.environ.get, variables))
-    if not is_given and re.search(r"\.amazonaws\.com(\.cn)?$", urlsplit(found).hostname or ""):
-        raise ValueError(
-            f"there is no address of a store: set AWS_ENDPOINT_URL. For S3 of AWS, it is {found}"
-        )
 
 
 def _declare_checksum(request: Any, **_: Any) -> None:

@@ -26,6 +26,7 @@ class Upload(io.RawIOBase):
     """A file for writing. The object appears when `finish` returns, or never."""
 
     def __init__(self, client: Client, bucket: str, key: str) -> None:
+        client.expect_store()
         self._client = client
         self._object = {"Bucket": bucket, "Key": key}
         self._part_bytes = PART_BYTES

@@ -43,6 +43,7 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
     A checkpoint that lacks data, as an interrupted copy does, is passed over with a warning.
     """
     client, folder = client or Client(), locate(run)
+    client.expect_store()
     places = folders(client, folder)
     found = survey(client, places)
     for _ in range(LOOKS):

@@ -29,6 +29,7 @@ class Reader(FileSystemReader):
     def __init__(self, path: str, *, client: Client | None = None, **options: Any) -> None:
         super().__init__(str(path), **options)
         self.client = client or Client()
+        self.client.expect_store()
         self.fs = Store(self.client)
         self.path = self.fs.init_path(path)
 

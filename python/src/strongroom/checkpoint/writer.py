@@ -13,7 +13,7 @@ import os
 import threading
 import uuid
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch.distributed as dist
@@ -21,9 +21,10 @@ from torch.distributed.checkpoint.filesystem import FileSystemWriter
 from torch.distributed.checkpoint.metadata import Metadata, MetadataIndex, TensorStorageMetadata
 from torch.distributed.checkpoint.planner import SavePlan, SavePlanner
 from torch.distributed.checkpoint.storage import WriteResult
+from torch.futures import Future
 
 from strongroom import checkpoint
-from strongroom.checkpoint import commit, metadata_file, retention
+from strongroom.checkpoint import commit, copies, metadata_file, retention
 from strongroom.checkpoint.location import Location, locate
 from strongroom.checkpoint.streams import Memory, Store, Uploads
 from strongroom.client import Client
@@ -58,6 +59,7 @@ class Writer(FileSystemWriter):
         # An object is durable when the store has answered, so there is nothing to sync.
         super().__init__(path or "", **{**options, "sync_files": False})
         self.client = client or Client()
+        self.client.expect_store()
         self.keep = keep
         self.fs = Store(self.client)
         # `torch.distributed.checkpoint.save` may name the place instead.
@@ -116,10 +118,19 @@ class Writer(FileSystemWriter):
             # An attribute, and no class of ours, so that PyTorch alone can read the metadata.
             checksums = uploads.checksums[step.path / stored.relative_path]
             stored.crc32 = checksums[stored.offset, stored.length]
-        return written
+        results = list(written.value())
+        if isinstance(state := getattr(planner, "state_dict", None), Mapping):
+            # Results are all that PyTorch sends to the coordinator once the writer sees the values.
+            results.append(WriteResult(MetadataIndex(""), 0, copies.summarize(state)))
+        done = Future()
+        done.set_result(results)
+        return done
 
     def finish(self, metadata: Metadata, results: list[list[WriteResult]]) -> None:
         memory, save = Memory(self.client), self._save
+        summaries = list(map(_summary, results))
+        copies.compare(save.place, summaries, metadata.state_dict_metadata)
+        results = [[each for each in of_rank if not _is_summary(each)] for of_rank in results]
         super(Writer, self._step(memory)).finish(metadata, results)
         for index in _items(metadata):
             if index not in metadata.storage_data:
@@ -162,6 +173,14 @@ class _Running(threading.local):
     def __reduce__(self) -> tuple[Any, ...]:
         """`async_save` can send the writer to another process."""
         return _Running, ()
+
+
+def _is_summary(result: WriteResult) -> bool:
+    return isinstance(result.storage_data, copies.Summary)
+
+
+def _summary(results: list[WriteResult]) -> copies.Summary | None:
+    return next((each.storage_data for each in results if _is_summary(each)), None)
 
 
 def _items(metadata: Metadata) -> Iterator[MetadataIndex]:
