@@ -96,8 +96,9 @@ def test_a_footer_that_counts_no_rows_is_read_by_its_row_groups(store, s3, monke
     store.put("corpus", "1.parquet", to_parquet({"n": [6]}))
     assert everything(Rows("corpus", client=s3)) == [{"n": each} for each in range(7)]
     index_as_before("s3://corpus", monkeypatch)
-    with pytest.raises(StaleIndexError, match="0.parquet has 6 rows, but the index counts 0"):
-        Rows("corpus", client=s3)
+    for prefix in "", "*.parquet":
+        with pytest.raises(StaleIndexError, match="0.parquet has 6 rows, but the index counts 0"):
+            Rows("corpus", prefix, client=s3)
 
 
 PARTITIONS = [

@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 from strongroom.errors import ErasedError
 from strongroom.index.kind import Entry
 from strongroom.index.lookup import Index
-from strongroom.index.opening import PAGE
 from strongroom.reads import Reads, run, together
 from strongroom.rows import arrow, described, partitions
 from strongroom.rows.kind import is_arrow
@@ -24,6 +23,7 @@ from strongroom.rows.parquet import Footer
 MEASURED_ROWS = 16
 """The files of so many rows decide the `Shape`, and with it the order of version 2."""
 CHECKED_ROWS = 256
+CHECKED_FILES = 2000
 Group = tuple[str, int]
 """The name of a file, and the number of a row group in it."""
 
@@ -92,10 +92,15 @@ class Files:
         A process cannot look at millions of entries. It looks at the first ones, and at a sample.
         """
         index = self._index
-        names = {index.head.last, *(entry.name for entry in self._spread(CHECKED_ROWS))}
-        described.refuse_tables(index.folder, names, (), names)
-        first = run(index.first_entries(PAGE))
-        empty = [entry for entry in first if not entry.units and Details(*entry.details).groups]
+        if "partitions" not in index.head.facts:
+            names = {index.head.last, *(entry.name for entry in self._spread(CHECKED_ROWS))}
+            described.refuse_tables(index.folder, names, (), names)
+        elif index.is_stored:
+            return
+        # An index in memory may have taken entries from a stored one.
+        first = run(index.first_entries(CHECKED_FILES if index.is_stored else index.head.shards))
+        unsure = (entry for entry in first if not Details(*entry.details).parsed_bytes)
+        empty = [entry for entry in unsure if not entry.units and Details(*entry.details).groups]
         with suppress(ErasedError):
             run(together([self._layout(entry) for entry in empty]))
 

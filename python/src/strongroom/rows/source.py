@@ -60,8 +60,7 @@ class Rows(IndexedSource[dict[str, Any]]):
         self._version = 1
         self._index = open_index(RowKind(), bucket, prefix, client, use_stored=index)
         self._prepare()
-        if "partitions" not in self._index.head.facts:
-            self._files.check_earlier_index()
+        self._files.check_earlier_index()
 
     def _prepare(self) -> None:
         self._groups = int(self._index.head.facts["groups"])
