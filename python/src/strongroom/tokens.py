@@ -7,7 +7,7 @@ so one index serves windows of any length.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple
 from zlib import crc32
@@ -19,9 +19,10 @@ from strongroom.index.opening import open_index
 from strongroom.index.source import IndexedSource
 from strongroom.index.table import SPAN, row_offset
 from strongroom.order import Permutation
+from strongroom.part import Part
 from strongroom.reads import Reads, together
 from strongroom.source import Order, Undecodable
-from strongroom.token_files import BLOCK_TOKENS, TokenKind, token_type
+from strongroom.token_files import BLOCK_TOKENS, TokenKind, check_stored, token_type
 
 
 class _Piece(NamedTuple):
@@ -42,8 +43,8 @@ class Tokens(IndexedSource[Any]):
     `prefix` is a folder, or one file. `dtype` is needed for files that have only tokens.
 
     With `documents`, a sample is `{"tokens": …, "positions": …}`. Positions count from 0 in each
-    document and in each window. A document ends with the token `eos`; without it, Megatron's `.idx`
-    says where.
+    document and in each window. A document ends with the token `eos`; without it, the files of
+    Megatron, LitData and datatrove say where.
 
     With `run`, a shuffled epoch keeps so many neighbouring windows together. A run is one read.
     """
@@ -51,7 +52,7 @@ class Tokens(IndexedSource[Any]):
     def __init__(
         self,
         bucket: str,
-        prefix: str = "",
+        prefix: str | Sequence[str] = "",
         *,
         length: int,
         dtype: Any = None,
@@ -76,17 +77,31 @@ class Tokens(IndexedSource[Any]):
         try:
             self._index = open_index(kind, bucket, prefix, client, use_stored=index)
         except FileNotFoundError as error:
+            if not isinstance(prefix, str):
+                raise
             # Megatron names its two files by what they begin with.
             try:
                 self._index = open_index(kind, bucket, prefix + ".bin", client)
             except FileNotFoundError:
                 raise error from None
-        self.dtype: str = self._index.head.facts["dtype"]
+        check_stored(self._index)
+        self._prepare()
+        address = f"s3://{bucket}/{prefix}" if isinstance(prefix, str) else "the list of files"
+        self._check(address, None if dtype is None else token_type(dtype))
+
+    def _prepare(self) -> None:
+        facts = self._index.head.facts
+        self.dtype: str = facts["dtype"]
         """Of the arrays, such as `u2`. They have the byte order of this machine."""
-        self._check(f"s3://{bucket}/{prefix}", None if dtype is None else token_type(dtype))
+        if self._reads_starts and facts["undivided"]:
+            raise ValueError(
+                f"{self._index.folder.address(facts['undivided'])} has no .idx that says where "
+                "documents begin. Pass the token that ends them as eos=. If it has a .ds.index, "
+                "write the index of the folder again"
+            )
 
     def __len__(self) -> int:
-        return (len(self._index) - self.length) // self.stride + 1
+        return max((len(self._index) - self.length) // self.stride + 1, 0)
 
     @property
     def fingerprint(self) -> str:
@@ -94,10 +109,17 @@ class Tokens(IndexedSource[Any]):
         return f"{self._index.head.fingerprint}/{self.length}/{self.stride}{run}"
 
     def order(self, seed: int | None, epoch: int) -> Order:
+        return self._order(len(self), seed, epoch)
+
+    def order_of_part(self, part: Part, seed: int | None, epoch: int) -> Callable[[int], int]:
+        return self._order(len(part), seed, epoch)
+
+    def _order(self, windows: int, seed: int | None, epoch: int) -> Callable[[int], int]:
         """Runs begin at a random window, so each epoch cuts them elsewhere. The rest comes last."""
-        windows, run = len(self), min(self.run, len(self))
-        if seed is None or run == 1:
-            return super().order(seed, epoch)
+        if seed is None:
+            return range(windows).__getitem__
+        if (run := min(self.run, windows)) <= 1:
+            return Permutation(windows, seed, epoch).__getitem__
         first = Permutation(windows, seed, epoch)[0]
         runs = lru_cache(2)(Permutation(windows // run, seed, epoch).__getitem__)
 
@@ -203,16 +225,11 @@ class Tokens(IndexedSource[Any]):
         facts, tokens = self._index.head.facts, len(self._index)
         if dtype and (dtype[1:] != self.dtype or facts["raw"] not in (None, dtype)):
             raise ValueError(
-                f"{address} has tokens of {facts['raw'] or self.dtype}, as its headers or its "
-                f"index say, and not of {dtype}"
+                f"{address} has tokens of {facts['raw'] or self.dtype}, as its headers, its "
+                f"description or its index say, and not of {dtype}"
             )
         if tokens < self.length:
             raise ValueError(f"{address} has {tokens} tokens, and a window takes {self.length}")
-        if self._reads_starts and facts["undivided"]:
-            raise ValueError(
-                f"{self._index.folder.address(facts['undivided'])} has no .idx that says where "
-                "documents begin. Pass the token that ends them as eos="
-            )
         limits = numpy.iinfo(self.dtype)
         if self.eos is not None and not limits.min <= self.eos <= limits.max:
             raise ValueError(f"eos={self.eos} is no token of {limits.dtype}, which {address} has")

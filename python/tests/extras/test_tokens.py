@@ -11,6 +11,7 @@ import pytest
 from indexing import index, shuffled
 
 from strongroom import StaleIndexError, Tokens
+from strongroom.part import Ranges
 
 CODES = {"u1": 1, "i2": 3, "i4": 4, "i8": 5, "u2": 8}
 EOS = 0
@@ -143,7 +144,7 @@ def test_a_header_is_never_read_as_tokens(store, s3):
     store.put("corpus", "npy/0.bin", saved.getvalue())
     [window] = Tokens("corpus", "npy/0", length=4, dtype="uint16", client=s3).read([0])
     assert window.tolist() == [0, 1, 2, 3]
-    for start, what in [(b"PK\3\4", "zip"), ((20240520).to_bytes(4, "little"), "llm.c")]:
+    for start, what in [(b"PK\3\4", "zip"), ((20240522).to_bytes(4, "little"), "llm.c")]:
         store.put("corpus", "other/0.bin", start + bytes(2000))
         with pytest.raises(ValueError, match=what):
             Tokens("corpus", "other/", length=4, dtype="uint16", client=s3)
@@ -164,3 +165,13 @@ def test_runs_have_each_window_once_and_keep_neighbours_together(store, s3, run,
         assert jumps <= len(samples) // run
         wanted = [tokens[each * stride :][:4].tolist() for each in order]
         assert [window.tolist() for window in samples.read(order)] == wanted
+
+
+def test_a_part_keeps_runs_together(store, s3):
+    store.put("corpus", "0.bin", bytes(2000))
+    samples = Tokens("corpus", length=2, run=8, dtype="uint16", client=s3)
+    part = Ranges([range(10, 90), range(200, 323)])
+    order = list(map(samples.order_of_part(part, 1, 0), range(len(part))))
+    assert order != sorted(order) == list(range(len(part)))
+    jumps = sum((b - a) % len(part) != 1 for a, b in zip(order, order[1:], strict=False))
+    assert jumps <= len(part) // 8
