@@ -19,7 +19,8 @@ pub struct ClientConfig {
     pub read_cache: ByteCount,
     /// How much one download may read ahead.
     pub read_ahead_limit: ByteCount,
-    /// How long an operation waits for memory, while no other one gets any, before it fails with `SlowDown`.
+    /// How long a download waits for memory, while nobody gets any, before it fails with `SlowDown`. An upload waits
+    /// sixty times as long.
     pub memory_timeout: Duration,
     /// How long the metadata service may be unavailable before an operation gives up. The election of a new leader
     /// takes less.

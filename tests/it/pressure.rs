@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use strongroom_tests::process::Vitals;
-use strongroom_tests::{Cluster, Content};
+use strongroom_tests::{Cluster, Content, Shape};
 use strongroom_wire::{Ask, now};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -22,7 +22,7 @@ const SMALL: u64 = 100 * KIB;
 const LARGE: u64 = 256 * MIB;
 /// Duration of the load.
 const TIME: Duration = Duration::from_secs(20);
-/// The limit of `strongroom dev` for client data in memory.
+/// The limit for client data in memory.
 const BUDGET: u64 = 512 * MIB;
 /// Memory for everything else: the caches of log and row store, buffers for each connection, and the program.
 const BESIDES: u64 = 192 * MIB + CONNECTIONS * 100 * KIB + 64 * MIB;
@@ -96,7 +96,8 @@ impl Met {
 /// leave.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_clients_than_there_is_memory_for() {
-    let mut cluster = Cluster::start("pressure").unwrap();
+    let further = ["--transfer-memory-mib", &(BUDGET / MIB).to_string()];
+    let mut cluster = Cluster::start_with("pressure", Shape::default(), &further).unwrap();
     let client = support::client(&cluster);
     support::make_bucket(&client, "data").await;
     support::put(&client, "data", "small", Content::new(1, SMALL))

@@ -104,6 +104,13 @@ impl FairSemaphore {
         permit
     }
 
+    /// Takes bytes if that needs no wait.
+    pub(crate) fn try_acquire(&self, share: &Share, bytes: usize) -> Option<Permit> {
+        let mut state = lock(&self.0);
+        let parts = state.room_for(share, bytes)?;
+        Some(self.grant(&mut state, share, parts))
+    }
+
     /// Takes bytes without waiting: if half of all bytes stay free then, or if the user stays within its part of that half.
     pub(crate) fn try_acquire_spare(&self, share: &Share, bytes: usize) -> Option<Permit> {
         let mut state = lock(&self.0);
@@ -134,6 +141,10 @@ impl FairSemaphore {
     pub(crate) fn backlog(&self) -> usize {
         let state = lock(&self.0);
         state.used.sum() + state.waiting_bytes
+    }
+
+    pub(crate) fn has_waiting(&self) -> bool {
+        !lock(&self.0).queue.is_empty()
     }
 
     /// How many requests were served from the queue so far.

@@ -70,8 +70,9 @@ pub(super) async fn recode(
             let seconds = chunk.framed_length(0).get() as f64 / limit.get().max(1) as f64;
             due = Instant::now() + Duration::from_secs_f64(seconds);
         }
-        let filling = ChunkBuilder::reserve(&context.budget, task.wanted, memory_footprint(&chunk));
-        let mut filling = filling.await.map_err(PutError::from)?;
+        let memory = context.budget.reserve_for_upload(memory_footprint(&chunk));
+        let memory = memory.await.map_err(PutError::from)?;
+        let mut filling = ChunkBuilder::new(&context.budget, task.wanted, memory);
         for _ in 0..chunk.segments() {
             filling.push_sealed(&reader.next_segment().await?);
         }

@@ -10,7 +10,7 @@
 //! them ends. Payloads share this buffer. What always holds: the buffer's memory is reserved until the last payload
 //! that shares it is dropped.
 
-use crate::budget::{BudgetExhausted, BufferBudget, Reservation};
+use crate::budget::{BudgetExhausted, BufferBudget, FurtherMemory, Reservation};
 use crate::buffer_pool;
 use crate::write::shard_hasher::ShardHasher;
 use bytes::Bytes;
@@ -27,6 +27,16 @@ use types::shard::{ChunkDescription, ShardDigest, ShardKey};
 /// Decides which client is slow: one that fills less than 1/8 of a chunk in 1/8 of the time for which others wait for
 /// memory. They would wait in vain for the rest of its chunk.
 pub(crate) const PARTS_PER_CHUNK: u32 = 8;
+/// A client has stalled if it completes no segment in so many of these intervals.
+const STALLED_LOOKS: u32 = 4;
+
+/// How fast a client fills its chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClientPace {
+    Brisk,
+    Slow,
+    Stalled,
+}
 
 /// A chunk that is being filled. Its last segment is not sealed before the next byte comes, or the upload ends: only
 /// then is it known whether this is the last segment of the blob.
@@ -35,14 +45,18 @@ pub(crate) struct ChunkBuilder {
     framed: buffer_pool::ChunkBuffer,
     /// The most bytes that it will have, parity included.
     capacity: usize,
-    /// Its length when [`Self::is_stalled`] was last called.
+    /// Its length when [`Self::pace`] was last called.
     seen: Option<usize>,
+    /// Calls of [`Self::pace`] since it got memory or sealed a segment.
+    idle_looks: u32,
     /// Sealed segments.
     segments: usize,
     /// Where the unsealed segment begins, with the room for its nonce. If the buffer ends here, none has begun.
     begins: usize,
     last_plain: usize,
     memory: Reservation,
+    /// Whether `memory` is of the finishing lane.
+    is_finishing: bool,
     /// Further memory, for the parity of a fallback profile.
     more: Option<Reservation>,
 }
@@ -83,24 +97,22 @@ pub(crate) fn full_chunk_footprint(profile: Profile) -> usize {
 }
 
 impl ChunkBuilder {
-    /// An empty chunk that will have at most `capacity` bytes, parity included. Waits for that memory.
-    pub(crate) async fn reserve(
-        budget: &BufferBudget,
-        profile: Profile,
-        capacity: usize,
-    ) -> Result<Self, BudgetExhausted> {
-        let memory = budget.reserve_for_upload(capacity).await?;
-        Ok(Self {
+    /// An empty chunk that will have at most as many bytes as `memory`, parity included.
+    pub(crate) fn new(budget: &BufferBudget, profile: Profile, memory: Reservation) -> Self {
+        let capacity = memory.bytes();
+        Self {
             profile,
             framed: buffer_pool::ChunkBuffer::within(capacity, budget.free_for_uploads()),
             capacity,
             seen: None,
+            idle_looks: 0,
             segments: 0,
             begins: 0,
             last_plain: 0,
             memory,
+            is_finishing: false,
             more: None,
-        })
+        }
     }
 
     /// How many segments are sealed.
@@ -140,6 +152,7 @@ impl ChunkBuilder {
         self.framed.extend_from_slice(&[0; CHECKSUM_BYTES]);
         self.begins = self.framed.len();
         self.segments += 1;
+        self.idle_looks = 0;
     }
 
     /// Adds a segment that is sealed already.
@@ -153,16 +166,31 @@ impl ChunkBuilder {
         self.segments += 1;
     }
 
-    /// Whether less than a part of the chunk has come since the last call. False for the first call.
-    pub(crate) fn is_stalled(&mut self) -> bool {
+    /// How much has come since the last calls, which are a part of the memory's timeout apart.
+    pub(crate) fn pace(&mut self) -> ClientPace {
         let length = self.framed.len();
-        let before = self.seen.replace(length);
-        before.is_some_and(|before| length - before < self.part_bytes())
+        self.idle_looks = self.idle_looks.saturating_add(1);
+        match self.seen.replace(length) {
+            _ if self.idle_looks > STALLED_LOOKS => ClientPace::Stalled,
+            Some(before) if length - before < self.part_bytes() => ClientPace::Slow,
+            _ => ClientPace::Brisk,
+        }
     }
 
-    /// Returns the memory of segments that have not begun.
-    pub(crate) fn release_unused(&mut self) {
+    pub(crate) fn reserved_bytes(&self) -> usize {
+        self.memory.bytes()
+    }
+
+    /// Returns the memory of segments that have not begun. A chunk in the finishing lane does so only if the common lane
+    /// has room for its segments.
+    pub(crate) fn release_unused(&mut self, budget: &BufferBudget) {
         let kept = self.begun_bytes();
+        if self.is_finishing {
+            let Some(memory) = budget.try_reserve_for_upload(kept) else {
+                return;
+            };
+            (self.memory, self.is_finishing) = (memory, false);
+        }
         self.framed.release_beyond(kept);
         self.memory.shrink_to(kept);
     }
@@ -175,13 +203,17 @@ impl ChunkBuilder {
         bytes: usize,
     ) -> Result<(), BudgetExhausted> {
         let held = self.memory.bytes();
-        if held < bytes {
-            let wanted = self.capacity.min(bytes + self.part_bytes());
-            self.memory
-                .join(budget.reserve_for_upload(wanted - held).await?);
-            let length = self.framed.len();
-            self.framed.reserve_exact(wanted - length);
+        if held >= bytes {
+            return Ok(());
         }
+        let wanted = self.capacity.min(bytes + self.part_bytes());
+        match budget.reserve_further(wanted - held, self.capacity).await? {
+            FurtherMemory::More(more) => self.memory.join(more),
+            FurtherMemory::Whole(whole) => (self.memory, self.is_finishing) = (whole, true),
+        }
+        (self.seen, self.idle_looks) = (None, 0);
+        let length = self.framed.len();
+        self.framed.reserve_exact(self.memory.bytes() - length);
         Ok(())
     }
 

@@ -11,6 +11,7 @@ mod chunk_writer;
 pub(crate) mod commit;
 mod copy;
 pub(crate) mod multipart;
+mod parked_chunk;
 pub(crate) mod pipeline;
 mod quorum;
 mod runs;

@@ -13,6 +13,7 @@ use crate::write::chunk_builder::ChunkBuilder;
 use crate::write::chunk_writer::{ChunkTarget, write_chunk};
 use crate::write::runs::{RunBuilder, WrittenChunk};
 use crate::write::upload_context::UploadContext;
+use futures::FutureExt;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use types::manifest::CHUNKS_PER_RUN;
@@ -63,11 +64,14 @@ impl ChunkPipeline {
         if self.in_flight.len() == MAX_CHUNKS_IN_FLIGHT {
             self.finish_oldest().await?;
         }
+        let bytes = filling.reserved_bytes();
+        let turn = self.context().budget.turn_to_send(bytes).await;
         if !self.shared.session.is_live() {
             return Err(MetadataError::SessionExpired.into());
         }
         let target = self.next_target(&filling, left).await?;
         let writing = write_chunk(Arc::clone(&self.shared), filling, first_segment, target);
+        let writing = writing.inspect(|_| drop(turn));
         self.in_flight
             .push_back((first_segment, OwnedTask::spawn(writing)));
         Ok(())

@@ -8,8 +8,8 @@
 //! blob's last one. What always holds:
 //!
 //! - The memory of a chunk is reserved before its first byte is taken.
-//! - While memory is short, a slow client keeps only the memory for the segments that it has sent. The rest of the
-//!   chunk's memory is returned, and reserved again when more bytes come (docs/design/data-path.md, "Slow senders").
+//! - An upload waits for its turn only before its first chunk. Afterwards it goes before all that have not begun
+//!   (docs/design/data-path.md, "Crowds of uploads").
 //! - Nothing is visible before the commit, and everything after it. A dropped upload leaves only shards that belong to
 //!   no run. The cluster removes them after their lease has ended.
 //! - After an error, every further call fails.
@@ -17,12 +17,9 @@
 use crate::RecalledBuckets;
 use crate::context::ClientContext;
 use crate::error::PutError;
-use crate::lock::lock;
-use crate::task::OwnedTask;
-use crate::write::chunk_builder::{
-    ChunkBuilder, PARTS_PER_CHUNK, full_chunk_footprint, memory_footprint,
-};
+use crate::write::chunk_builder::{ChunkBuilder, full_chunk_footprint, memory_footprint};
 use crate::write::commit::{StoredObject, UncommittedBlob};
+use crate::write::parked_chunk::ParkedChunk;
 use crate::write::pipeline::ChunkPipeline;
 use crate::write::upload_context::{Redundancy, UploadContext};
 use bytes::Bytes;
@@ -30,9 +27,8 @@ use erasure::BlobLayout;
 use futures::future::BoxFuture;
 use seal::binding::BindingKey;
 use seal::segment::{LastSegment, SegmentSealer};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
 use types::attributes::Checksum;
 use types::block::{SEAL_OVERHEAD, SEGMENT_BYTES};
 use types::manifest::{CHUNKS_PER_RUN, INLINE_LIMIT};
@@ -64,9 +60,8 @@ pub struct Upload {
     sealed: u64,
     /// The chunk that is being filled, during a call.
     chunk: Option<ChunkBuilder>,
-    /// The same between two calls, where `watcher` can reach it.
-    parked_chunk: Arc<Mutex<Option<ChunkBuilder>>>,
-    watcher: Option<OwnedTask<()>>,
+    /// The same between two calls.
+    parked_chunk: ParkedChunk,
     /// Chunks handed to the pipeline so far.
     chunks: u64,
     pipeline: ChunkPipeline,
@@ -124,8 +119,7 @@ impl Upload {
                 sealer,
                 sealed: 0,
                 chunk: None,
-                parked_chunk: Arc::default(),
-                watcher: None,
+                parked_chunk: ParkedChunk::default(),
                 chunks: 0,
                 pipeline: ChunkPipeline::new(shared),
                 failed: None,
@@ -179,7 +173,6 @@ impl Upload {
             self.check_usable()?;
             // This stays if the future is dropped while it waits. Bytes may be lost then.
             self.failed = Some(PutError::Abandoned);
-            self.chunk = lock(&self.parked_chunk).take();
             let taken = self.append(data).await;
             self.failed = taken.clone().err();
             self.park_chunk();
@@ -250,20 +243,16 @@ impl Upload {
         self.bucket.profile
     }
 
-    /// Leaves the chunk where the watcher can reach it, and starts the watcher if more bytes are expected.
+    /// Parks the chunk, and has it watched if more bytes are expected.
     fn park_chunk(&mut self) {
-        *lock(&self.parked_chunk) = self.chunk.take();
-        let more = self.declared != Some(ByteCount::new(self.received));
-        if more && self.watcher.is_none() {
-            let watch = release_idle_memory(
-                Arc::clone(&self.context),
-                Arc::downgrade(&self.parked_chunk),
-            );
-            self.watcher = Some(OwnedTask::spawn(watch));
+        self.parked_chunk.put(self.chunk.take());
+        if self.declared != Some(ByteCount::new(self.received)) {
+            self.parked_chunk.watch(&self.context);
         }
     }
 
     async fn append(&mut self, mut data: Bytes) -> Result<(), PutError> {
+        self.chunk = self.parked_chunk.take()?;
         let received = self.received + data.len() as u64;
         if let Some(declared) = self.declared.filter(|d| d.get() < received) {
             return Err(PutError::Length {
@@ -296,7 +285,7 @@ impl Upload {
     /// Waits until all bytes are written.
     async fn finish_chunks(&mut self) -> Result<WrittenLocation, PutError> {
         self.check_usable()?;
-        self.chunk = lock(&self.parked_chunk).take();
+        self.chunk = self.parked_chunk.take()?;
         if let Some(declared) = self.declared.filter(|d| d.get() != self.received) {
             return Err(PutError::Length {
                 declared,
@@ -328,7 +317,12 @@ impl Upload {
             }
             None => full_chunk_footprint(self.profile()),
         };
-        Ok(ChunkBuilder::reserve(&self.context.budget, self.profile(), capacity).await?)
+        let budget = &self.context.budget;
+        let memory = match self.chunks {
+            0 => budget.admit_upload(capacity).await?,
+            _ => budget.reserve_for_upload(capacity).await?,
+        };
+        Ok(ChunkBuilder::new(budget, self.profile(), memory))
     }
 
     /// The plaintext that is not sealed yet.
@@ -372,25 +366,6 @@ impl Upload {
         self.pipeline.dispatch(filling, first_segment, left).await?;
         self.chunks += 1;
         Ok(())
-    }
-}
-
-/// While memory is short, returns the memory that a slow client does not fill.
-async fn release_idle_memory(
-    context: Arc<ClientContext>,
-    parked_chunk: Weak<Mutex<Option<ChunkBuilder>>>,
-) {
-    loop {
-        sleep(context.config.memory_timeout / PARTS_PER_CHUNK).await;
-        let Some(parked_chunk) = parked_chunk.upgrade() else {
-            return;
-        };
-        if let Some(filling) = &mut *lock(&parked_chunk)
-            && filling.is_stalled()
-            && context.budget.is_short()
-        {
-            filling.release_unused();
-        }
     }
 }
 

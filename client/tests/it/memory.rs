@@ -56,41 +56,87 @@ async fn many_clients_share_one_budget() {
     assert!(highest > 10 * MIB && highest <= 40 * MIB, "{highest}");
 }
 
-/// Clients that have sent a chunk each, and then nothing, hold all memory for uploads. Others fail with `SlowDown`
-/// after a while, or are served when one of the slow clients ends. To end, a slow client needs no further memory.
+/// Clients that have sent a chunk each, and then nothing, hold all memory for uploads. To end, such a client needs no
+/// further memory. If none ends, only as many lose their chunks as others need.
 #[tokio::test(start_paused = true)]
-async fn slow_clients_do_not_lock_others_out() {
+async fn stalled_clients_do_not_lock_others_out() {
     let world = World::with("4+2", 1, tight());
     let chunk = Bytes::from(noise(4 << 20, 1));
-    let mut slow = Vec::new();
-    for i in 0..3 {
-        let upload = world.client.put(&world.bucket, key(&i.to_string()), None);
+    let stall = async |name: &str| {
+        let upload = world.client.put(&world.bucket, key(name), None);
         let mut upload = upload.await.unwrap();
         upload.write(chunk.clone()).await.unwrap();
-        slow.push(upload);
-    }
-    let refused = world.put_as("late", &chunk, 1 << 20, None).await;
-    assert!(
-        matches!(refused, Err(PutError::SlowDown(SlowDownCause::Memory(_)))),
-        "{refused:?}"
-    );
-
-    let waiting = world.put_as("waiting", &chunk, 1 << 20, None);
-    let ending = async {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let begun = tokio::time::Instant::now();
-        finish(slow.pop().unwrap()).await.unwrap();
-        begun.elapsed()
+        upload
     };
-    let (stored, took) = futures::join!(waiting, ending);
-    stored.unwrap();
-    assert!(took < Duration::from_secs(1), "{took:?}");
-    // The slow clients succeed all the same.
-    for upload in slow {
-        finish(upload).await.unwrap();
+    let mut stalled = vec![stall("0").await, stall("1").await, stall("2").await];
+    tokio::time::sleep(Duration::from_secs(100)).await;
+    let waiting = world.put_as("waiting", &chunk, 1 << 20, None);
+    let begun = tokio::time::Instant::now();
+    let (stored, ended) = futures::join!(waiting, finish(stalled.pop().unwrap()));
+    assert!(stored.is_ok() && ended.is_ok() && begun.elapsed() < Duration::from_secs(1));
+
+    stalled.push(stall("2").await);
+    let begun = tokio::time::Instant::now();
+    world.put_as("late", &chunk, 1 << 20, None).await.unwrap();
+    assert!(begun.elapsed() < tight().memory_timeout);
+    let mut dropped = 0;
+    for (name, upload) in stalled.into_iter().enumerate() {
+        match finish(upload).await {
+            Ok(_) => assert!(
+                world
+                    .get(&name.to_string(), LookupRange::All)
+                    .await
+                    .unwrap()
+                    == chunk
+            ),
+            Err(PutError::SlowDown(SlowDownCause::Memory(_))) => dropped += 1,
+            Err(other) => panic!("{other:?}"),
+        }
     }
-    assert!(world.get("0", LookupRange::All).await.unwrap() == chunk);
+    assert_eq!(dropped, 1);
     world.memory_comes_back().await;
+}
+
+/// All uploads of a crowd end, in little more time than the memory allows.
+/// Method: eight times as many slow clients as there is memory for chunks, at one pace and at several.
+#[tokio::test(start_paused = true)]
+async fn a_crowd_of_slow_uploads_ends() {
+    const PIECE: usize = 128 << 10;
+    let config = ClientConfig {
+        memory: ByteCount::new(64 * MIB),
+        memory_timeout: Duration::from_secs(10),
+        ..config()
+    };
+    for pauses in [&[500][..], &[500, 0, 100, 1000]] {
+        let world = World::with("4+2", 1, config.clone());
+        let bytes = Bytes::from(noise(5 << 20, 1));
+        let send = async |(number, pause): (usize, &u64)| {
+            let declared = Some(ByteCount::of(&bytes));
+            let upload = world
+                .client
+                .put(&world.bucket, key(&number.to_string()), declared);
+            let mut upload = upload.await.unwrap();
+            for start in (0..bytes.len()).step_by(PIECE) {
+                upload
+                    .write(bytes.slice(start..start + PIECE))
+                    .await
+                    .unwrap();
+                assert!(world.client.budget().used() <= config.memory);
+                tokio::time::sleep(Duration::from_millis(*pause)).await;
+            }
+            finish(upload).await.unwrap();
+        };
+        let begun = tokio::time::Instant::now();
+        futures::future::join_all(pauses.iter().cycle().take(40).enumerate().map(send)).await;
+        // Five at a time would take 160 s.
+        assert!(
+            begun.elapsed() < Duration::from_secs(240),
+            "{:?}",
+            begun.elapsed()
+        );
+        assert!(world.get("39", LookupRange::All).await.unwrap() == bytes);
+        world.memory_comes_back().await;
+    }
 }
 
 /// Clients that send very slowly, or stop after a little, do not keep others from writing, and succeed all the same.
@@ -134,7 +180,7 @@ async fn slow_uploads_leave_memory_to_others() {
 }
 
 /// Slow uploads cannot starve downloads.
-/// Method: begin uploads with little memory each, until no further one is accepted. Then read.
+/// Method: begin uploads with little memory each, until a further one has to wait. Then read.
 #[tokio::test(start_paused = true)]
 async fn slow_uploads_leave_memory_to_downloads() {
     let world = World::with("4+2", 1, tight());
@@ -145,10 +191,9 @@ async fn slow_uploads_leave_memory_to_downloads() {
         let declared = Some(ByteCount::new(5_000));
         let upload = world.client.put(&world.bucket, key("slow"), declared);
         let mut upload = upload.await.unwrap();
-        match upload.write(Bytes::from_static(b"x")).await {
-            Ok(()) => slow.push(upload),
-            Err(PutError::SlowDown(SlowDownCause::Memory(_))) => break,
-            Err(other) => panic!("{other:?}"),
+        match upload.write(Bytes::from_static(b"x")).now_or_never() {
+            Some(taken) => slow.push(taken.map(|()| upload).unwrap()),
+            None => break,
         }
     }
     let begun = tokio::time::Instant::now();

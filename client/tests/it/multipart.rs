@@ -299,13 +299,10 @@ async fn slow_parts_stay_in_the_budget() {
         part.write(noise(4 << 20, 1).into()).await.unwrap();
         slow.push(part);
     }
-    let late = world
-        .put_part("object", upload, 4, &noise(5 * MIB, 1))
-        .await;
-    assert!(
-        matches!(late, Err(PutError::SlowDown(SlowDownCause::Memory(_)))),
-        "{late:?}"
-    );
+    let bytes = noise(5 * MIB, 1);
+    let late = world.put_part("object", upload, 4, &bytes);
+    let late = tokio::time::timeout(std::time::Duration::from_secs(5), late).await;
+    assert!(late.is_err(), "it waits: {late:?}");
     assert!(world.client.budget().used() <= world.client.budget().total());
     for part in slow {
         part.finish_part(String::new(), Vec::new()).await.unwrap();

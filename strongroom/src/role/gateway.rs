@@ -77,6 +77,7 @@ struct GatewayFile {
     health: Option<HostAddress>,
     drain_seconds: Option<u64>,
     read_cache_mib: Option<u64>,
+    transfer_memory_mib: Option<u64>,
     metadata: Option<ServerAddresses>,
     storage: Option<ServerAddresses>,
     webhooks: Option<BTreeMap<String, WebhookKeys>>,
@@ -152,12 +153,19 @@ pub(crate) struct GatewayArgs {
     /// Memory for data that clients read again, in MiB; 0: none [default: an eighth of the memory]
     #[arg(long, value_name = "MIB", env = "STRONGROOM_READ_CACHE_MIB", value_parser = crate::size::parse_mib)]
     read_cache_mib: Option<u64>,
+    /// Memory for uploads and downloads, in MiB; at least 256 [default: a sixth of the memory]
+    #[arg(long, value_name = "MIB", env = "STRONGROOM_TRANSFER_MEMORY_MIB", value_parser = crate::size::parse_mib)]
+    transfer_memory_mib: Option<u64>,
 }
 
 /// The default of `drain_seconds` with a health address.
 const DEFAULT_DRAIN_SECONDS: u64 = 10;
 /// The default of `read_cache_mib`, as a part of the memory.
 const READ_CACHE_PART: u64 = 8;
+/// The default of `transfer_memory_mib`, as a part of the memory.
+const TRANSFER_PART: u64 = 6;
+/// With this much, each lane of the budget holds a chunk of the widest profile.
+const MIN_TRANSFER_MIB: u64 = 256;
 /// On shutdown, an idle connection is kept for so long: a client that sends one request after the other sends the next
 /// within it.
 const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -179,6 +187,7 @@ pub(crate) struct GatewaySettings {
     drain: Duration,
     pub(crate) events: Option<EventConfig>,
     read_cache: ByteCount,
+    transfer_memory: ByteCount,
 }
 
 impl GatewaySettings {
@@ -235,6 +244,10 @@ impl GatewaySettings {
             process,
             events,
             read_cache: ByteCount::new(read_cache),
+            transfer_memory: transfer_memory(
+                keys.transfer_memory_mib.or(file.transfer_memory_mib),
+                machine_memory::bytes(),
+            )?,
             drain: Duration::from_secs(drain),
             s3,
             behind_tls_proxy: keys
@@ -261,6 +274,22 @@ impl GatewaySettings {
             admin: required("admin", admin.or(file.admin))?,
         })
     }
+}
+
+/// The setting, or a part of the `machine`'s bytes.
+fn transfer_memory(mib: Option<u64>, machine: Option<u64>) -> Result<ByteCount> {
+    let Some(mib) = mib else {
+        let part = machine.unwrap_or_default() / TRANSFER_PART;
+        return Ok(ByteCount::new(part.max(MIN_TRANSFER_MIB * MIB)));
+    };
+    let most = machine.unwrap_or(u64::MAX) / MIB;
+    let most = most.max(MIN_TRANSFER_MIB);
+    if !(MIN_TRANSFER_MIB..=most).contains(&mib) {
+        bail!(
+            "transfer_memory_mib is {mib}; it must be at least {MIN_TRANSFER_MIB}, and at most the {most} MiB that this process may use"
+        );
+    }
+    Ok(ByteCount::new(mib * MIB))
 }
 
 /// Runs the server to its end.
@@ -356,6 +385,7 @@ impl RunningGateway {
         };
         let mut operations: Arc<dyn AdminOperations> = Arc::new(RemoteDisks(Arc::clone(&nodes)));
         let mut client = ClientConfig {
+            memory: config.transfer_memory,
             read_cache: config.read_cache,
             provider: seal::provider::fastest(),
             ..ClientConfig::new(process.node)
@@ -438,5 +468,26 @@ impl RunningGateway {
         tokio::time::sleep(self.drain).await;
         self.part.stop().await;
         self.health.shutdown().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transfer_memory_follows_the_machine_unless_it_is_set() {
+        for (set, machine, expected) in [
+            (None, Some(24_576), Some(4096)),
+            (None, Some(512), Some(256)),
+            (None, None, Some(256)),
+            (Some(512), Some(24_576), Some(512)),
+            (Some(255), Some(24_576), None),
+            (Some(30_000), Some(24_576), None),
+            (Some(u64::MAX), None, None),
+        ] {
+            let found = transfer_memory(set, machine.map(|mib| mib * MIB));
+            assert_eq!(found.ok().map(|it| it.get() / MIB), expected, "{set:?}");
+        }
     }
 }
