@@ -6,8 +6,9 @@
  *   seconds by which the wall clock is ahead      may change at any time
  *   speed of the monotonic clock in per mille     read once; 1000 is normal
  *
- * Rust's standard library reads both clocks with clock_gettime. The other functions are for C libraries.
+ * Rust's standard library reads both clocks with clock_gettime. gettimeofday and time are for C libraries.
  */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -56,6 +57,21 @@ int clock_gettime(clockid_t clock, struct timespec *at) {
         at->tv_nsec = now % 1000000000;
     }
     return 0;
+}
+
+/* A sleep goes by the monotonic clock, too. Otherwise a fast clock would look like a starved process. */
+int clock_nanosleep(clockid_t clock, int flags, const struct timespec *length, struct timespec *left) {
+    load();
+    struct timespec real = *length;
+    if (clock == CLOCK_MONOTONIC && !flags && rate != 1000 && length->tv_sec < 86400) {
+        int64_t scaled = nanoseconds(length) * 1000 / rate;
+        real = (struct timespec){scaled / 1000000000, scaled % 1000000000};
+    }
+    return syscall(SYS_clock_nanosleep, clock, flags, &real, left) ? errno : 0;
+}
+
+int nanosleep(const struct timespec *length, struct timespec *left) {
+    return clock_nanosleep(CLOCK_MONOTONIC, 0, length, left) ? -1 : 0;
 }
 
 int gettimeofday(struct timeval *restrict at, void *restrict zone) {
