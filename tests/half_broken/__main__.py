@@ -12,6 +12,7 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from .faults import FAULTS
@@ -74,9 +75,12 @@ def main() -> None:
     rows = ["overload"] if given.overload else given.rows
     if not given.overload:
         print("| row | usual latency after | named after | not ready |\n| --- | --- | --- | --- |")
+    began = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor(given.jobs) as pool:
         passed = list(pool.map(lambda row: run(row, given), rows))
-    if failed := [row for row, ok in zip(rows, passed, strict=True) if not ok]:
+    failed = [row for row, ok in zip(rows, passed, strict=True) if not ok]
+    print(f"\n{sum(passed)} passed, {len(failed)} failed in {time.monotonic() - began:.0f}s")
+    if failed:
         sys.exit(f"failed: {' '.join(failed)}")
 
 
