@@ -189,6 +189,7 @@ mod tests {
         ("bench epochs", MEASURES),
         ("bench audit", MEASURES),
         ("bench disk-copy", MEASURES),
+        ("bench crowd", MEASURES),
         ("bench beside", MEASURES),
         ("bench training", MEASURES),
         ("bench compare", READS_RUNS),

@@ -21,6 +21,7 @@
 //! epochs.rs     the read cache while a data set is read again and again
 //! audit.rs      what labels, TLS and the audit cost
 //! disk_copy.rs  what the metadata's copy on the disks costs
+//! crowd.rs      thousands of clients at the same moment
 //! beside.rs     this build beside another one
 //! repair.rs     healing, alone and beside readers
 //! objects.rs    millions of small objects, beside SeaweedFS and MinIO
@@ -34,6 +35,7 @@ mod audit;
 mod beside;
 mod chart;
 mod compare;
+mod crowd;
 mod delivery;
 mod disk;
 mod disk_copy;
@@ -121,6 +123,8 @@ pub(crate) enum Bench {
     Audit(audit::Options),
     /// Measure what the metadata's copy on the data disks costs small PUTs, and how many bytes it writes
     DiskCopy(disk_copy::Options),
+    /// Measure a gateway with thousands of slow and fast clients at the same moment
+    Crowd(crowd::Options),
     /// Compare the processor time of PUT, GET and LIST with that of another build
     Beside {
         /// The other `strongroom`, built in release mode
@@ -173,6 +177,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Epochs => epochs::run(&Workspace::read()?),
         Bench::Audit(options) => audit::run(&Workspace::read()?, &options),
         Bench::DiskCopy(options) => disk_copy::run(&options),
+        Bench::Crowd(options) => crowd::run(&Workspace::read()?, &options),
         Bench::Beside { program } => beside::run(&Workspace::read()?, &program),
         Bench::Training(options) => training::run(&Workspace::read()?, options),
         Bench::Compare { old, new } => compare::print(&old, &new),
