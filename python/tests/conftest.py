@@ -7,6 +7,7 @@ from __future__ import annotations
 import itertools
 import os
 from collections.abc import Iterator
+from weakref import WeakValueDictionary
 
 import pytest
 from fake import Store, serve
@@ -28,6 +29,8 @@ def store(monkeypatch: pytest.MonkeyPatch) -> Iterator[Store]:
     monkeypatch.delenv("AWS_PROFILE", raising=False)
     # Another store may have had the same port.
     monkeypatch.setattr(client, "_without_batches", {})
+    monkeypatch.setattr(client, "_reached", set())
+    monkeypatch.setattr(client, "_defaults", WeakValueDictionary())
     monkeypatch.setattr(outage, "LONGEST_PAUSE", 0.01)
     monkeypatch.setattr(outage, "FIRST_PAUSE", 0.01)
     with serve() as store:

@@ -11,7 +11,7 @@ from indexing import index, shuffled
 from test_samples import shard
 
 from strongroom import Buffers, Lines, Objects, Shards, StaleIndexError
-from strongroom.index import catalog, opening
+from strongroom.index import catalog, lookup, opening
 from strongroom.index.build import Indexed, store_catalog
 from strongroom.index.cache import Cache
 from strongroom.index.kind import Entry, Folder
@@ -89,13 +89,17 @@ def test_a_replaced_shard_is_named(store, s3, monkeypatch, page, has_batches):
         read_all(Shards("corpus", client=s3))
 
 
-@pytest.mark.parametrize("name", ["00-new.tar", "99.tar"])
-def test_a_large_folder_with_a_new_shard_is_refused(store, s3, monkeypatch, name):
-    monkeypatch.setattr(opening, "PAGE", 4)
+@pytest.mark.parametrize("name", ["00-new.tar", "99.tar", "new/0.tar"])
+@pytest.mark.parametrize("is_extended", [True, False])
+def test_a_new_shard_of_a_large_folder_is_named(store, s3, monkeypatch, caplog, name, is_extended):
+    """Method: more tables follow the last shard than one request lists."""
+    for limit, value in {"PAGE": 4, "AFTER_LAST": 1, "MOST_COMPARED": 0}.items():
+        monkeypatch.setattr(opening, limit, value)
+    monkeypatch.setattr(opening, "MOST_EXTENDED", 100 * is_extended)
     put_shards(store)
     store.put("corpus", name, shard({"a.txt": b""}))
-    with pytest.raises(StaleIndexError, match=f"s3://corpus/{name} is not in the index"):
-        Shards("corpus", client=s3)
+    assert len(read_all(Shards("corpus", client=s3))) == 9 + is_extended
+    assert f"s3://corpus/{name} is not in the index" in caplog.text
 
 
 def test_any_change_of_a_catalog_is_an_error(store, s3):
@@ -112,7 +116,7 @@ def test_any_change_of_a_catalog_is_an_error(store, s3):
 def test_a_catalog_finds_each_sample(store, s3, monkeypatch, count):
     """Method: trees of up to four levels, with empty shards, against a list."""
     monkeypatch.setattr(catalog, "BRANCHES", 3)
-    monkeypatch.setattr(opening, "HEAD_BYTES", 400)
+    monkeypatch.setattr(lookup, "HEAD_BYTES", 400)
     dice, folder = random.Random(count), Folder(Origin("corpus", s3), "")
     entries = [Entry(f"{at:03}", "", 0, dice.randrange(4) if at else 1) for at in range(count)]
     store_catalog(LineKind(), folder, map(Indexed, entries))

@@ -19,7 +19,7 @@ import pytest
 from strongroom import Lines, Missing, Objects, Rows, Shards
 from strongroom.cursor import Place
 from strongroom.epoch import Plan, read_epoch
-from strongroom.index import opening
+from strongroom.index import lookup, opening
 from strongroom.index.build import listed, write_index
 from strongroom.index.kind import SUFFIX, Folder
 from strongroom.lines import LineKind
@@ -47,6 +47,9 @@ class Counting:
     def get(self, bucket, items, missing, into):
         self.counts["requests"] += 1
         return [self._item(item) for item in items]
+
+    def expect_store(self):
+        pass
 
     def listing(self, bucket, prefix):
         for at in range(bisect_left(self.keys, prefix), len(self.keys), opening.PAGE):
@@ -154,7 +157,8 @@ def check(found, most_data=1.0, most_index=0.1):
 def short_pages(monkeypatch):
     """The folders are small, and are to behave like large ones."""
     monkeypatch.setattr(opening, "PAGE", 20)
-    monkeypatch.setattr(opening, "HEAD_BYTES", 1024)
+    monkeypatch.setattr(opening, "MOST_COMPARED", 20)
+    monkeypatch.setattr(lookup, "HEAD_BYTES", 1024)
 
 
 def test_tar_shards():

@@ -4,8 +4,9 @@ strongroom.Client       reads many objects in one request
 strongroom.Objects      samples that are objects
 strongroom.Shards       samples that are members of tar shards
 strongroom.Tokens       samples that are windows of token files
-strongroom.Lines        samples that are lines of JSONL
-strongroom.Rows         samples that are rows of Parquet
+strongroom.Lines        samples that are lines of JSON
+strongroom.Rows         samples that are rows of Parquet or Arrow
+strongroom.MDS          samples of MosaicML's shards
 strongroom.Mixture      samples of several data sets, by weight
 strongroom.torch        data sets for PyTorch
 strongroom.checkpoint   checkpoints of torch.distributed.checkpoint
@@ -24,6 +25,7 @@ from strongroom.errors import (
     UnavailableError,
 )
 from strongroom.lines import Lines
+from strongroom.mds import MDS
 from strongroom.mixture import Mixture
 from strongroom.rows import Rows
 from strongroom.samples import Object, Objects
@@ -39,6 +41,7 @@ __all__ = [
     "ErasedError",
     "Item",
     "Lines",
+    "MDS",
     "Missing",
     "MissingItemError",
     "Mixture",

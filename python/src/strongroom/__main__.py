@@ -10,10 +10,12 @@ import sys
 from botocore.exceptions import ClientError
 
 from strongroom.client import models
-from strongroom.index.build import catalog_name, listed, write_index
+from strongroom.index.build import catalog_name
 from strongroom.index.kind import Folder, Kind
 from strongroom.index.opening import as_folder
+from strongroom.index.renewal import renew_index
 from strongroom.lines import LineKind
+from strongroom.mds import MdsKind
 from strongroom.reads import Origin
 from strongroom.rows import RowKind
 from strongroom.samples import ObjectKind
@@ -31,9 +33,10 @@ def main() -> None:
     index.add_argument("shards", metavar="s3://BUCKET/PREFIX/")
     index.add_argument(
         "--kind",
-        choices=("shards", "tokens", "lines", "rows", "objects"),
+        choices=("shards", "tokens", "lines", "rows", "mds", "objects"),
         default="shards",
-        help="the samples: members of tar shards (the default), tokens, JSONL, Parquet, objects",
+        help="the samples: members of tar shards (the default), tokens, JSON lines, "
+        "Parquet or Arrow, MosaicML's MDS, objects",
     )
     index.add_argument("--dtype", help="of token files without a header, such as uint16")
     arguments = parser.parse_args()
@@ -55,10 +58,11 @@ def main() -> None:
 
 
 def _index(bucket: str, prefix: str, name: str, dtype: str | None) -> str:
-    kinds: list[Kind] = [TarKind(), TokenKind(dtype), LineKind(), RowKind(), ObjectKind(prefix)]
+    kinds: list[Kind] = [TarKind(), TokenKind(dtype), LineKind(), RowKind(), MdsKind()]
+    kinds.append(ObjectKind(prefix))
     [kind] = (each for each in kinds if each.name == name)
     folder = Folder(Origin(bucket, None), prefix)
-    head = write_index(kind, folder, listed(folder, folder.origin.client.listing(bucket, prefix)))
+    head = renew_index(kind, folder)
     units = f"{head.root.units} {'tokens' if name == 'tokens' else 'samples'}"
     return f"{folder.address(catalog_name(kind))}: {units} in {head.shards} shards"
 

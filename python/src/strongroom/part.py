@@ -1,4 +1,4 @@
-"""Some of the samples of a source, numbered from 0 in the source's order. This module does no I/O."""
+"""Some samples of a source, numbered from 0 in the source's order. This module does no I/O."""
 
 from __future__ import annotations
 

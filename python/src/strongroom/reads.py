@@ -12,7 +12,6 @@ A round is one request for each client in it. Only `_fetch` does I/O.
 from __future__ import annotations
 
 import copy
-import os
 import re
 from collections import deque
 from collections.abc import Generator, Hashable, Iterable, Iterator, Sequence
@@ -24,7 +23,7 @@ from botocore.exceptions import ClientError
 
 from strongroom.batch import Item, Missing
 from strongroom.call import ERASED, erased_error
-from strongroom.client import Client, missing_error
+from strongroom.client import Client, default_client, missing_error
 from strongroom.errors import ErasedError, StaleIndexError
 
 T = TypeVar("T")
@@ -32,8 +31,6 @@ Found = list[bytes | Missing]
 Reads = Generator[list["Wanted"], list[Found], T]
 """A read whose result is a `T`."""
 CHANGED = ("PreconditionFailed", "InvalidRange")
-IDENTITY = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_PROFILE", "AWS_ACCESS_KEY_ID")
-"""A program may change these between two default clients."""
 
 
 class Origin:
@@ -41,11 +38,9 @@ class Origin:
 
     def __init__(self, bucket: str, client: Client | None, into: Any = None) -> None:
         self.bucket = bucket
-        self.client = client or Client()
+        self.client = client or default_client()
         self.into = into
         """Gives the memory for each body, as for `Client.get`."""
-        self.channel: Hashable = client or tuple(map(os.environ.get, IDENTITY))
-        """Origins with the same channel share requests. Default clients are alike."""
 
     def plain(self) -> Origin:
         """The same, with bodies that are `bytes`."""
@@ -186,8 +181,8 @@ def _hand_out(found: list[Found], jobs: Sequence[_Job[T]]) -> None:
 
 
 def _fetch(all_wanted: list[Wanted]) -> list[Found]:
-    """One request for each channel."""
-    channels = [(origin.channel, id(origin.into)) for origin, _ in all_wanted]
+    """One request for each client."""
+    channels = [(origin.client, id(origin.into)) for origin, _ in all_wanted]
     requests: dict[Hashable, Wanted] = {}
     for channel, (origin, items) in zip(channels, all_wanted, strict=True):
         requests.setdefault(channel, Wanted(origin, [])).items.extend(items)

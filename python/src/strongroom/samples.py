@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import hashlib
 import tempfile
 from collections.abc import Iterable, Sequence
@@ -13,10 +14,13 @@ from strongroom.errors import ErasedError
 from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
 from strongroom.index.lookup import Index
 from strongroom.index.opening import stored_index
+from strongroom.index.pins import changed_file, earlier_files, earlier_index
+from strongroom.index.selection import Pattern, is_pattern
 from strongroom.names import Names
+from strongroom.part import Part, Ranges
 from strongroom.reads import Origin, Reads, run
 from strongroom.shards import Shards
-from strongroom.source import Samples, Source, Undecodable
+from strongroom.source import Samples, Source, Undecodable, short_digest
 
 __all__ = ["Object", "ObjectKind", "Objects", "Samples", "Shards"]
 
@@ -35,10 +39,13 @@ class Objects(Source[Object]):
     them already. `into` gives the memory for each body, as for `Client.get`.
     """
 
+    _listed: tuple[str, bool] | None = None
+    """Prefix or pattern, and whether an index may be used, unless the keys were named."""
+
     def __init__(
         self,
         bucket: str,
-        prefix: str = "",
+        prefix: str | Sequence[str] = "",
         *,
         keys: Iterable[str] | None = None,
         client: Client | None = None,
@@ -48,14 +55,74 @@ class Objects(Source[Object]):
         self._origin = Origin(bucket, client, into)
         self.bucket, self.client = bucket, self._origin.client
         self._index: Index | None = None
-        if keys is None:
-            kind, folder = ObjectKind(prefix), Folder(self._origin.plain(), prefix)
-            self._index, listing = stored_index(kind, folder, use_stored=index)
-            keys = (prefix + each.name for each in listing if kind.is_shard(each))
+        if keys is None and isinstance(prefix, str):
+            self._listed = prefix, index
+            self._list(prefix, index)
+        else:
+            self.keys = Names(prefix if keys is None else keys)
+        if self._index is None and not self.keys:
+            raise FileNotFoundError(f"s3://{bucket}/{prefix} has no objects")
+
+    def _list(self, prefix: str, use_stored: bool) -> None:
+        origin = self._origin.plain()
+        pattern = Pattern(prefix) if is_pattern(origin, prefix) else None
+        start = pattern.start if pattern else prefix
+        kind, folder = ObjectKind(start), Folder(origin, start)
+        self._index, listing = stored_index(kind, folder, use_stored=use_stored and not pattern)
         if self._index is None:
-            self.keys = Names(keys)
-            if not self.keys:
-                raise FileNotFoundError(f"s3://{bucket}/{prefix} has no objects")
+            keys = (start + each.name for each in listing if kind.is_shard(each))
+            self.keys = Names(filter(pattern.matches, keys) if pattern else keys)
+
+    @property
+    def address(self) -> str:
+        return self._origin.address(self._listed[0]) if self._listed else ""
+
+    def pin(self) -> Any:
+        word = "" if self._index is None else self._index.word
+        return [len(self), word, short_digest(self.fingerprint)]
+
+    def pinned(self, pin: Any) -> Objects | None:
+        count, word, identity = pin if len(pin) == 3 else (0, "", "")
+        now = self.reopened() if count > len(self) else self
+        if now is None or not 0 < count <= len(now):
+            return None
+        if now._index is not None and word:
+            index = earlier_index(now._index, count, word)
+            found: Iterable[Objects] = () if index is None else [now._with(index, ())]
+        else:
+            all_keys = earlier_files(Folder(now._origin, ""), list(now.keys), count, str)
+            found = (now._with(None, keys) for keys in all_keys)
+        return next((each for each in found if short_digest(each.fingerprint) == identity), None)
+
+    def reopened(self) -> Objects | None:
+        if self._listed is None:
+            return None
+        other = self._with(None, ())
+        del other.keys
+        other._list(*self._listed)
+        return other
+
+    def added_since(self, earlier: Source[Object]) -> Part:
+        assert isinstance(earlier, Objects)
+        keys, added = iter(earlier.keys), []
+        awaited = next(keys, None)
+        for at, key in enumerate(self.keys):
+            if key == awaited:
+                awaited = next(keys, None)
+            else:
+                added.append(range(at, at + 1))
+        if awaited is not None:
+            raise changed_file(self._origin.address(awaited))
+        return Ranges(added)
+
+    def _with(self, index: Index | None, keys: Iterable[str]) -> Objects:
+        other = copy.copy(self)
+        for cached in ("keys", "fingerprint"):
+            vars(other).pop(cached, None)
+        other._index = index
+        if index is None:
+            other.keys = Names(keys)
+        return other
 
     @cached_property
     def keys(self) -> Names:

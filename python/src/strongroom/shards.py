@@ -22,15 +22,16 @@ from strongroom.batch import Item
 from strongroom.call import erased_error
 from strongroom.client import Client
 from strongroom.errors import ErasedError
-from strongroom.index.build import refuse_compressed
 from strongroom.index.kind import Entry, Folder, Identity, Kind, Listed, Scan
 from strongroom.index.lookup import Index
-from strongroom.index.opening import as_folder, index_in_memory, stored_index
+from strongroom.index.opening import as_folder, index_in_memory, named_index, stored_index
+from strongroom.index.other_files import refuse_compressed
+from strongroom.index.source import IndexedSource
 from strongroom.reads import Origin, Reads, changed
 from strongroom.shard_index import INDEX, key_hash
 from strongroom.shard_listing import ListedShards
 from strongroom.shard_scan import scan
-from strongroom.source import Source, Undecodable
+from strongroom.source import Undecodable
 from strongroom.tar import BLOCK
 from strongroom.tar_sample import Sample, extension_in, has_filler, tar_sample
 from strongroom.tar_tree import Tree
@@ -40,7 +41,7 @@ SPARSE, NO_TARGET, NO_FILE = 1, 2, 3
 """Why a gateway cannot read a member."""
 
 
-class Shards(Source[Sample]):
+class Shards(IndexedSource[Sample]):
     """The members of tar shards, grouped by their names as webdataset does.
 
     A sample is a dictionary: `{"__key__": "000042", "jpg": b"…", "cls": b"7"}`. `python -m
@@ -49,23 +50,54 @@ class Shards(Source[Sample]):
     """
 
     def __init__(
-        self, bucket: str, prefix: str = "", *, client: Client | None = None, index: bool = True
+        self,
+        bucket: str,
+        prefix: str | Sequence[str] = "",
+        *,
+        client: Client | None = None,
+        index: bool = True,
     ) -> None:
-        kind, folder = TarKind(), Folder(Origin(bucket, client), as_folder(prefix))
-        self.bucket, self.prefix, self.client = bucket, folder.prefix, folder.origin.client
-        stored, listing = stored_index(kind, folder, use_stored=index)
-        found = {each.name: each for each in listing} if stored is None else {}
+        kind, origin = TarKind(), Origin(bucket, client)
+        self.bucket, self.client = bucket, origin.client
         self._shards: Index | ListedShards
-        if index and INDEX in found:
-            refuse_compressed(kind, folder, found)
-            self._shards = ListedShards(folder, found)
-            earlier = self._shards.index
-            self._identity = len(earlier), earlier.fingerprint, earlier.contents
-            return
+        stored = named_index(kind, origin, prefix, use_stored=index)
         if stored is None:
-            stored = index_in_memory(kind, folder, iter(found.values()))
-        self._shards = stored
-        self._identity = len(stored), stored.head.fingerprint, stored.head.contents
+            folder = Folder(origin, as_folder(str(prefix)))
+            stored, listing = stored_index(kind, folder, use_stored=index)
+            found = {each.name: each for each in listing} if stored is None else {}
+            if index and INDEX in found:
+                refuse_compressed(kind, folder, found)
+                self._shards, self.prefix = ListedShards(folder, found), folder.prefix
+                earlier = self._shards.index
+                self._identity = len(earlier), earlier.fingerprint, earlier.contents
+                return
+            if stored is None:
+                stored = index_in_memory(kind, folder, iter(found.values()))
+            stored.use_stored = index
+        self._index, self.prefix = stored, stored.folder.prefix
+        self._prepare()
+
+    def _prepare(self) -> None:
+        self._shards = index = self._index
+        self._identity = len(index), index.head.fingerprint, index.head.contents
+
+    @property
+    def address(self) -> str:
+        is_listed = isinstance(self._shards, ListedShards)
+        return f"s3://{self.bucket}/{self.prefix}" if is_listed else super().address
+
+    def pin(self) -> Any:
+        return None if isinstance(self._shards, ListedShards) else super().pin()
+
+    def pinned(self, pin: Any) -> IndexedSource[Sample] | None:
+        return None if isinstance(self._shards, ListedShards) else super().pinned(pin)
+
+    def reopened(self) -> IndexedSource[Sample] | None:
+        return None if isinstance(self._shards, ListedShards) else super().reopened()
+
+    def _order_identity(self) -> str:
+        """The fingerprint is made of the tables, which follow from the bytes."""
+        return ""
 
     def versions(self) -> dict[str, str]:
         return Origin(self.bucket, self.client).version()

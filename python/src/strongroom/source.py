@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import hashlib
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from typing import Any, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar, overload
 
 from strongroom.errors import ErasedError
 from strongroom.order import Permutation
 from strongroom.part import Part
-from strongroom.reads import Reads, run
+from strongroom.reads import Reads, run, together
 
 S = TypeVar("S")
 Order = Callable[[int], Any]
@@ -34,6 +35,14 @@ class Undecodable(NamedTuple):
     """Stands for a sample that is erased, or whose bytes are not what its format needs."""
 
     error: Exception
+
+
+class Draw(NamedTuple):
+    """A sample of one of several sources."""
+
+    source: int
+    sample: Any
+    """What the source takes to read it."""
 
 
 class Ordering(NamedTuple):
@@ -83,6 +92,51 @@ class Source(ABC, Generic[S]):
             samples.append(sample)
         return samples
 
+    @overload
+    def __getitem__(self, index: int) -> S: ...
+    @overload
+    def __getitem__(self, index: slice) -> list[S]: ...
+    def __getitem__(self, index: int | slice) -> S | list[S]:
+        indices = range(len(self))[index]
+        return self.read(indices) if isinstance(indices, range) else self.read([indices])[0]
+
+    def __getitems__(self, indices: Sequence[int]) -> list[S]:
+        """How PyTorch's loader asks for a batch, and Grain if it pushes batches down."""
+        return self.read([range(len(self))[each] for each in indices])
+
+    _getitems = __getitems__
+
+    def __repr__(self) -> str:
+        """The same in every process, because Grain compares it at a resume."""
+        return f"{type(self).__name__}({len(self)} samples, {self.fingerprint})"
+
+    def split(self, validation: float | int, seed: int = 0) -> tuple[Source[S], Source[S]]:
+        """The samples for training, and a share or a number of them for validation."""
+        from strongroom.subset import split
+
+        return split(self, validation, seed)
+
+    @property
+    def address(self) -> str:
+        """Where its files are. It stays the same when files are added."""
+        return ""
+
+    def pin(self) -> Any:
+        """A little JSON by which `pinned` finds the present files again, or `None`."""
+        return None
+
+    def pinned(self, pin: Any) -> Source[S] | None:
+        """The source with exactly the files of a pin, if they are all there and unchanged."""
+        return None
+
+    def reopened(self) -> Source[S] | None:
+        """The source with the files that are there now, if it can get further ones."""
+        return None
+
+    def added_since(self, earlier: Source[S]) -> Part:
+        """The samples that an earlier state of this source lacks."""
+        raise NotImplementedError
+
     def name_of(self, index: Any) -> str:
         """Where a sample is, for a message. It may take a request."""
         return f"number {index}"
@@ -92,11 +146,11 @@ class Source(ABC, Generic[S]):
         return _plain_order(len(self), seed, epoch)
 
     def order_of_part(self, part: Part, seed: int | None, epoch: int) -> Callable[[int], int]:
-        """From a position to a number in the part. It keeps together what `order` keeps together."""
+        """From a position to a number in the part. It keeps neighbours together as `order` does."""
         return _plain_order(len(part), seed, epoch)
 
     def in_order(self, ordering: Ordering) -> Source[S]:
-        """The same samples with the same fingerprint, and this kind of order. It changes nothing."""
+        """A source with the same samples and fingerprint, and this kind of order."""
         return self
 
     def poor_order(self, ordering: Ordering) -> str | None:
@@ -110,6 +164,22 @@ def order_of(samples: Samples[Any], seed: int | None, epoch: int) -> Order:
     return _plain_order(len(samples), seed, epoch)
 
 
+def in_order(samples: Samples[Any], ordering: Ordering) -> Samples[Any]:
+    return samples.in_order(ordering) if isinstance(samples, Source) else samples
+
+
+def poor_order_of(samples: Samples[Any], ordering: Ordering) -> str | None:
+    return samples.poor_order(ordering) if isinstance(samples, Source) else None
+
+
+def address_of(samples: Samples[Any]) -> str:
+    return samples.address if isinstance(samples, Source) else ""
+
+
+def short_digest(text: str) -> str:
+    return hashlib.blake2b(text.encode(errors="backslashreplace"), digest_size=8).hexdigest()
+
+
 def name_of(samples: Samples[Any], index: Any) -> str:
     return samples.name_of(index) if isinstance(samples, Source) else f"number {index}"
 
@@ -118,6 +188,15 @@ def reads_of(samples: Samples[Any], indices: Sequence[Any]) -> Reads[list[Any]]:
     if isinstance(samples, Source) and shares_requests(samples):
         return (yield from samples.reads(indices))
     return _own_read(samples, indices)
+
+
+def reads_of_draws(sources: Sequence[Samples[Any]], draws: Sequence[Draw]) -> Reads[list[Any]]:
+    wanted: dict[int, list[Any]] = {}
+    for source, sample in draws:
+        wanted.setdefault(source, []).append(sample)
+    found = yield from together([reads_of(sources[each], wanted[each]) for each in wanted])
+    rest = dict(zip(wanted, map(iter, found), strict=True))
+    return [next(rest[source]) for source, _ in draws]
 
 
 def shares_requests(samples: Samples[Any]) -> bool:

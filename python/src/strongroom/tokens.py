@@ -21,7 +21,7 @@ from strongroom.index.table import SPAN, row_offset
 from strongroom.order import Permutation
 from strongroom.part import Part
 from strongroom.reads import Reads, together
-from strongroom.source import Order, Undecodable
+from strongroom.source import Order, Source, Undecodable
 from strongroom.token_files import BLOCK_TOKENS, TokenKind, check_stored, token_type
 
 
@@ -101,7 +101,19 @@ class Tokens(IndexedSource[Any]):
             )
 
     def __len__(self) -> int:
-        return max((len(self._index) - self.length) // self.stride + 1, 0)
+        return self._samples_in(len(self._index))
+
+    def _samples_in(self, units: int) -> int:
+        return max((units - self.length) // self.stride + 1, 0)
+
+    def split(self, validation: float | int, seed: int = 0) -> tuple[Source[Any], Source[Any]]:
+        # Programs take one more token than the stride, as the target of the last one.
+        if self.length > self.stride + 1:
+            raise ValueError(
+                f"windows of {self.length} tokens overlap at stride={self.stride}, so validation "
+                "would have the tokens of training. Name other files for validation"
+            )
+        return super().split(validation, seed)
 
     @property
     def fingerprint(self) -> str:

@@ -7,13 +7,13 @@ comes back to the same part of a table reads that part whole, and keeps it.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from strongroom.batch import Missing
 from strongroom.call import ERASED
 from strongroom.errors import StaleIndexError
 from strongroom.index import table
-from strongroom.index.build import catalog_name
+from strongroom.index.build import catalog_name, kept_name, of_entries
 from strongroom.index.cache import Cache
 from strongroom.index.catalog import LEAF_ENTRIES, Node, Pointer, decode_head, decode_node
 from strongroom.index.kind import Entry, Folder, Kind, table_name
@@ -26,17 +26,28 @@ PART_ROWS = 256
 WHOLE_PART_FROM = 4
 """The use of a part of a table from which it is read whole."""
 USES_BYTES = 200
+HEAD_BYTES = 16 << 10
 
 
 class Index:
     """The index of one data set. Threads and forked processes may share it."""
 
+    named: Sequence[str] = ()
+    """The keys and patterns that chose its shards, unless it has a whole folder."""
+    use_stored = True
+    """Whether the program allows a stored catalog."""
+
     def __init__(
-        self, kind: Kind, folder: Folder, start: bytes, tables: dict[str, bytes] | None = None
+        self,
+        kind: Kind,
+        folder: Folder,
+        start: bytes,
+        tables: dict[str, bytes] | None = None,
+        name: str | None = None,
     ) -> None:
         """`start` is the beginning of a stored catalog. With `tables`, it is a whole one."""
-        self.folder, self.is_stored = folder, tables is None
-        self._options, self._name = kind.options(), catalog_name(kind)
+        self.kind, self.folder, self.is_stored = kind, folder, tables is None
+        self._options, self._name = kind.options(), name or catalog_name(kind)
         self._start, self._tables = start, tables or {}
         self._nodes: Cache[Node] = Cache(CACHE_BYTES)
         self._parts: Cache[bytes] = Cache(CACHE_BYTES)
@@ -48,6 +59,28 @@ class Index:
 
     def __len__(self) -> int:
         return self.head.root.units
+
+    @property
+    def word(self) -> str:
+        """A digest of the ETags of its shards."""
+        return self.head.contents[:16]
+
+    def entries(self) -> Iterator[Entry]:
+        """All of them, in bounded memory."""
+
+        def below(pointers: list[Pointer]) -> Iterator[Entry]:
+            nodes = run(self._read_nodes(pointers))
+            for _, children, is_leaf in map(nodes.__getitem__, pointers):
+                yield from children if is_leaf else below(children)
+
+        return below([self.head.root])
+
+    def with_entries(self, entries: list[Entry], tables: dict[str, bytes] | None = None) -> Index:
+        """An index in memory of some of its shards, and of further ones with these tables."""
+        start = of_entries(self.kind, self.folder, entries)
+        other = Index(self.kind, self.folder, start, self._tables | (tables or {}))
+        other.named, other.use_stored = self.named, self.use_stored
+        return other
 
     def key(self, entry: Entry) -> str:
         return self.folder.prefix + entry.name
@@ -153,26 +186,41 @@ class Index:
         )
 
     def _read_nodes(self, pointers: Sequence[Pointer]) -> Reads[dict[Pointer, Node]]:
-        origin, key = self.folder.origin, self.folder.prefix + self._name
         nodes, wanted = {}, []
         for pointer in dict.fromkeys(pointers):
             begin = self._nodes_at + pointer.offset
-            if (node := self._nodes.get(pointer)) is not None:
-                nodes[pointer] = node
-            elif begin + pointer.length <= len(self._start):
-                nodes[pointer] = self._keep(pointer, self._start[begin : begin + pointer.length])
+            if (node := self._nodes.get(pointer)) is None:
+                node = self._keep(pointer, self._start[begin : begin + pointer.length])
+            if node is None:
+                wanted.append(pointer)
             else:
-                wanted.append((pointer, origin.item(key, (begin, pointer.length))))
-        found = yield from origin.find([item for _, item in wanted])
-        for (pointer, _), body in zip(wanted, found, strict=True):
-            nodes[pointer] = self._keep(pointer, body)
+                nodes[pointer] = node
+        if wanted:
+            first = self._name
+            wanted = yield from self._fetch_nodes(first, wanted, nodes)
+            # The folder may have been indexed again.
+            if wanted and first != (kept := kept_name(self.kind, self.word)):
+                wanted = yield from self._fetch_nodes(kept, wanted, nodes)
+                self._name = first if wanted else kept
+        if wanted:
+            raise self._damaged()
         return nodes
 
-    def _keep(self, pointer: Pointer, stored: bytes | Missing) -> Node:
+    def _fetch_nodes(
+        self, name: str, pointers: list[Pointer], nodes: dict[Pointer, Node]
+    ) -> Reads[list[Pointer]]:
+        """Adds to `nodes`, and returns the pointers whose nodes this catalog lacks."""
+        origin, key = self.folder.origin, self.folder.prefix + name
+        items = [origin.item(key, (self._nodes_at + it.offset, it.length)) for it in pointers]
+        for pointer, body in zip(pointers, (yield from origin.find(items)), strict=True):
+            if (node := self._keep(pointer, body)) is not None:
+                nodes[pointer] = node
+        return [pointer for pointer in pointers if pointer not in nodes]
+
+    def _keep(self, pointer: Pointer, stored: bytes | Missing) -> Node | None:
         node = None if isinstance(stored, Missing) else decode_node(stored, pointer)
-        if node is None:
-            raise self._damaged()
-        self._nodes.put(pointer, node, len(node.children) * CHILD_BYTES)
+        if node is not None:
+            self._nodes.put(pointer, node, len(node.children) * CHILD_BYTES)
         return node
 
     def _damaged(self) -> StaleIndexError:
@@ -180,3 +228,14 @@ class Index:
             f"{self.folder.address(self._name)} is cut short, damaged or of a later release, or "
             "has changed since this data set was made"
         )
+
+
+def read_catalog(kind: Kind, folder: Folder, name: str) -> Index | None:
+    """The stored catalog with this name, if there is one."""
+    [start] = run(folder.origin.find([folder.origin.item(folder.prefix + name, (0, HEAD_BYTES))]))
+    if isinstance(start, Missing) and start.code != "InvalidRange":
+        return None
+    index = Index(kind, folder, b"" if isinstance(start, Missing) else start, name=name)
+    # The root lies at the end, so this notices a catalog that is cut short.
+    run(index.first_entries(1))
+    return index

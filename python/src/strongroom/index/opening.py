@@ -1,36 +1,42 @@
 """Finds the index of a data set, and checks it against the folder as far as that is cheap.
 
 A folder may have millions of shards and a thousand readers. So each reader lists only its first
-page, and what follows the last indexed shard. Other shards are checked when they are read, by their
-ETag.
+pages, and what follows the last indexed shard. Other shards are checked when they are read, by
+their ETag.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 
 from botocore.exceptions import ClientError
 
-from strongroom.batch import Missing
 from strongroom.client import Client
 from strongroom.index.build import (
     catalog_name,
     in_memory,
+    indexed,
     listed,
-    refuse_compressed,
-    warn_of_other_files,
+    of_entries,
+    scanned,
+    shards_of_folder,
 )
-from strongroom.index.kind import Folder, Kind, Listed, table_name
-from strongroom.index.lookup import Index
-from strongroom.outage import error_code, status
+from strongroom.index.kind import SUFFIX, Entry, Folder, Kind, Listed
+from strongroom.index.lookup import Index, read_catalog
+from strongroom.index.other_files import check_files
+from strongroom.index.selection import files_of_shard, is_pattern, select
+from strongroom.outage import error_code
 from strongroom.reads import Origin, run
 
 PAGE = 1000
 """Entries in a page of a listing."""
 AFTER_LAST = 16
-HEAD_BYTES = 16 << 10
+MOST_COMPARED = 2000
+"""A folder with so many shards is compared with its index as a whole."""
+MOST_EXTENDED = 100_000
+"""For a larger index, added shards are only named: each process would have to list the folder."""
 
 _log = logging.getLogger(__name__)
 
@@ -40,34 +46,65 @@ def as_folder(prefix: str) -> str:
 
 
 def open_index(
-    kind: Kind, bucket: str, prefix: str, client: Client | None, *, use_stored: bool = True
+    kind: Kind,
+    bucket: str,
+    prefix: str | Sequence[str],
+    client: Client | None,
+    *,
+    use_stored: bool = True,
 ) -> Index:
-    """The stored index of a folder, or else one in memory. `prefix` may also name one shard."""
-    if "/" in bucket or not isinstance(prefix, str):
-        raise ValueError(
-            f'{bucket!r}, {prefix!r}: pass a bucket and one prefix, such as "corpus", "web/"'
-        )
+    """The stored index of a folder, or else one in memory. `prefix` may also name shards."""
     origin = Origin(bucket, client)
+    index = named_index(kind, origin, prefix, use_stored=use_stored)
+    if index is None:
+        assert isinstance(prefix, str)
+        index = _folder_index(kind, Folder(origin, as_folder(prefix)), use_stored)
+    return index
+
+
+def reopen_index(index: Index) -> Index:
+    """Of the files that are there now."""
+    kind, folder, named = index.kind, index.folder, index.named
+    if named:
+        return _selected_index(kind, folder.origin, named, index.use_stored)
+    return _folder_index(kind, folder, index.use_stored)
+
+
+def named_index(
+    kind: Kind, origin: Origin, prefix: str | Sequence[str], *, use_stored: bool
+) -> Index | None:
+    """The index of one shard, of a pattern or of a list. `None`: `prefix` is a folder."""
+    keys = [prefix] if isinstance(prefix, str) else prefix
+    is_list = isinstance(keys, Sequence) and all(isinstance(key, str) for key in keys)
+    if "/" in origin.bucket or not is_list:
+        raise ValueError(
+            f'{origin.bucket!r}, {prefix!r}: pass a bucket and one prefix, such as "corpus", '
+            '"web/", or a list of files'
+        )
+    if not isinstance(prefix, str) or is_pattern(origin, prefix):
+        return _selected_index(kind, origin, list(keys), use_stored)
     parent, slash, name = prefix.rpartition("/")
-    if kind.is_shard(Listed(name, "", 0)):
+    if kind.suffixes and kind.is_shard(Listed(name, "", 0)):
         folder = Folder(origin, parent + slash)
-        own = _files_of_shard(kind, folder, name)
+        own = {each.name: each for each in files_of_shard(kind, folder, name)}
         # Spark names its folders like files.
-        if any(each.name == name for each in own):
-            return index_in_memory(kind, folder, iter(own))
-    folder = Folder(origin, as_folder(prefix))
-    index, listing = stored_index(kind, folder, use_stored=use_stored)
-    return index if index is not None else index_in_memory(kind, folder, listing)
+        if name in own:
+            shards = scanned(kind, folder, [own[name]], own, is_kept=False)
+            index = Index(kind, folder, *in_memory(kind, folder, shards))
+            index.named = [prefix]
+            return index
+    return None
 
 
 def index_in_memory(kind: Kind, folder: Folder, listing: Iterator[Listed]) -> Index:
-    return Index(kind, folder, *in_memory(kind, folder, listing))
+    shards = indexed(kind, folder, listing, is_kept=False)
+    return Index(kind, folder, *in_memory(kind, folder, shards))
 
 
 def stored_index(
     kind: Kind, folder: Folder, *, use_stored: bool = True
 ) -> tuple[Index | None, Iterator[Listed]]:
-    """The stored index if it has the folder's shards, and the folder's listing, which is lazy."""
+    """An index of the folder's shards if one is stored, and the folder's lazy listing."""
     origin = folder.origin
     rest = listed(folder, origin.client.listing(origin.bucket, folder.prefix))
     if not use_stored:
@@ -79,62 +116,88 @@ def stored_index(
         if error_code(error) == "AccessDenied" and (index := _catalog(kind, folder)) is not None:
             return index, iter(())
         raise
-    may_exist = len(page) == PAGE or any(each.name == catalog_name(kind) for each in page)
-    index = _catalog(kind, folder) if may_exist else None
-    if index is not None and (difference := _difference(kind, index, page)):
-        stale = index.stale(difference)
-        if len(page) == PAGE:
-            raise stale
+    is_small = is_whole = len(page) < PAGE
+    may_exist = not is_small or any(each.name == catalog_name(kind) for each in page)
+    if not may_exist or (index := _catalog(kind, folder)) is None:
+        return None, chain(page, rest)
+    if not is_small and kind.suffixes and index.head.shards <= MOST_COMPARED:
+        # Each shard may have a table and a companion.
+        page += islice(rest, 3 * MOST_COMPARED)
+        is_whole = len(page) < PAGE + 3 * MOST_COMPARED
+    found = {each.name: each for each in page}
+    kind.check_folder(folder, found)
+    removed, added = _difference(kind, index, page, is_whole)
+    difference = f"{folder.address(added)} is not in the index"
+    if removed:
+        difference = f"{folder.address(removed)} is in the index, but does not exist"
+    stale = index.stale(difference)
+    if removed and not is_small:
+        raise stale
+    if removed or (added and is_small):
         _log.warning("%s. Until then, each process indexes the folder itself", stale)
-        index = None
-    if index is not None and kind.suffixes and len(page) < PAGE:
-        found = {each.name: each for each in page}
-        refuse_compressed(kind, folder, found)
-        warn_of_other_files(kind, folder, found)
+        return None, chain(page, rest)
+    if added and index.head.shards <= MOST_EXTENDED:
+        _log.warning("%s. Until then, each process indexes the added files itself", stale)
+        found = {each.name: each for each in chain(page, rest)}
+        shards = shards_of_folder(kind, folder, found).values()
+        return _from_entries(kind, folder, shards, found, index), iter(found.values())
+    if added:
+        _log.warning("%s. Until then, added files are not read", stale)
+    # In a part of a listing, a file may lack what would explain it.
+    if kind.suffixes and is_whole:
+        check_files(kind, folder, found, kind.shards(found))
     return index, chain(page, rest)
 
 
-def _files_of_shard(kind: Kind, folder: Folder, name: str) -> list[Listed]:
-    """A shard, its table and its companion, as far as they exist."""
-    origin, prefix = folder
-    names = list(filter(None, [name, table_name(name), kind.companion(name)]))
-    starts = name.rpartition(".")[0], table_name(name)
-    near = (origin.client.listing(origin.bucket, prefix + each) for each in starts)
-    try:
-        return [each for each in listed(folder, chain.from_iterable(near)) if each.name in names]
-    except ClientError as error:
-        if error_code(error) != "AccessDenied":
-            raise
-    found = []
-    for each in names:
-        try:
-            head = origin.client.call("head_object", Bucket=origin.bucket, Key=prefix + each)
-            headers = head["ResponseMetadata"]["HTTPHeaders"]
-            etag = headers.get("x-strongroom-first-etag", head["ETag"])
-            found.append(Listed(each, etag.strip('"'), head["ContentLength"]))
-        except ClientError as error:
-            # S3 tells only those who may list that an object does not exist.
-            if status(error) not in (403, 404):
-                raise
-    return found
-
-
-def _catalog(kind: Kind, folder: Folder) -> Index | None:
-    item = folder.origin.item(folder.prefix + catalog_name(kind), (0, HEAD_BYTES))
-    [start] = run(folder.origin.find([item]))
-    if isinstance(start, Missing) and start.code != "InvalidRange":
-        return None
-    index = Index(kind, folder, b"" if isinstance(start, Missing) else start)
-    # The root lies at the end, so this notices a catalog that is cut short.
-    run(index.first_entries(1))
+def _folder_index(kind: Kind, folder: Folder, use_stored: bool) -> Index:
+    index, listing = stored_index(kind, folder, use_stored=use_stored)
+    index = index if index is not None else index_in_memory(kind, folder, listing)
+    index.use_stored = use_stored
     return index
 
 
-def _difference(kind: Kind, index: Index, page: list[Listed]) -> str | None:
-    """Names a shard that was added or removed. One that was replaced is an error."""
-    folder, is_whole = index.folder, len(page) < PAGE
+def _selected_index(kind: Kind, origin: Origin, named: Sequence[str], use_stored: bool) -> Index:
+    folder, shards, found = select(kind, origin, named)
+    stored = _catalog(kind, folder) if use_stored else None
+    is_cheap = stored is not None and stored.head.shards <= max(MOST_EXTENDED, 100 * len(shards))
+    index = _from_entries(kind, folder, shards, found, stored if is_cheap else None)
+    index.named, index.use_stored = named, use_stored
+    return index
+
+
+def _from_entries(
+    kind: Kind,
+    folder: Folder,
+    shards: Iterable[Listed],
+    found: dict[str, Listed],
+    stored: Index | None,
+) -> Index:
+    """Only the shards that the stored index lacks are read."""
+    wanted = {shard.name: shard for shard in shards}
+    entries: dict[str, Entry] = {}
+    for entry in () if stored is None else stored.entries():
+        companion = found.get(kind.companion(entry.name) or "")
+        is_described = entry.companion == (companion.etag if companion else "")
+        if wanted.get(entry.name) == entry[:3] and is_described:
+            entries[entry.name] = entry
+    rest = [shard for name, shard in wanted.items() if name not in entries]
+    tables = {}
+    for entry, _, table in scanned(kind, folder, rest, found, is_kept=False):
+        entries[entry.name] = entry
+        if table:
+            tables[entry.name] = table
+    return Index(kind, folder, of_entries(kind, folder, map(entries.__getitem__, wanted)), tables)
+
+
+def _catalog(kind: Kind, folder: Folder) -> Index | None:
+    return read_catalog(kind, folder, catalog_name(kind))
+
+
+def _difference(kind: Kind, index: Index, page: list[Listed], is_whole: bool) -> tuple[str, str]:
+    """A shard that was removed, or else one that was added. One that was replaced is an error."""
+    folder = index.folder
     found = {each.name: each for each in page}
-    shards = kind.shards(found)
+    shards = kind.shards(found) if is_whole else _shards_of_part(kind, index, found)
     entries = run(index.first_entries(len(shards) + 1))
     removed = []
     for entry in entries:
@@ -148,19 +211,37 @@ def _difference(kind: Kind, index: Index, page: list[Listed]) -> str | None:
         if companion != entry.companion:
             raise index.stale(f"{folder.address(name)} has changed since {entry.name} was indexed")
     if removed:
-        return f"{folder.address(removed[0])} is in the index, but does not exist"
-    added = list(shards) or ([] if is_whole else _after_last(kind, index))
-    return f"{folder.address(added[0])} is not in the index" if added else None
+        return removed[0], ""
+    return "", next(iter(shards), "") or ("" if is_whole else _after_last(kind, index, found))
 
 
-def _after_last(kind: Kind, index: Index) -> list[str]:
-    origin, prefix = index.folder
-    page = origin.client.call(
-        "list_objects_v2",
-        Bucket=origin.bucket,
-        Prefix=prefix,
-        StartAfter=prefix + index.head.last,
-        MaxKeys=AFTER_LAST,
-    )
-    found = listed(index.folder, page.get("Contents", ()))
-    return [each.name for each in found if kind.is_shard(each)]
+def _shards_of_part(kind: Kind, index: Index, found: dict[str, Listed]) -> dict[str, Listed]:
+    """Which files count can depend on what else the folder has. Its last shard stands for that."""
+    last = Listed(index.head.last, "", 1)
+    shards = kind.shards({last.name: last} | found)
+    return {name: each for name, each in shards.items() if name in found}
+
+
+def _after_last(kind: Kind, index: Index, first: dict[str, Listed]) -> str:
+    """A shard that follows the last indexed one."""
+    (origin, prefix), after, most = index.folder, index.head.last, AFTER_LAST
+    while True:
+        page = origin.client.call(
+            "list_objects_v2",
+            Bucket=origin.bucket,
+            Prefix=prefix,
+            StartAfter=prefix + after,
+            MaxKeys=most,
+        )
+        found = {each.name: each for each in listed(index.folder, page.get("Contents", ()))}
+        if added := [it for it in _shards_of_part(kind, index, first | found) if it in found]:
+            return added[0]
+        if not page.get("IsTruncated") or not found:
+            return ""
+        after = max(found)
+        parent, slash, name = after.rpartition("/")
+        if name.startswith("_") and name.endswith(SUFFIX):
+            # There may be a table for each shard.
+            after = f"{parent}{slash}_\U0010ffff"
+        else:
+            most = PAGE

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
+import copy
+from typing import Any, TypeVar
 
 from strongroom.index.lookup import Index
-from strongroom.source import Source
+from strongroom.index.opening import reopen_index
+from strongroom.index.pins import added_units, earlier_index
+from strongroom.part import Part, Ranges
+from strongroom.source import Source, short_digest
 
 S = TypeVar("S")
 
@@ -31,3 +35,54 @@ class IndexedSource(Source[S]):
     @property
     def contents(self) -> str:
         return self._index.head.contents
+
+    @property
+    def address(self) -> str:
+        named = self._index.named
+        return self._index.folder.origin.address(" ".join(named) or self._index.folder.prefix)
+
+    def pin(self) -> Any:
+        return [self._index.head.shards, self._index.word, short_digest(self._order_identity())]
+
+    def pinned(self, pin: Any) -> IndexedSource[S] | None:
+        if len(pin) != 3:
+            return None
+        shards, word, identity = pin
+        # Another process may have seen more files.
+        index = reopen_index(self._index) if shards > self._index.head.shards else self._index
+        found = earlier_index(index, shards, word)
+        source = None if found is None else self._with_index(found)
+        return source if source and short_digest(source._order_identity()) == identity else None
+
+    def reopened(self) -> IndexedSource[S] | None:
+        return self._with_index(reopen_index(self._index))
+
+    def added_since(self, earlier: Source[S]) -> Part:
+        assert isinstance(earlier, IndexedSource)
+        # A sample of several units may lie across the borders of the added files. Counting as if
+        # they all followed the earlier ones gives exactly as many samples as were added.
+        ranges, units, end = [], len(self._index), len(self)
+        for added in reversed(added_units(self._index, earlier._index)):
+            count = self._samples_in(units) - self._samples_in(units - len(added))
+            units -= len(added)
+            end = min(
+                end,
+                max(self._samples_in(added.stop), self._samples_in(units) - len(earlier) + count),
+            )
+            ranges.append(range(end - count, end))
+            end -= count
+        return Ranges(reversed(ranges))
+
+    def _samples_in(self, units: int) -> int:
+        """How many samples so many units make."""
+        return units
+
+    def _order_identity(self) -> str:
+        """What decides the order beside the ETags of the files. Entries alone must give it."""
+        return self.fingerprint
+
+    def _with_index(self, index: Index) -> IndexedSource[S]:
+        other = copy.copy(self)
+        other._index = index
+        other._prepare()
+        return other

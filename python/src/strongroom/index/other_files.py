@@ -1,0 +1,82 @@
+"""Each file of a source is read, or is known to have no samples, or is named to the user."""
+
+from __future__ import annotations
+
+import logging
+import re
+from itertools import islice
+
+from strongroom.index.kind import SUFFIX, Folder, Kind, Listed, is_hidden
+from strongroom.shard_index import INDEX
+
+COMPRESSED = re.compile(r"\.(gz|gzip|bz2?|xz|zstd?|lz[4o]?|lzma|br|sz|z|zip)\Z", re.IGNORECASE)
+COMPRESSED_TAR = re.compile(r"\.t(ar|gz|az|bz2?|b2|xz|zst|lz|z2?)\Z", re.IGNORECASE)
+NOTES = re.compile(
+    r"(readme|licen[cs]e|copying|notice|citation|changelog)(\.(txt|rst|cff))?|.*\.(md|crc|md5|sha\d*)"
+    r"|(md5|sha\d+|b3)sums(\.txt)?|_success|_(started|committed)_\d+|_(common_)?metadata",
+    re.IGNORECASE,
+)
+"""What people and programs put beside data of any kind."""
+TRAINING = re.compile(r"(?<![a-z])train(ing)?(?![a-z])", re.IGNORECASE)
+HELD_OUT = re.compile(
+    r"(?<![a-z])(test(ing)?|val|valid|validation|dev|eval)(?![a-z])", re.IGNORECASE
+)
+MOST_NAMED = 20
+
+_log = logging.getLogger(__name__)
+
+
+def check_files(
+    kind: Kind, folder: Folder, found: dict[str, Listed], shards: dict[str, Listed]
+) -> None:
+    """Refuses or names the files whose samples would be missing, or would be read by mistake."""
+    refuse_compressed(kind, folder, found)
+    if hidden := next(filter(is_hidden, shards), None):
+        _log.warning("%s is read, although it is hidden", folder.address(hidden))
+    known = {*shards, *map(kind.companion, shards), INDEX}
+    others = [
+        each
+        for name, each in found.items()
+        if each.size and not (name in known or _plain(name) in known or _is_note(kind, name))
+    ]
+    if shards and others:
+        others.sort(key=lambda each: -each.size)
+        names = ", ".join(folder.address(each.name) for each in others[:MOST_NAMED])
+        text = "only %s are read. Left out: %d other files, such as %s"
+        _log.warning(text, kind.description, len(others), names)
+    _warn_of_splits(folder, shards)
+
+
+def refuse_compressed(kind: Kind, folder: Folder, found: dict[str, Listed]) -> None:
+    """Their samples would be missing, unless each has its decompressed form beside it."""
+    shards = dict(islice(kind.shards(found).items(), 1))
+    for name, each in found.items():
+        plain = _plain(name)
+        is_compressed = plain.lower() != name.lower()
+        is_lost = is_compressed and plain not in found and not kind.is_shard(each)
+        if is_lost and plain in kind.shards(shards | {plain: each._replace(name=plain)}):
+            raise ValueError(
+                f"{folder.address(name)} is compressed, so no sample can be read by itself. "
+                f"Upload it decompressed as {folder.address(plain)}, or move it elsewhere"
+            )
+
+
+def _warn_of_splits(folder: Folder, shards: dict[str, Listed]) -> None:
+    held = next(
+        (name for name in shards if HELD_OUT.search(name) and not TRAINING.search(name)), ""
+    )
+    training = next(filter(TRAINING.search, shards), "") if held else ""
+    if match := TRAINING.search(training):
+        start = training[: match.end()]
+        pattern = start + ("/" if training[match.end() :].startswith("/") else "*")
+        text = "%s is read together with %s. To train without it, name the files, such as %r"
+        _log.warning(text, folder.address(held), training, folder.prefix + pattern)
+
+
+def _is_note(kind: Kind, name: str) -> bool:
+    is_general = NOTES.fullmatch(name.rpartition("/")[2]) or name.endswith(SUFFIX)
+    return bool(is_general) or is_hidden(name) or kind.is_known(name)
+
+
+def _plain(name: str) -> str:
+    return COMPRESSED_TAR.sub(".tar", COMPRESSED.sub("", name))
