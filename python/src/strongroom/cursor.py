@@ -91,9 +91,9 @@ class Loop:
     def count(self) -> None:
         if self.cursor.place != self.place:
             raise RuntimeError(
-                "set_epoch, load_state_dict or another loop has moved the data set while this loop "
-                "was running: leave the loop and begin a new one. Two loops at the same time need "
-                "a StreamingDataset each"
+                "set_epoch, load_state_dict, take_new_files or another loop has moved the data set "
+                "while this loop was running: leave the loop and begin a new one. Two loops at the "
+                "same time need a StreamingDataset each"
             )
         self.place = Place(self.place.epoch, self.share.after(self.place.position, 1))
         self.cursor.go_to(self.place)

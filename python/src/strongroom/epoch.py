@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from strongroom.cursor import Place
 from strongroom.reads import pipeline
 from strongroom.share import Share
-from strongroom.source import Order, Samples, order_of, reads_of
+from strongroom.source import Order, Ordering, Samples, order_of, reads_of
 
 
 class Plan(NamedTuple):
@@ -21,6 +21,7 @@ class Plan(NamedTuple):
     start: Place
     seed: int
     shuffle: bool
+    ordering: Ordering = Ordering()
 
     def order(self, samples: Samples[Any]) -> Order:
         return order_of(samples, self.seed if self.shuffle else None, self.start.epoch)

@@ -1,55 +1,46 @@
-"""Several data sets as one, each with a fixed share of the samples.
+"""Several data sets as one, each with its share of the samples.
 
-The draws of a run are numbered through all epochs. Which source a draw belongs to, and how many
-draws that source has had before, is computed from the number alone. So a mixture has no state.
-
-The sources are the leaves of a Huffman tree of their weights. Of its first n draws, a fork gives
-its left branch the exact share, rounded. Each fork adds at most half a sample of error, and passes
-on only a branch's share of the error above it. Weights grow towards the root at least like the
-Fibonacci numbers, so a source is always less than two samples away from its share.
-
-The order is part of the interface: a state that was saved by one release is resumed by later ones.
+`recipe` says which member a draw belongs to. A member is a source; in order 2, a source that is
+named several times is one member. `course` carries the members' progress across changes.
 """
 
 from __future__ import annotations
 
+import copy
 import hashlib
-import heapq
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction
-from functools import cached_property, lru_cache
-from typing import Any, NamedTuple
+from functools import cache, cached_property, lru_cache
+from typing import Any, NoReturn, TypeAlias
 
-from strongroom.reads import Reads, together
+from strongroom.reads import Reads
+from strongroom.recipe import Recipe, Stage, Tree
 from strongroom.source import (
+    Draw,
     Order,
+    Ordering,
     Samples,
     Source,
     Undecodable,
+    address_of,
     contents_of,
+    in_order,
     name_of,
     order_of,
-    reads_of,
+    poor_order_of,
+    reads_of_draws,
     versions_of,
 )
 
-
-class Draw(NamedTuple):
-    source: int
-    sample: Any
-    """What the source takes to read it."""
-
-
-class _Fork(NamedTuple):
-    left_weight: int
-    weight: int
-    left: _Fork | int
-    right: _Fork | int
+Weight: TypeAlias = float | Fraction
 
 
 class Mixture(Source[Any]):
     """`Mixture([(web, 3), (code, 1)])` has three samples of `web` for each one of `code`.
+
+    A weight may be a schedule: `{0: 3, 1_000_000: 1}` is 3 at first, and 1 once the run has drawn a
+    million samples. With `allow_changes`, a run may resume with other weights and sources.
 
     An epoch has `length` samples: by default, as many as the sources together. A source repeats
     no sample before it has given all others, and goes on in the next epoch where it stopped.
@@ -58,34 +49,41 @@ class Mixture(Source[Any]):
 
     def __init__(
         self,
-        sources: Iterable[tuple[Samples[Any], float | Fraction]],
+        sources: Iterable[tuple[Samples[Any], Weight | Mapping[int, Weight]]],
         *,
         length: int | None = None,
         numbered: bool = False,
+        allow_changes: bool = False,
     ) -> None:
         pairs = list(sources)
         if not all(isinstance(pair, tuple | list) and len(pair) == 2 for pair in pairs):
             raise TypeError("a mixture takes pairs, such as Mixture([(web, 3), (code, 1)])")
-        self.sources = [source for source, _ in pairs]
-        self.weights = _whole_numbers([weight for _, weight in pairs])
-        self.numbered = numbered
-        self._lengths = [len(source) for source in self.sources]
-        used = [number for number, weight in enumerate(self.weights) if weight]
-        for number in used:
-            if not self._lengths[number]:
-                raise ValueError(f"source {number} of the mixture has a weight, but no samples")
-        self._length = sum(self._lengths[each] for each in used) if length is None else length
-        if not isinstance(self._length, int) or self._length < 1:
-            raise ValueError(f"length={length!r}: it is a whole number of samples, at least 1")
-        self._tree = _tree(self.weights)
+        self._stages = _stages([weight for _, weight in pairs])
+        self.weights = self._stages[0].weights
+        self.numbered, self.allow_changes = numbered, allow_changes
+        self._given_length = length
+        self._arrange([source for source, _ in pairs], version=1)
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        if "recipe" not in state:
+            # An earlier release has pickled it.
+            self._stages, self._given_length = [Stage(0, self.weights)], state["_length"]
+            self.allow_changes = False
+            self._arrange(self.sources, version=1)
 
     def __len__(self) -> int:
-        return self._length
+        return self.recipe.length
+
+    @property
+    def address(self) -> str:
+        return "a mixture"
 
     @cached_property
     def fingerprint(self) -> str:
         sources = [str(source.fingerprint) for source in self.sources]
-        return _digest(["mixture 1", self._length, self.weights, self._lengths, sources])
+        later = [list(stage) for stage in self._stages[1:]]
+        return _digest(["mixture 1", len(self), self.weights, self._lengths, sources, *later])
 
     @cached_property
     def contents(self) -> str:
@@ -95,20 +93,70 @@ class Mixture(Source[Any]):
     def versions(self) -> dict[str, str]:
         return {name: it for source in self.sources for name, it in versions_of(source).items()}
 
+    def split(self, validation: float | int, seed: int = 0) -> NoReturn:
+        raise TypeError("a mixture repeats samples: split each source, and make two mixtures")
+
+    def in_order(self, ordering: Ordering) -> Mixture:
+        if ordering.version == self._version:
+            return self
+        # A process gets no fixed share of a source, so the readers mean nothing to it.
+        sources = [in_order(source, Ordering(ordering.version)) for source in self.sources]
+        other = copy.copy(self)
+        other._arrange(
+            sources, ordering.version, None if ordering.version == 1 else _members(self.sources)
+        )
+        return other
+
+    def with_sources(self, sources: list[Samples[Any]]) -> Mixture:
+        """The same members with other files, at the beginning of a run."""
+        other = copy.copy(self)
+        other._arrange(sources, self._version, self.members)
+        return other
+
+    def poor_order(self, ordering: Ordering) -> str | None:
+        if ordering.version == 1 and len(_members(self.sources)) < len(self.sources):
+            return "a source that is named twice repeats samples early: pass order=2"
+        period = math.gcd(sum(self.weights), ordering.batch_size * ordering.readers)
+        if ordering.version == 1 and ordering.readers > 1 and period > ordering.batch_size:
+            return "with these weights, some ranks get more of a source than others: pass order=2"
+        if ordering.readers > 1 and any(
+            isinstance(source, Source) and source.follows_readers for source in self.sources
+        ):
+            return (
+                "in a mixture, each process reads all of a compressed source. "
+                "Store it decompressed to read each byte once"
+            )
+        alone = Ordering(ordering.version, ordering.batch_size)
+        return next(filter(None, (poor_order_of(source, alone) for source in self.sources)), None)
+
     def order(self, seed: int | None, epoch: int) -> Order:
-        @lru_cache(2 * len(self.sources))
-        def order_of_pass(source: int, number: int) -> Order:
+        @lru_cache(2 * len(self.members))
+        def order_of_pass(member: int, number: int) -> Order:
             # With one seed, sources of the same length would have the same order.
-            own_seed = None if seed is None else int(_digest([seed, source]), 16)
-            return order_of(self.sources[source], own_seed, number)
+            own_seed = None if seed is None else int(_digest([seed, self.slots[member]]), 16)
+            return order_of(self.sources[self.members[member][0]], own_seed, number)
+
+        @cache
+        def turns(member: int, stage: int) -> Tree:
+            weights = [self._stages[stage].weights[each] for each in self.members[member]]
+            return Tree(weights, None)
 
         def draw(position: int) -> Draw:
-            source, before = _place(self._tree, first + position)
-            number, position = divmod(before, self._lengths[source])
-            return Draw(source, order_of_pass(source, number)(position))
+            member, before = draws(first + position)
+            source, *others = self.members[member]
+            number, within = divmod(before, self._lengths[source])
+            if others:
+                stage = sum(each.first <= abs(first + position) for each in self._stages) - 1
+                source = self.members[member][turns(member, stage).place(before)[0]]
+            return Draw(source, order_of_pass(member, number)(within))
 
-        first = epoch * self._length
+        first = self.recipe.number(epoch, 0)
+        draws = self.recipe.draws(self.seed_of_turns(seed))
         return draw
+
+    def seed_of_turns(self, seed: int | None) -> int | None:
+        """For the recipe."""
+        return None if self._version == 1 else seed
 
     def name_of(self, index: int | Draw) -> str:
         source, sample = index if isinstance(index, Draw) else self.order(None, 0)(index)
@@ -116,14 +164,9 @@ class Mixture(Source[Any]):
 
     def reads(self, indices: Sequence[int | Draw]) -> Reads[list[Any]]:
         """A number stands for that position of the first epoch, without shuffling."""
-        plain, positions = self.order(None, 0), range(self._length)
-        draws = [each if isinstance(each, Draw) else plain(positions[each]) for each in indices]
-        wanted: dict[int, list[Any]] = {}
-        for source, sample in draws:
-            wanted.setdefault(source, []).append(sample)
-        found = yield from together([reads_of(self.sources[each], wanted[each]) for each in wanted])
-        rest = dict(zip(wanted, map(iter, found), strict=True))
-        samples = [next(rest[source]) for source, _ in draws]
+        plain, positions = cache(lambda: self.order(None, 0)), range(len(self))
+        draws = [each if isinstance(each, Draw) else plain()(positions[each]) for each in indices]
+        samples = yield from reads_of_draws(self.sources, draws)
         if not self.numbered:
             return samples
         return [
@@ -131,8 +174,63 @@ class Mixture(Source[Any]):
             for draw, sample in zip(draws, samples, strict=True)
         ]
 
+    def _arrange(
+        self, sources: list[Samples[Any]], version: int, members: list[list[int]] | None = None
+    ) -> None:
+        for cached in ("fingerprint", "contents"):
+            vars(self).pop(cached, None)
+        self.sources, self._version = sources, version
+        self._lengths = [len(source) for source in sources]
+        apart = [[number] for number in range(len(sources))]
+        self.members = members or apart
+        """The numbers of each member's sources."""
+        self.slots = [member[0] for member in self.members]
+        """For each member, a number that decides its order. It keeps it through all changes."""
+        self.former: list[dict[str, Any]] = []
+        """What `course` has noted about the members that have left."""
+        used = {at for at in range(len(sources)) if any(it.weights[at] for it in self._stages)}
+        for number in sorted(used):
+            if not self._lengths[number]:
+                raise ValueError(f"source {number} of the mixture has a weight, but no samples")
+        length = self._given_length
+        if length is None:
+            counted = (each for each in self.members if not used.isdisjoint(each))
+            length = sum(self._lengths[member[0]] for member in counted)
+        if not isinstance(length, int) or length < 1:
+            raise ValueError(f"length={length!r}: it is a whole number of samples, at least 1")
+        stages = [
+            Stage(first, [sum(weights[each] for each in member) for member in self.members])
+            for first, weights in self._stages
+        ]
+        self.recipe = Recipe(length, stages, [0] * len(self.members))
 
-def _whole_numbers(weights: list[float | Fraction]) -> list[int]:
+
+def _members(sources: list[Samples[Any]]) -> list[list[int]]:
+    same: dict[object, list[int]] = {}
+    for number, source in enumerate(sources):
+        is_named = (address := address_of(source)) and not isinstance(source, Mixture)
+        same.setdefault((address, source.fingerprint) if is_named else id(source), []).append(
+            number
+        )
+    return list(same.values())
+
+
+def _stages(given: list[Weight | Mapping[int, Weight]]) -> list[Stage]:
+    """A source has the weight 0 until its schedule begins."""
+    schedules = [each if isinstance(each, Mapping) else {0: each} for each in given]
+    firsts = {0}.union(*schedules)
+    for first in firsts:
+        if not isinstance(first, int) or first < 0:
+            raise ValueError(f"a schedule has {first!r}: its keys are whole numbers of samples")
+    weights: list[Weight] = [0] * len(given)
+    stages = []
+    for first in sorted(firsts):
+        weights = [each.get(first, old) for each, old in zip(schedules, weights, strict=True)]
+        stages.append(Stage(first, _whole_numbers(weights)))
+    return stages
+
+
+def _whole_numbers(weights: list[Weight]) -> list[int]:
     """The smallest whole numbers with these ratios. 0.1 counts as a tenth, as it is written."""
     for weight in weights:
         if not 0 <= weight < math.inf:
@@ -144,25 +242,6 @@ def _whole_numbers(weights: list[float | Fraction]) -> list[int]:
     whole = [int(each * scale) for each in exact]
     divisor = math.gcd(*whole)
     return [each // divisor for each in whole]
-
-
-def _tree(weights: list[int]) -> _Fork | int:
-    # The second number breaks ties, so that branches are never compared.
-    heap: list[tuple[int, int, _Fork | int]]
-    heap = sorted((weight, source, source) for source, weight in enumerate(weights) if weight)
-    while len(heap) > 1:
-        (light, first, left), (heavy, _, right) = heapq.heappop(heap), heapq.heappop(heap)
-        heapq.heappush(heap, (light + heavy, first, _Fork(light, light + heavy, left, right)))
-    return heap[0][2]
-
-
-def _place(node: _Fork | int, draw: int) -> tuple[int, int]:
-    """The source of a draw, and the number of draws that it has had before."""
-    while not isinstance(node, int):
-        left_weight, weight, left, right = node
-        before, rest = divmod(draw * left_weight + weight // 2, weight)
-        node, draw = (left, before) if rest + left_weight >= weight else (right, draw - before)
-    return node, draw
 
 
 def _digest(values: list[Any]) -> str:

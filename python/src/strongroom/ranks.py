@@ -19,7 +19,7 @@ class Ranks(NamedTuple):
 
 @dataclass
 class RankFinder:
-    """Prefers what the program says, then the process group, then the launcher's variables."""
+    """Prefers what the program says, then its framework, the process group, and the launcher."""
 
     rank: int | None = None
     world_size: int | None = None
@@ -27,9 +27,13 @@ class RankFinder:
     """The process group as it was last seen. Spawned workers have no group of their own."""
     ranks_per_replica: int = 1
     """So many consecutive ranks read the same samples, and count as one."""
+    replicas: Ranks | None = None
+    """Of a framework in which several ranks read the same samples."""
 
     def find(self, variables: Mapping[str, str]) -> Ranks:
         rank, world_size = self.rank, self.world_size
+        if self.replicas and (rank, world_size, self.ranks_per_replica) == (None, None, 1):
+            return self.replicas
         if rank is None or world_size is None:
             found = self.group or _launched(variables)
             rank = found.rank if rank is None else rank

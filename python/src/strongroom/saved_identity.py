@@ -1,7 +1,7 @@
 """What a loader's state says about its samples, and whether other samples are the same.
 
 It is one text, because a state cannot get new keys. Its lines are the fingerprint, the words of
-`Source.contents`, and `NAME=IDENTITY` for each data set version.
+`Source.contents`, and `NAME=IDENTITY` for each data set version. `torch/state.py` adds two more.
 """
 
 from __future__ import annotations

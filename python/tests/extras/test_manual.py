@@ -24,7 +24,16 @@ def test_the_examples_of_the_manual_run(tmp_path: Path, bucket: str) -> None:
         for key in Client().keys("corpus"):
             s3.delete_object(Bucket="corpus", Key=key)
         s3.delete_bucket(Bucket="corpus")
-    names = ("python", "batch", "shards", "tokens", "tables", "mixtures", "checkpoints")
+    names: tuple[str, ...] = (
+        "python",
+        "batch",
+        "shards",
+        "tokens",
+        "tables",
+        "rows",
+        "files",
+    )
+    names += ("mixtures", "changes", "checkpoints")
     pages = (f"{name}.md" for name in names)
     manual = "".join((PACKAGE.parent / "docs" / "training" / page).read_text() for page in pages)
     text = manual + (PACKAGE / "README.md").read_text()

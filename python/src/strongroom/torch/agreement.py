@@ -42,8 +42,11 @@ class Agreement:
 
     def is_due(self, world_size: int, has_replicas: bool) -> bool:
         """Whether all ranks of the process group read the data set, and have yet to compare."""
+        return not self._is_checked and self.is_possible(world_size, has_replicas)
+
+    def is_possible(self, world_size: int, has_replicas: bool) -> bool:
         # A forked worker shares the connection to the store with its rank, and must not use it.
-        if self._is_checked or (world_size == 1 and not has_replicas) or get_worker_info():
+        if (world_size == 1 and not has_replicas) or get_worker_info():
             return False
         has_group = dist.is_available() and dist.is_initialized()
         return bool(has_group and (has_replicas or dist.get_world_size() == world_size))
@@ -60,6 +63,10 @@ class Agreement:
                     "has data of its own, pass rank=0, world_size=1"
                 )
         self._is_checked = True
+
+    def agreed(self, subject: str, own: Any) -> Any:
+        """The value of the rank that has asked first."""
+        return self._of_first_rank(f"{self._revision}/{subject}", own)[1]
 
     def check_start(self, epoch: int, position: int) -> None:
         """Only a warning: one rank may have looked at a batch before all of them loaded a state."""

@@ -78,7 +78,7 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
 
     def __iter__(self) -> Any:
         # A generator begins at its first batch. Lightning calls `iter` before it names the epoch.
-        loop = self.dataset.begin()
+        loop = self.dataset.begin(self.num_workers)
         batches = self._start(loop)
         with self._accelerated() as deliver:
             while True:

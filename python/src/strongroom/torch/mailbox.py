@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import pickle
+import zlib
 from enum import IntEnum
 from typing import Any
 
@@ -22,7 +23,7 @@ MOST_WORKERS = 256
 
 class Slot(IntEnum):
     ORDER = 0
-    """Seed and shuffle."""
+    """The `RunOrder`."""
     PLAN = 1
     """The plan of the current loop, for workers of `strongroom.torch.DataLoader`."""
     CURSOR = 2
@@ -35,10 +36,9 @@ class Slot(IntEnum):
     """From here on, 64 bits for each worker: its erased samples. They may be read at any time."""
 
 
-class Mailbox:
-    def __init__(self) -> None:
-        slots = Slot.ERASED + 8 * MOST_WORKERS // SLOT_BYTES
-        self._own(torch.zeros(slots, SLOT_BYTES, dtype=torch.uint8, device="cpu"))
+class _Shared:
+    def __init__(self, *shape: int) -> None:
+        self._own(torch.zeros(*shape, dtype=torch.uint8, device="cpu"))
 
     def __getstate__(self) -> tuple[torch.Tensor, int]:
         return self._slots(), self._owner
@@ -48,6 +48,40 @@ class Mailbox:
         # Only `multiprocessing` passes the memory itself on. `pickle` and `deepcopy` copy it.
         if not self._memory.is_shared():
             self._own(self._memory)
+
+    def _slots(self) -> torch.Tensor:
+        if self._owner != os.getpid() and get_worker_info() is None:
+            self._own(self._memory)
+        return self._memory
+
+    def _own(self, memory: torch.Tensor) -> None:
+        # Lightning makes data sets in inference mode, whose tensors cannot be changed outside it.
+        with torch.inference_mode(False):
+            self._memory, self._owner = memory.clone().share_memory_(), os.getpid()
+
+
+class Noticeboard(_Shared):
+    """One long text."""
+
+    def put(self, text: str) -> None:
+        data = bytearray(zlib.compress(text.encode(), 1))
+        if len(data) > len(self._slots()):
+            if get_worker_info():
+                raise ValueError(
+                    "the state is too large for workers: use strongroom.torch.DataLoader"
+                )
+            # Workers that run already keep the earlier memory.
+            self._own(torch.zeros(2 * len(data), dtype=torch.uint8, device="cpu"))
+        self._slots()[: len(data)] = torch.frombuffer(data, dtype=torch.uint8)
+
+    def get(self) -> str:
+        data = bytes(self._slots().tolist())
+        return zlib.decompressobj().decompress(data).decode() if data[0] else ""
+
+
+class Mailbox(_Shared):
+    def __init__(self) -> None:
+        super().__init__(Slot.ERASED + 8 * MOST_WORKERS // SLOT_BYTES, SLOT_BYTES)
 
     def put(self, slot: Slot, value: object, worker: int = 0) -> None:
         data = bytearray(pickle.dumps(value))
@@ -86,13 +120,3 @@ class Mailbox:
                 "use fewer, or strongroom.torch.DataLoader"
             )
         return self._slots()[slot + worker]
-
-    def _slots(self) -> torch.Tensor:
-        if self._owner != os.getpid() and get_worker_info() is None:
-            self._own(self._memory)
-        return self._memory
-
-    def _own(self, memory: torch.Tensor) -> None:
-        # Lightning makes data sets in inference mode, whose tensors cannot be changed outside it.
-        with torch.inference_mode(False):
-            self._memory, self._owner = memory.clone().share_memory_(), os.getpid()

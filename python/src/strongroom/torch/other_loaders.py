@@ -110,6 +110,9 @@ class CountedBatches(_Batches[T]):
         dataset = self._dataset
         if self._place:
             start = self._start_from(self._place)
+            if dataset._cursor.is_restored and dataset._cursor.place == (start.epoch + 1, 0):
+                # The epoch has ended, also if a changed mixture has longer ones.
+                start = Place(start.epoch, dataset.share.length)
             dataset._cursor.restore(start)
             dataset._cursor.set_epoch(start.epoch, dataset.share)
         loop = dataset.begin()
@@ -147,7 +150,7 @@ class WorkerBatches(_Batches[T]):
     def _begin(self) -> Iterator[tuple[Place, list[T]]]:
         dataset, workers = self._dataset, self._workers
         start, turn = self._resumed() if self._place else (self._from_cursor(), self._worker)
-        plan = dataset._plan(start)
+        plan = dataset._plan(start, workers)
         dataset._loaded_order = None
         dataset._mailbox.put(Slot.BEGUN, True, self._worker)
         batches = dataset._read(plan, turn, workers)

@@ -10,6 +10,8 @@ received. Workers read ahead, so they never move it. A loop is counted in one of
 
 from __future__ import annotations
 
+import json
+import logging
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -20,13 +22,13 @@ import torch.distributed
 import torch.utils.data
 from torch.utils.data import get_worker_info
 
+from strongroom import course
 from strongroom.cursor import Cursor, Loop, Place, check_share
 from strongroom.epoch import Plan
 from strongroom.errors import ChangedDataError
 from strongroom.ranks import RankFinder, Ranks
-from strongroom.saved_identity import describe, has_samples, replaced_version
 from strongroom.share import Share
-from strongroom.source import Samples, versions_of
+from strongroom.source import Ordering, Samples, in_order, poor_order_of, versions_of
 from strongroom.torch import with_accelerate, with_lightning
 from strongroom.torch.agreement import Agreement, digest
 from strongroom.torch.callers import call_of, calls_from
@@ -34,8 +36,14 @@ from strongroom.torch.decoding import Decoder, OnError
 from strongroom.torch.mailbox import Mailbox, Slot
 from strongroom.torch.other_loaders import CountedBatches, WorkerBatches, check_batching
 from strongroom.torch.reading import READ_AHEAD, as_it_is, read_batches
+from strongroom.torch.run_samples import RunSamples
+from strongroom.torch.state import RunOrder, SavedRun, encode
 
 T = TypeVar("T")
+UNKNOWN_WORKERS = 4
+"""Assumed of each rank where the ranks cannot agree on their number."""
+
+_log = logging.getLogger(__name__)
 
 
 class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
@@ -53,6 +61,8 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     `srun`, at the time when a loop begins. Under tensor or pipeline parallelism, the ranks of one
     replica need the same samples: pass the data-parallel `group`, or `ranks_per_replica`.
 
+    `order=2` mixes rows and the sources of a mixture better. A loaded state keeps its own order.
+
     `on_error` says what becomes of a sample that fails to decode: "raise", "skip" it in its batch,
     or "replace" it with a random one. All other samples keep their positions. `on_erased` says the
     same of a sample that operators have erased, and `erased` counts those samples.
@@ -60,6 +70,9 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
 
     on_erased: OnError = "raise"
     """For a data set that an earlier release has pickled."""
+    _own_readers: tuple[int, int] | None = None
+    """In a worker of another loader: the batch size and the readers that its loop has chosen."""
+    _has_warned = False
 
     def __init__(
         self,
@@ -69,6 +82,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         *,
         seed: int = 0,
         shuffle: bool = True,
+        order: int = 1,
         drop_last: bool = False,
         restart: bool = False,
         uneven: bool = False,
@@ -87,6 +101,8 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         for name, policy in {"on_error": on_error, "on_erased": on_erased}.items():
             if policy not in get_args(OnError):
                 raise ValueError(f"{name}={policy!r}: it is one of {get_args(OnError)}")
+        if order not in (1, 2):
+            raise ValueError(f"order={order!r}: it is 1 or 2")
         is_named = rank is not None or world_size is not None
         if is_named + (group is not None) + (ranks_per_replica > 1) > 1:
             raise ValueError("pass only one of group, ranks_per_replica, and rank with world_size")
@@ -99,7 +115,8 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self.transform = transform or as_it_is
         self.restart = restart
         self.uneven = uneven
-        self._whole = Share(len(samples), batch_size, drop_last=drop_last)
+        self._run = RunSamples(samples)
+        self._whole = Share(len(self._run.get(order, "")), batch_size, drop_last=drop_last)
         self._finder = RankFinder(rank, world_size, ranks_per_replica=ranks_per_replica)
         self._agreement = Agreement()
         self._cursor = Cursor()
@@ -110,10 +127,10 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self._is_read_ahead = False
         """A loader of Accelerate takes each batch before the training needs it."""
         self._is_in_lightning = False
-        self._loaded_order: tuple[int, bool] | None = None
+        self._loaded_order: RunOrder | None = None
         """In a worker, between loading a state and reading the first batch."""
         self._mailbox = Mailbox()
-        self._mailbox.put(Slot.ORDER, (seed, shuffle))
+        self._mailbox.put(Slot.ORDER, RunOrder(seed, shuffle, order))
         self._publish()
         # The number of ranks may still grow, so each loop checks again.
         is_named = rank is not None and world_size is not None
@@ -122,27 +139,28 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
 
     @property
     def seed(self) -> int:
-        return self._order()[0]
+        return self._order().seed
 
     @seed.setter
     def seed(self, seed: int) -> None:
-        self._mailbox.put(Slot.ORDER, (seed, self.shuffle))
+        self._mailbox.put(Slot.ORDER, self._order()._replace(seed=seed))
         self._agreement.revise()
 
     @property
     def shuffle(self) -> bool:
-        return self._order()[1]
+        return self._order().shuffle
 
     @shuffle.setter
     def shuffle(self, shuffle: bool) -> None:
-        self._mailbox.put(Slot.ORDER, (self.seed, shuffle))
+        self._mailbox.put(Slot.ORDER, self._order()._replace(shuffle=shuffle))
         self._agreement.revise()
 
     @property
     def share(self) -> Share:
         """The part of this rank, as far as the ranks are known by now."""
         rank, world_size = self._ranks()
-        return replace(self._whole, rank=rank or 0, world_size=world_size)
+        length = len(self._samples())
+        return replace(self._whole, length=length, rank=rank or 0, world_size=world_size)
 
     @property
     def epoch(self) -> int:
@@ -164,6 +182,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         """
         if self._mailbox.has_any(Slot.BEGUN):
             self._cursor.is_restored = False
+        self._look_for_replicas()
         self._is_read_ahead = with_accelerate.wraps(self.share)
         self._compare_ranks()
         # Accelerate counts epochs from 0 again after a resume.
@@ -175,50 +194,61 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         """Where the run is: small, and the same on every rank."""
         if get_worker_info() is None:
             self._check_counted()
-        epoch, position = self._place()
-        # `torch.distributed.checkpoint` refuses a checkpoint that lacks one of these keys. So a new
-        # key would make all earlier checkpoints unreadable.
-        return {
-            "version": 1,
-            "epoch": epoch,
-            "position": position,
-            "seed": self.seed,
-            "shuffle": self.shuffle,
-            "samples": len(self.samples),
-            "fingerprint": describe(self.samples, self._versions),
-        }
+        place, samples = self._place(), self._samples()
+        return encode(place, self._order(), samples, self._versions, self._run.record())
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
-        """Continues there, with any number of workers, any number of ranks and any batch size."""
-        if "version" not in state:
-            raise ValueError(f"this is no state of a StreamingDataset: its keys are {list(state)}")
-        if state["version"] != 1:
-            raise ValueError("the state was saved by a later release of strongroom")
-        if replaced := replaced_version(state["fingerprint"], self._versions):
-            raise ChangedDataError(f"the version was removed and named again: {replaced}")
-        if not has_samples(state["fingerprint"], self.samples):
-            raise ChangedDataError(
-                f"the data set has changed: the state was saved with {state['samples']} samples, "
-                f"now there are {len(self.samples)}, or others. Names, bytes and ETags of files "
-                "count, and options that decide the order, such as weights, length and streams"
-            )
-        order = state["seed"], state["shuffle"]
-        if worker := get_worker_info():
-            # `StatefulDataLoader` loads states in its workers. `WorkerBatches` gets the position.
-            self._loaded_order = order
-            if worker.id == 0:
-                self._mailbox.put(Slot.ORDER, order)
+        """Continues there, with any number of workers, any number of ranks and any batch size.
+
+        The run keeps the files that it had, also if others were added since.
+        """
+        saved, worker = SavedRun(state), get_worker_info()
+        version = saved.order.version
+        given = self._run.given(version)
+        # `StatefulDataLoader` loads states in its workers. `WorkerBatches` gets the position.
+        samples, place = saved.samples(given, self._versions, knows_place=worker is None)
+        is_first = worker is None or worker.id == 0
+        order = saved.order._replace(samples=self._run.set(version, samples, tells_others=is_first))
+        if is_first:
+            self._mailbox.put(Slot.ORDER, order)
+        if worker:
+            self._loaded_order, self._own_readers = order, None
             return
-        self._mailbox.put(Slot.ORDER, order)
         self._agreement.revise()
         if self.restart:
-            self._cursor.go_to(Place(state["epoch"], 0))
+            self._cursor.go_to(Place(place.epoch, 0))
         else:
-            self._cursor.restore(Place(state["epoch"], state["position"]))
+            self._cursor.restore(place)
         self._publish()
+
+    def take_new_files(self) -> None:
+        """Adds the files that the sources' folders have got, to the rest of this epoch and to all
+        later ones. Every rank calls it at the same step, outside a loop.
+        """
+        self._check_counted()
+        order, share, before = self._order(), self.share, self._samples()
+        place = Place(self.epoch, 0) if self.restart else self._place()
+        samples: Samples[Any] | None = course.with_new_files(before, order.shuffling_seed, place)
+        assert samples is not None
+        if self._agreement.is_possible(share.world_size, self._has_replicas):
+            # Each rank has listed the folders at another time.
+            own = json.loads(json.dumps(course.record_of(samples)))
+            if (first := self._agreement.agreed("files", own)) != own:
+                samples = course.restored(self._run.given(order.version), first)
+        self._agreement.revise()
+        if samples is None:
+            raise ChangedDataError("a new file was changed or removed while the ranks looked at it")
+        if samples is not before:
+            name = self._run.set(order.version, samples, tells_others=True)
+            self._mailbox.put(Slot.ORDER, order._replace(samples=name))
+            # A loop that is still running keeps the earlier cursor, and notices.
+            running, self._cursor = self._cursor, replace(self._cursor, place=place)
+            running.go_to(Place(-1, 0))
+            self._publish()
 
     def __len__(self) -> int:
         """The number of batches of a whole epoch."""
+        self._look_for_replicas()
         if with_lightning.calling_trainer() is not None:
             self._is_in_lightning = True
             with_lightning.check_resume(self)
@@ -227,6 +257,8 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     def __iter__(self) -> Iterator[list[T]]:
         if self._has_plan:
             return self._planned_batches()
+        self._look_for_replicas()
+        self._own_readers = None
         check_batching()
         if worker := get_worker_info():
             self._cursor = self._mailbox.get(Slot.CURSOR)
@@ -245,8 +277,15 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self._look_for_group()
         return dict(vars(self))
 
-    def begin(self) -> Loop:
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        self.__dict__.update(state)
+        if "_run" not in state:
+            # An earlier release has pickled it.
+            self._run = RunSamples(self.samples)
+
+    def begin(self, workers: int = 0) -> Loop:
         """A loader begins a loop, and will count the batches that it returns."""
+        self._look_for_replicas()
         self._compare_ranks()
         with_lightning.check_resume(self)
         share, cursor = self.share, self._cursor
@@ -255,7 +294,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
             self._cursor.go_to(Place(cursor.place.epoch, 0))
         elif with_lightning.evaluates():
             cursor = Cursor()
-        plan = self._plan(cursor.start(share))
+        plan = self._plan(cursor.start(share), workers)
         self._agreement.check_start(*plan.start)
         self._loop = Loop.begin(cursor, share)
         self._mailbox.put(Slot.PLAN, plan)
@@ -284,9 +323,10 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
 
     def _read(self, plan: Plan, turn: int, workers: int) -> Iterator[list[T]]:
         decoder = Decoder(self.transform, self.on_error, self.on_erased, self._mailbox.count_erased)
-        return read_batches(self.samples, decoder, plan, turn, workers, self.read_ahead)
+        samples = in_order(self._samples(), plan.ordering)
+        return read_batches(samples, decoder, plan, turn, workers, self.read_ahead)
 
-    def _plan(self, start: Place) -> Plan:
+    def _plan(self, start: Place, workers: int) -> Plan:
         rank, world_size = self._ranks()
         if rank is None:
             raise RuntimeError(
@@ -296,21 +336,55 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
             )
         needs_even_steps = self._finder.group is not None and not self.uneven
         check_share(self.share, start.position, needs_even_steps=needs_even_steps)
-        return Plan(self.share, start, *self._order())
+        samples, order = self._samples(), self._order()
+        readers = world_size
+        if getattr(samples, "follows_readers", False):
+            order = self._with_readers(order, start, workers)
+            readers = order.readers
+        worker = get_worker_info()
+        if order.shuffle and not (self._has_warned or rank or (worker and worker.id)):
+            self._has_warned = True
+            ordering = Ordering(order.version, self._whole.batch_size, readers)
+            if advice := poor_order_of(samples, ordering):
+                _log.warning("%s", advice)
+        return Plan(self.share, start, order.seed, order.shuffle, order.ordering)
+
+    def _with_readers(self, order: RunOrder, start: Place, workers: int) -> RunOrder:
+        """An epoch keeps the readers with which it has begun. All ranks need the same number."""
+        share, workers = self.share, max(workers, 1)
+        if start.position and order.readers:
+            fits = order.batch_size == share.batch_size
+            fits = fits and not order.readers % (share.world_size * workers)
+            if not (fits or self._has_warned or share.rank):
+                text = "this epoch began with batches of %d for %d processes. Until it ends, "
+                text += "several processes read each compressed file"
+                _log.warning(text, order.batch_size, order.readers)
+        else:
+            if self._agreement.is_possible(share.world_size, self._has_replicas):
+                workers = self._agreement.agreed(f"workers {start.epoch}", workers)
+            elif share.world_size > 1 or self._has_replicas:
+                workers = UNKNOWN_WORKERS
+            order = order._replace(batch_size=share.batch_size, readers=share.world_size * workers)
+        if get_worker_info():
+            self._own_readers = order.batch_size, order.readers
+        else:
+            self._mailbox.put(Slot.ORDER, order)
+        return order
 
     def _compare_ranks(self) -> None:
         share = self.share
         if self._agreement.is_due(share.world_size, self._has_replicas):
-            seed, shuffle = self._order()
+            order = self._order()
             self._agreement.check(
                 {
                     "len(samples)": share.length,
-                    "a hash of samples.fingerprint": digest(str(self.samples.fingerprint)),
+                    "a hash of samples.fingerprint": digest(str(self._samples().fingerprint)),
                     "batch_size": share.batch_size,
                     "world_size": share.world_size,
                     "drop_last": share.drop_last,
-                    "shuffle": shuffle,
-                    "seed": seed if shuffle else None,
+                    "shuffle": order.shuffle,
+                    "seed": order.shuffling_seed,
+                    "order": order.version,
                 }
             )
 
@@ -321,13 +395,33 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     def _place(self) -> Place:
         return self._cursor.next_place(self.share)
 
-    def _order(self) -> tuple[int, bool]:
-        order: tuple[int, bool] = self._loaded_order or self._mailbox.get(Slot.ORDER)
+    def _order(self) -> RunOrder:
+        order = self._loaded_order or RunOrder(*self._mailbox.get(Slot.ORDER))
+        if self._own_readers:
+            return order._replace(batch_size=self._own_readers[0], readers=self._own_readers[1])
         return order
+
+    def _samples(self) -> Samples[Any]:
+        order = self._order()
+        return self._run.get(order.version, order.samples)
+
+    def _has_samples_of(self, state: dict[str, Any]) -> bool:
+        saved = SavedRun(state)
+        try:
+            saved.samples(self._run.given(saved.order.version), self._versions)
+        except ChangedDataError:
+            return False
+        return True
 
     def _ranks(self) -> Ranks:
         self._look_for_group()
         return self._finder.find(os.environ)
+
+    def _look_for_replicas(self) -> None:
+        self._look_for_group()
+        group = self._finder.group
+        if group and not get_worker_info() and (found := with_lightning.replicas(group.world_size)):
+            self._finder.replicas, self._has_replicas = found, True
 
     def _look_for_group(self) -> None:
         if torch.distributed.is_available() and torch.distributed.is_initialized():

@@ -7,9 +7,13 @@ epoch short. Too low, the epoch ends without validation and without its last opt
 
 from __future__ import annotations
 
+import sys
+import traceback
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from strongroom.cursor import Place
+from strongroom.ranks import Ranks
 from strongroom.torch.callers import calls_from
 
 if TYPE_CHECKING:
@@ -29,6 +33,31 @@ def calling_trainer() -> Any:
         if is_loop and (trainer := getattr(call.f_locals.get("self"), "trainer", None)):
             return trainer
     return None
+
+
+def replicas(world_size: int) -> Ranks | None:
+    """The data-parallel ranks, if Lightning calls and its strategy has fewer than all."""
+    if not any(package in sys.modules for package in PACKAGES) or not is_calling():
+        return None
+    owner: Any = calling_trainer() or next(_fabrics(), None)
+    try:
+        # What Lightning gives to the sampler of PyTorch's loader.
+        sampler = owner.strategy.distributed_sampler_kwargs
+    except (AttributeError, AssertionError, RuntimeError):
+        # Not every strategy has ranks, and a device mesh is made late.
+        return None
+    found = Ranks(sampler["rank"], sampler["num_replicas"]) if sampler else None
+    return found if found and found.world_size < world_size else None
+
+
+def _fabrics() -> Iterator[Any]:
+    """Fabric's loaders do not know their `Fabric`. The program that loops over them does."""
+    modules = (sys.modules.get(name) for name in ("lightning.fabric", "lightning_fabric"))
+    classes = tuple(module.Fabric for module in modules if module)
+    for frame, _ in traceback.walk_stack(None):
+        for value in [*frame.f_locals.values(), *frame.f_globals.values()]:
+            if issubclass(type(value), classes):
+                yield value
 
 
 def evaluates() -> bool:
