@@ -21,8 +21,10 @@ const TORCHDATA: &str = "torchdata=0.11";
 const HYPOTHESIS: &str = "hypothesis=6.170";
 
 /// The files in `extras/` that guard the promises of checkpoints and of the loader.
-const CORE_TESTS: [&str; 7] = [
+const CORE_TESTS: [&str; 9] = [
+    "test_changing_runs.py",
     "test_checkpoint.py",
+    "test_checkpoint_copies.py",
     "test_checkpoint_integrity.py",
     "test_checkpoint_property.py",
     "test_erased_samples.py",
@@ -41,10 +43,12 @@ const CORE: [&str; 7] = [
 ];
 
 /// Everything that the tests in `extras/` and `examples/training/` import.
-const EXTRAS: [&str; 14] = [
+const EXTRAS: [&str; 15] = [
     PYTHON,
     "pip",
     PYTORCH,
+    // MosaicML Streaming imports it.
+    "torchvision",
     // Without a version, an old one without pins of botocore is chosen.
     "s3fs=2026.6",
     "pandas",
@@ -67,6 +71,8 @@ pub(crate) fn quick(workspace: &Workspace, python: &Python, cluster: &Cluster) -
     python::quietly(&mut tests)
         .arg("--ignore")
         .arg(package.join("tests/extras"))
+        .arg("--ignore")
+        .arg(package.join("tests/tools"))
         .arg(package.join("tests"))
         .env("PYTHONPATH", package.join("src"));
     tests
@@ -107,12 +113,22 @@ pub(crate) fn installed(workspace: &Workspace) -> Result<Python> {
     Ok(python)
 }
 
-/// Runs the tests in `extras/`.
+/// The same, with the tools of the formats that the package reads.
+pub(crate) fn with_tools(workspace: &Workspace) -> Result<Python> {
+    let python = installed(workspace)?;
+    let mut pip = python.program("pip");
+    pip.args(["install", "--quiet", "--no-deps", "-r"]);
+    run::run(pip.arg(python.script("tools/requirements.txt")))?;
+    Ok(python)
+}
+
+/// Runs the tests in `extras/`, and those in `tools/`, which write each format with the tool of its makers.
 pub(crate) fn extras() -> Result<()> {
-    let python = installed(&Workspace::read()?)?;
+    let python = with_tools(&Workspace::read()?)?;
     build::program()?;
     let mut cluster = Cluster::start("python-package")?;
-    let (_, outcome) = run::run_counted(&mut python::pytest(&python, &cluster, "extras"));
+    let mut tests = python::pytest(&python, &cluster, "extras");
+    let (_, outcome) = run::run_counted(tests.arg(python.script("tools")));
     cluster.stop()?;
     outcome
 }

@@ -10,10 +10,10 @@ use super::lost::Lost;
 use super::programs::Given;
 use super::servers::{Audit, Server, default_cache_mib};
 use super::{minio, seaweedfs};
-use crate::conda;
 use crate::python::Python;
 use crate::run as command;
 use crate::workspace::Workspace;
+use crate::{conda, python_package};
 use anyhow::{Context, Result, ensure};
 use rows::{ROWS, Row, Script};
 use serde::Deserialize;
@@ -37,7 +37,7 @@ const WORKLOADS: [(&str, &str, f64); 2] =
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Only these rows: small, shards, large, volumes, billion, mixture, tokens, checkpoint; for accelerators images, volumes
+    /// Only these rows: small, shards, large, volumes, billion, mixture, tokens, compressed, mds, checkpoint; for accelerators images, volumes
     #[arg(long, value_delimiter = ',', value_name = "DATA")]
     rows: Vec<String>,
     /// Number of repetitions
@@ -73,6 +73,8 @@ struct Utilisation {
 
 struct Bench {
     python: Python,
+    /// For the rows of other programs' formats, whose tools need other versions of some packages.
+    with_tools: Option<Python>,
     scripts: PathBuf,
     package: PathBuf,
     program: PathBuf,
@@ -95,8 +97,9 @@ pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
     let mut pip = python.program("pip");
     pip.args(["install", "--quiet", "--no-deps", "-r"]);
     command::run(pip.arg(scripts.join("requirements.txt")))?;
-    let bench = Bench {
+    let mut bench = Bench {
         python,
+        with_tools: None,
         scripts,
         package: workspace.root().join("python/src"),
         program: programs.strongroom,
@@ -105,6 +108,13 @@ pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
     let folder = workspace.target().join("bench");
     fs::create_dir_all(&folder).context("making target/bench")?;
     if !bench.options.accelerators {
+        let is_format = |row: &Row| matches!(row.script, Script::Format(_));
+        if ROWS
+            .iter()
+            .any(|row| is_format(row) && bench.wants(row.name))
+        {
+            bench.with_tools = Some(python_package::with_tools(workspace)?);
+        }
         return bench.clients();
     }
     let strongroom = bench.start()?;
@@ -227,7 +237,12 @@ impl Bench {
     fn script(&self, server: &Server, name: &str, arguments: &[&str]) -> Result<String> {
         let scheme = if self.options.https { "https" } else { "http" };
         let endpoint = server.endpoint(scheme).context("no such endpoint")?;
-        let mut command: Command = self.python.program("python");
+        let is_format = |row: &Row| matches!(row.script, Script::Format(it) if it == name);
+        let tools = self
+            .with_tools
+            .as_ref()
+            .filter(|_| ROWS.iter().any(is_format));
+        let mut command = tools.unwrap_or(&self.python).program("python");
         if let Some(ca) = server.ca.as_ref().filter(|_| self.options.https) {
             command.env("AWS_CA_BUNDLE", ca).env("SSL_CERT_FILE", ca);
         }

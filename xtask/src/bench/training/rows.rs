@@ -18,13 +18,15 @@ pub(super) enum Script {
     Samples,
     /// One epoch of token windows.
     Windows,
+    /// One epoch of another program's format, by this script. It needs the tools of the formats.
+    Format(&'static str),
     /// The first batch of a large data set.
     FirstBatch,
     /// One save and one load.
     Checkpoint,
 }
 
-pub(super) const ROWS: [Row; 10] = [
+pub(super) const ROWS: [Row; 13] = [
     samples("small", &["data.py", "small"], BATCHES, SINGLE),
     samples("small", &[], &["loader"], &["connector"]),
     samples("shards", &["data.py", "shards"], BATCHES, SINGLE),
@@ -53,6 +55,27 @@ pub(super) const ROWS: [Row; 10] = [
         others: &["mosaic", "litdata"],
     },
     Row {
+        name: "compressed",
+        fill: &["compressed.py", "fill"],
+        script: Script::Format("compressed.py"),
+        ours: &["strongroom"],
+        others: &["datasets"],
+    },
+    Row {
+        name: "mds",
+        fill: &["mds.py", "fill"],
+        script: Script::Format("mds.py"),
+        ours: &["strongroom"],
+        others: &["mosaic"],
+    },
+    Row {
+        name: "mds",
+        fill: &[],
+        script: Script::Format("mds.py"),
+        ours: &["strongroom-zstd"],
+        others: &["mosaic-zstd"],
+    },
+    Row {
         name: "checkpoint",
         fill: &[],
         script: Script::Checkpoint,
@@ -72,6 +95,7 @@ impl Row {
         let words: &[&str] = match self.script {
             Script::Samples => &["clients.py", client, self.name, &seconds, &seed],
             Script::Windows => &["windows.py", client, &seed],
+            Script::Format(script) => &[script, client, &seed],
             Script::FirstBatch => &["first_batch.py", client],
             Script::Checkpoint => &["checkpoints.py", client],
         };
