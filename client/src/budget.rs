@@ -233,6 +233,10 @@ impl BufferBudget {
             && self.common.bytes.has_waiting()
     }
 
+    pub(crate) fn is_finishing_awaited(&self) -> bool {
+        self.finishing.bytes.has_waiting()
+    }
+
     /// Waits for `bytes` for the next read of a download, in the common lane and the reads lane at once.
     pub(crate) async fn reserve_for_read(
         &self,

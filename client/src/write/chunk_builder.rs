@@ -49,6 +49,8 @@ pub(crate) struct ChunkBuilder {
     seen: Option<usize>,
     /// Calls of [`Self::pace`] since it got memory or sealed a segment.
     idle_looks: u32,
+    /// The gateway itself holds back the next bytes.
+    is_held_back: bool,
     /// Sealed segments.
     segments: usize,
     /// Where the unsealed segment begins, with the room for its nonce. If the buffer ends here, none has begun.
@@ -106,6 +108,7 @@ impl ChunkBuilder {
             capacity,
             seen: None,
             idle_looks: 0,
+            is_held_back: false,
             segments: 0,
             begins: 0,
             last_plain: 0,
@@ -127,6 +130,7 @@ impl ChunkBuilder {
 
     /// Takes as much of `data` as fits into the unsealed segment.
     pub(crate) fn take(&mut self, data: &mut Bytes) {
+        self.is_held_back = false;
         if self.framed.len() == self.begins {
             self.framed.extend_from_slice(&[0; NONCE_BYTES]);
         }
@@ -169,12 +173,21 @@ impl ChunkBuilder {
     /// How much has come since the last calls, which are a part of the memory's timeout apart.
     pub(crate) fn pace(&mut self) -> ClientPace {
         let length = self.framed.len();
-        self.idle_looks = self.idle_looks.saturating_add(1);
+        self.idle_looks = self.idle_looks.saturating_add((!self.is_held_back).into());
         match self.seen.replace(length) {
             _ if self.idle_looks > STALLED_LOOKS => ClientPace::Stalled,
             Some(before) if length - before < self.part_bytes() => ClientPace::Slow,
             _ => ClientPace::Brisk,
         }
+    }
+
+    /// Until the next bytes come, its client does not count as stalled.
+    pub(crate) fn hold_back(&mut self) {
+        (self.is_held_back, self.idle_looks) = (true, 0);
+    }
+
+    pub(crate) fn is_finishing(&self) -> bool {
+        self.is_finishing
     }
 
     pub(crate) fn reserved_bytes(&self) -> usize {

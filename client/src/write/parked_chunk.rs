@@ -1,7 +1,8 @@
 //! The chunk of an upload while the upload waits for its client.
 //!
 //! While memory is short, a slow client keeps only the memory for the segments that it has sent. A client that has
-//! stalled loses those, too, if stalled clients hold half of the common lane and others wait. Its upload then fails.
+//! stalled loses those, too, if others wait for its place in the finishing lane, or while stalled clients hold half
+//! of the common lane. Its upload then fails.
 
 use crate::budget::{BudgetExhausted, BufferBudget, StalledMemory};
 use crate::context::ClientContext;
@@ -47,6 +48,12 @@ impl ParkedChunk {
         })
     }
 
+    pub(super) fn hold_back(&mut self) {
+        if let State::Parked(chunk) = &mut *lock(&self.state) {
+            chunk.hold_back();
+        }
+    }
+
     /// Starts to look at the chunk, from now until `self` is dropped.
     pub(super) fn watch(&mut self, context: &Arc<ClientContext>) {
         self.watcher.get_or_insert_with(|| {
@@ -81,7 +88,7 @@ fn look<'b>(state: &mut State, budget: &'b BufferBudget) -> Option<StalledMemory
     }
     let held = chunk.reserved_bytes();
     let stalled = budget.note_stalled(held);
-    if budget.is_blocked_by_stalled() {
+    if budget.is_blocked_by_stalled() || (chunk.is_finishing() && budget.is_finishing_awaited()) {
         *state = State::Dropped(held);
         return None;
     }

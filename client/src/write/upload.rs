@@ -180,6 +180,11 @@ impl Upload {
         })
     }
 
+    /// Says that the gateway delays the next bytes, for a ceiling or the source of a copy. The client has not stalled.
+    pub fn hold_back(&mut self) {
+        self.parked_chunk.hold_back();
+    }
+
     /// Makes the object visible, with all written bytes, if the version that it replaces meets `condition`.
     ///
     /// # Errors

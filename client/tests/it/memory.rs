@@ -139,6 +139,46 @@ async fn a_crowd_of_slow_uploads_ends() {
     }
 }
 
+/// Clients that stall in the finishing lane do not keep the others of a crowd from ending, and a pause of the gateway's
+/// own is no stall. Method: of a crowd that fills the common lane, those that get to their last segments first stop.
+#[tokio::test(start_paused = true)]
+async fn stalled_clients_leave_the_finishing_lane() {
+    const PIECE: usize = 128 << 10;
+    for is_held_back in [false, true] {
+        let config = ClientConfig {
+            memory: ByteCount::new(64 * MIB),
+            memory_timeout: Duration::from_secs(10),
+            ..config()
+        };
+        let world = World::with("4+2", 1, config);
+        let (bytes, stops) = (Bytes::from(noise(4 << 20, 1)), AtomicU64::new(0));
+        let begun = tokio::time::Instant::now();
+        let send = async |number: usize| {
+            let declared = Some(ByteCount::of(&bytes));
+            let upload = world
+                .client
+                .put(&world.bucket, key(&number.to_string()), declared);
+            let mut upload = upload.await?;
+            for start in (0..bytes.len()).step_by(PIECE) {
+                upload.write(bytes.slice(start..start + PIECE)).await?;
+                let stops = start == 30 * PIECE && stops.fetch_add(1, Ordering::Relaxed) == 0;
+                if stops && is_held_back {
+                    upload.hold_back();
+                }
+                let pause = if stops { 400_000 } else { 500 };
+                tokio::time::sleep(Duration::from_millis(pause)).await;
+            }
+            finish(upload).await.map(|_| begun.elapsed())
+        };
+        let ended = futures::future::join_all((0..16).map(send)).await;
+        let failed = ended.iter().filter(|it| it.is_err()).count();
+        let late = ended.iter().flatten().filter(|it| it.as_secs() >= 400);
+        assert_eq!(failed, usize::from(!is_held_back), "{ended:?}");
+        assert_eq!(late.count() > 0, is_held_back, "{ended:?}");
+        world.memory_comes_back().await;
+    }
+}
+
 /// Clients that send very slowly, or stop after a little, do not keep others from writing, and succeed all the same.
 /// Method: six times as many slow clients as there is memory for chunks, while others write several chunks each.
 #[tokio::test(start_paused = true)]

@@ -83,6 +83,10 @@ impl UploadMeter {
         self.paused_until = pause.map(|pause| Instant::now() + pause);
     }
 
+    pub(crate) fn is_paused(&self) -> bool {
+        self.paused_until.is_some()
+    }
+
     /// Waits until the next piece, or the end of the body, may be read. It may be cancelled.
     pub(crate) async fn ready(&self) {
         if let Some(until) = self.paused_until {

@@ -86,6 +86,11 @@ impl Payload {
         self
     }
 
+    /// Whether a ceiling delays the next piece.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.meter.is_paused()
+    }
+
     /// The lengths that the policy of a form allows. `None`: this is no file of a form.
     pub(crate) fn form_lengths(&self) -> Option<LengthRange> {
         match self.source {

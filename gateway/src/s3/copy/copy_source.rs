@@ -203,6 +203,7 @@ pub(crate) async fn copy_stream(
         meter.pace_copy(bytes.len()).await;
         hasher.update(bytes.clone()).await;
         upload.write(bytes).await.map_err(ToS3::to_s3)?;
+        upload.hold_back();
     }
     let mut digests = hasher.finish().await;
     if known

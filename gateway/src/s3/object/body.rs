@@ -101,6 +101,9 @@ impl DeclaredBody {
             }
             hasher.update(bytes.clone()).await;
             upload.write(bytes).await.map_err(ToS3::to_s3)?;
+            if payload.is_paused() {
+                upload.hold_back();
+            }
         }
         if received < self.allowed.min {
             return Err(self.wrong_length(
