@@ -100,7 +100,7 @@ impl Registrar {
                     bucket,
                     key,
                     version: version.head.version,
-                    upload: false,
+                    upload: None,
                 };
                 let walk = move |store: &Store, judge: &dyn RunJudge| {
                     is_readable(store, judge, &version.head)
@@ -132,13 +132,14 @@ impl Registrar {
             object,
             key: (bucket, key, _),
             id,
+            parts,
         } in server.unreadable_uploads(&groups).await?
         {
             let give_up = NamespaceCommand::GiveUp {
                 bucket,
                 key,
                 version: id,
-                upload: true,
+                upload: Some(parts),
             };
             let walk = move |store: &Store, judge: &dyn RunJudge| {
                 unreadable_uploads::is_readable(store, judge, id)

@@ -2,6 +2,7 @@
 //! count as lost data until the upload ends.
 
 use super::unreadable_objects::{RunJudge, has_enough_shards};
+use metadata_state::queries::upload_queries::parts_digest;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, PARTS, TableKey, UPLOADS, UploadKey};
 use types::VersionId;
@@ -16,6 +17,8 @@ pub(super) struct UnreadableUpload {
     pub(super) object: UnreadableObject,
     pub(super) key: UploadKey,
     pub(super) id: VersionId,
+    /// Their digest.
+    pub(super) parts: u64,
 }
 
 /// Checks the uploads from `from` on. Returns those that cannot be read, and the first one that is left.
@@ -45,6 +48,7 @@ pub(super) fn page(
                 object,
                 key,
                 id: row.upload,
+                parts: parts_digest(store, row.upload)?,
             });
         }
     }

@@ -257,9 +257,10 @@ pub enum NamespaceCommand {
         bucket: BucketId,
         key: ObjectKey,
         version: VersionId,
-        /// The id is that of an unfinished upload, which is aborted. If it was completed meanwhile, the object stays.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        upload: bool,
+        /// The id is that of an unfinished upload, which is aborted if its parts still have this digest. If it was
+        /// completed meanwhile, the object stays.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        upload: Option<u64>,
     },
 }
 

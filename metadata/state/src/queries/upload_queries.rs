@@ -9,6 +9,7 @@ use crate::tables::{
     FENCED_UPLOADS, HeadRow, KEY_END, PARTS, PartRow, TableKey, UPLOADS, UploadKey, UploadRow,
     VERSION_IDS,
 };
+use sha2::{Digest, Sha256};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::wire::metadata::{ListParts, ListUploads};
@@ -36,6 +37,22 @@ fn first_unfenced(rows: &impl Rows, bucket: BucketId) -> Result<u64, StoreError>
     Ok(FENCED_UPLOADS
         .get(rows, &bucket)?
         .map_or(0, |row| row.before))
+}
+
+/// Changes whenever a part of an upload is added, or replaced by other bytes.
+///
+/// # Errors
+/// When the store is broken.
+pub fn parts_digest(rows: &impl Rows, upload: VersionId) -> Result<u64, StoreError> {
+    let mut digest = Sha256::new();
+    for row in PARTS.entries(rows, &upload.bytes()) {
+        for piece in row?.1.pieces {
+            digest.update(piece.blob.bytes());
+            digest.update(piece.offset.get().to_be_bytes());
+        }
+    }
+    let digest: [u8; 32] = digest.finalize().into();
+    Ok(u64::from_be_bytes(std::array::from_fn(|at| digest[at])))
 }
 
 /// The row of an upload, under whichever label it began.

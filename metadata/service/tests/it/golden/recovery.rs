@@ -56,7 +56,7 @@ pub(super) fn namespace_commands() -> [(&'static str, NamespaceCommand); 1] {
             bucket,
             key,
             version,
-            upload: false,
+            upload: None,
         },
     )]
 }

@@ -3,6 +3,7 @@
 use super::{object_lock, uploads, versioning};
 use crate::apply::ApplyResult;
 use crate::feature_level;
+use crate::queries::upload_queries::parts_digest;
 use crate::queries::versions::find_named;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
@@ -16,13 +17,17 @@ pub(super) fn give_up(
     txn: &mut Txn<'_>,
     key: &(BucketId, ObjectKey),
     version: VersionId,
-    is_upload: bool,
+    upload: Option<u64>,
 ) -> ApplyResult {
     if feature_level::of_namespace(txn)? < feature_level::GIVING_UP {
         return Err(Refusal::LevelTooLow.into());
     }
     let bucket = BUCKETS.get(txn, &key.0)?.ok_or(Refusal::NoSuchBucket)?;
-    if is_upload {
+    if let Some(parts) = upload {
+        // Its client may have sent the lost part again.
+        if parts_digest(txn, version)? != parts {
+            return Err(Refusal::NoSuchUpload.into());
+        }
         return uploads::abort_one(txn, key.0, &key.1, version);
     }
     if let Some(found) = find_named(txn, key, ObjectVersion::Id(version))? {
