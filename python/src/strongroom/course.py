@@ -4,7 +4,8 @@ A program makes its sources anew at each start, from what their folders have by 
 record of the samples that the run was reading. From both, this module makes those samples again,
 or carries the run over to what the program now wants.
 
-    source      {"id": words, "at": address, "pin": its files, "joined": [epoch, position, source]}
+    source      {"id": words, "at": address, "in": folder, "samples": number, "pin": its files,
+                 "joined": [epoch, position, source]}
     mixture     {"members": [source with "slot", …], "former": […], "recipe": …}
 
 A record is JSON, and has no names: only digests.
@@ -13,7 +14,9 @@ A record is JSON, and has no names: only digests.
 from __future__ import annotations
 
 import logging
+import re
 from collections import defaultdict
+from itertools import product
 from typing import Any
 
 from strongroom.cursor import Place
@@ -35,7 +38,7 @@ def record_of(samples: Samples[Any]) -> Record:
         members = zip(samples.members, samples.slots, strict=True)
         own = [record_of(samples.sources[first]) | {"slot": slot} for (first, *_), slot in members]
         return record | {"members": own, "former": samples.former, "recipe": samples.recipe}
-    record["id"] = _words(samples)
+    record |= {"id": _words(samples), "in": _folder(address), "samples": len(samples)}
     if isinstance(samples, Source) and (pin := latest(samples).pin()):
         record["pin"] = pin
     if isinstance(samples, Grown):
@@ -103,6 +106,20 @@ def with_new_files(samples: Samples[Any], seed: int | None, place: Place) -> Sam
     return mixture
 
 
+def as_indexed(samples: Samples[Any]) -> Samples[Any]:
+    """Without the files that their stored indexes lack. Release 0.3 could overlook those."""
+    if isinstance(samples, Mixture):
+        return samples.with_sources(list(map(as_indexed, samples.sources)))
+    return samples.as_indexed() if isinstance(samples, Source) else samples
+
+
+def identity(record: Record) -> Any:
+    """The same for all ranks, in whichever way each has found the files."""
+    if "recipe" in record:
+        return [record["recipe"], *map(identity, record["members"])]
+    return record.get("pin") or record["id"][0], record.get("joined", [])[:2]
+
+
 def is_plain(record: Record) -> bool:
     """Whether the run has the order of samples that nothing has happened to."""
     if "recipe" in record:
@@ -115,9 +132,9 @@ def _reopened(samples: Samples[Any]) -> Source[Any] | None:
         return None
     old = latest(samples)
     new = old.reopened()
-    if new is None or len(new) == len(old):
+    if new is None or new.pin() == old.pin() or not (added := new.added_since(old)):
         return None
-    _log.warning("%s: %d samples of new files join", new.address, len(new.added_since(old)))
+    _log.warning("%s: %d samples of new files join", new.address, len(added))
     return new
 
 
@@ -126,32 +143,34 @@ def _matched(given: Mixture, record: Record) -> tuple[Mixture, list[int | None]]
     record, which the former ones follow.
     """
     saved = record["members"] + record["former"]
-    by_word, by_address = defaultdict(list), defaultdict(list)
+    found_by: dict[Any, list[int]] = defaultdict(list)
     for number, each in enumerate(saved):
-        by_word[each.get("id", [None])[0]].append(number)
-        by_address[each["at"]].append(number)
+        for name in ("at", "in"):
+            found_by[name, each.get(name)].append(number)
+        found_by["id", each.get("id", [None])[0]].append(number)
+
+    def candidates(way: str, source: Samples[Any]) -> list[int]:
+        address = address_of(source)
+        if way == "at":
+            return found_by[way, address and short_digest(address)]
+        if way == "id":
+            return found_by[way, _words(source)[0]]
+        return [it for it in found_by[way, _folder(address)] if saved[it]["samples"] < len(source)]
+
     sources, taken = list(given.sources), set()
     matches: list[int | None] = [None] * len(given.members)
-    # A source may have moved to another bucket, or have got files where it is.
-    for is_moved in (False, True):
-        for at, member in enumerate(given.members):
-            if matches[at] is not None:
+    # A source is where it was, or has moved, or has further files under another name.
+    for way, (at, member) in product(("at", "id", "in"), enumerate(given.members)):
+        for number in candidates(way, sources[member[0]]) if matches[at] is None else ():
+            if number in taken:
                 continue
-            first = sources[member[0]]
-            address = (address := address_of(first)) and short_digest(address)
-            for number in by_word[_words(first)[0]] if is_moved else by_address[address]:
-                found = (
-                    []
-                    if number in taken
-                    else [restored(sources[it], saved[number]) for it in member]
-                )
-                if found and all(each is not None for each in found):
-                    matches[at] = number
-                    taken.add(number)
-                    for each, source in zip(member, found, strict=True):
-                        assert source is not None
-                        sources[each] = source
-                    break
+            found = {it: restored(sources[it], saved[number]) for it in member}
+            if all(each is not None for each in found.values()):
+                matches[at] = number
+                taken.add(number)
+                for each, source in found.items():
+                    sources[each] = sources[each] if source is None else source
+                break
     return given.with_sources(sources), matches
 
 
@@ -205,6 +224,12 @@ def _name_new_files(given: Samples[Any], found: Samples[Any]) -> None:
     elif len(given) > len(found):
         text = "%s has %d more samples than the run. They join when it calls take_new_files()"
         _log.warning(text, address_of(given), len(given) - len(found))
+
+
+def _folder(address: str) -> str:
+    """Of the first file or pattern, without the bucket."""
+    start = re.split(r"[ *?[{]", address)[0]
+    return short_digest(start.rpartition("/")[0].split("/", 3)[-1])[:8]
 
 
 def _recipe(record: Record) -> Recipe:

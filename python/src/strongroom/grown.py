@@ -17,12 +17,20 @@ from strongroom.reads import Reads
 from strongroom.source import Draw, Order, Ordering, Source, reads_of_draws
 
 EARLIER, WHOLE = 0, 1
+MOST_JOINS = 64
+"""In one epoch. Each is a level of calls, and an index that a resume makes."""
 
 
 class Grown(Source[Any]):
     def __init__(self, earlier: Source[Any], whole: Source[Any], joined: Place) -> None:
         self.earlier, self.whole, self.joined = earlier, whole, joined
         self.follows_readers = whole.follows_readers
+        self.joins: int = earlier.joins + 1 if isinstance(earlier, Grown) else 1
+        if self.joins > MOST_JOINS:
+            raise ValueError(
+                f"{whole.address} has got new files {MOST_JOINS} times in this epoch, which is the "
+                "limit. Call take_new_files() less often"
+            )
 
     def __len__(self) -> int:
         return len(self.whole)

@@ -102,6 +102,10 @@ class Objects(Source[Object]):
         other._list(*self._listed)
         return other
 
+    def as_indexed(self) -> Objects:
+        stored = None if self._index is None else self._index.extends
+        return self if stored is None else self._with(stored, ())
+
     def added_since(self, earlier: Source[Object]) -> Part:
         assert isinstance(earlier, Objects)
         keys, added = iter(earlier.keys), []

@@ -95,6 +95,9 @@ class Shards(IndexedSource[Sample]):
     def reopened(self) -> IndexedSource[Sample] | None:
         return None if isinstance(self._shards, ListedShards) else super().reopened()
 
+    def as_indexed(self) -> IndexedSource[Sample]:
+        return self if isinstance(self._shards, ListedShards) else super().as_indexed()
+
     def _order_identity(self) -> str:
         """The fingerprint is made of the tables, which follow from the bytes."""
         return ""

@@ -133,6 +133,10 @@ class Source(ABC, Generic[S]):
         """The source with the files that are there now, if it can get further ones."""
         return None
 
+    def as_indexed(self) -> Source[S]:
+        """The source without the files that its stored index lacks."""
+        return self
+
     def added_since(self, earlier: Source[S]) -> Part:
         """The samples that an earlier state of this source lacks."""
         raise NotImplementedError

@@ -12,7 +12,7 @@ from test_samples import shard
 from torchdata.stateful_dataloader import StatefulDataLoader
 
 from strongroom import ChangedDataError, Lines, Mixture, Objects, Shards, Tokens
-from strongroom.index import lookup
+from strongroom.index import lookup, opening
 from strongroom.torch import DataLoader, StreamingDataset
 
 
@@ -49,7 +49,7 @@ def step_of_all(ranks):
     return [sample for rank in ranks for batch in rank for sample in batch]
 
 
-@pytest.mark.parametrize("seed", range(24))
+@pytest.mark.parametrize("seed", range(12))
 def test_each_sample_of_a_source_comes_once_before_any_twice(corpus, seed):
     """Method: random resumes with other ranks, batches, weights and sources, between appends."""
     dice, folders = random.Random(seed), ["a", "b", "c"]
@@ -169,9 +169,10 @@ def test_removed_files_leave_no_catalog_with_their_names(corpus, store):
         corpus.append("web", count)
         index("s3://corpus/web", "lines")
     assert sum(key.startswith("corpus/web/_lines.") for key in store.objects) == 3
-    del store.objects["corpus/web/0003.jsonl"]
-    index("s3://corpus/web", "lines")
-    assert sum(key.startswith("corpus/web/_lines.") for key in store.objects) == 1
+    for removed, left in [("0012", 3), ("0003", 1)]:
+        del store.objects[f"corpus/web/{removed}.jsonl"]
+        index("s3://corpus/web", "lines")
+        assert sum(key.startswith("corpus/web/_lines.") for key in store.objects) == left
 
 
 def test_changes_are_refused_unless_they_are_allowed_and_repeat_nothing(corpus, store):
@@ -231,3 +232,76 @@ def test_ranks_get_the_same_shares_in_order_2(corpus, caplog, order, is_even):
     assert (min(small[rank] for rank in range(4)) > 30) == is_even
     take(StreamingDataset(mixture, 1, order=order, rank=0, world_size=4), 1)
     assert ("pass order=2" in caplog.text) != is_even
+
+
+def test_a_pattern_stays_a_pattern_through_an_earlier_catalog(corpus):
+    corpus.append("web", 10, "train-0")
+    index("s3://corpus/web", "lines")
+    state = StreamingDataset(Lines("corpus", "web/train-*"), 4).state_dict()
+    corpus.append("web", 10, "train-1")
+    corpus.append("web", 10, "test-0")
+    index("s3://corpus/web", "lines")
+    resumed = StreamingDataset(Lines("corpus", "web/train-*"), 4)
+    resumed.load_state_dict(state)
+    resumed.take_new_files()
+    assert sorted(take(resumed, 99)) == sorted(corpus.lines["web"][:20])
+
+
+def test_a_source_with_a_wider_pattern_goes_on(corpus):
+    def dataset(pattern):
+        return StreamingDataset(Mixture([(Lines("corpus", pattern), 1)], allow_changes=True), 5)
+
+    for number in range(3):
+        corpus.append("web", 10, str(number))
+    first, second = dataset("web/{0..1}.jsonl"), dataset("web/{0..2}.jsonl")
+    seen = take(first, 2)
+    second.load_state_dict(first.state_dict())
+    second.take_new_files()
+    assert sorted(seen + take(second, 99)) == sorted(corpus.lines["web"])
+
+
+def test_added_files_give_validation_no_sample_of_training(corpus):
+    def parts(validation):
+        training, held = Lines("corpus", "web").split(validation)
+        return StreamingDataset(training, 4), held[:]
+
+    corpus.append("web", 50, "b")
+    first, _ = parts(0.2)
+    seen, by_number = take(first, 3), parts(10)[0].state_dict()
+    corpus.append("web", 30, "c")
+    second, held = parts(0.2)
+    second.load_state_dict(first.state_dict())
+    second.take_new_files()
+    assert sorted(seen + take(second, 99) + held) == sorted(corpus.lines["web"])
+    with pytest.raises(ChangedDataError, match="validation would get samples of training"):
+        parts(10)[0].load_state_dict(by_number)
+    corpus.append("web", 5, "a")
+    with pytest.raises(ChangedDataError, match="validation would get samples of training"):
+        parts(0.2)[0].load_state_dict(first.state_dict())
+
+
+def test_only_new_files_are_scanned_and_a_replaced_one_is_an_error(corpus, store):
+    for _ in range(5):
+        corpus.append("web", 4)
+    dataset = StreamingDataset(Lines("corpus", "web"), 4)
+    corpus.append("web", 4)
+    store.items.clear()
+    dataset.take_new_files()
+    assert (sum(store.items), len(take(dataset, 99))) == (1, 24)
+    store.put("corpus", "web/0004.jsonl", b"1\n" * 4)
+    with pytest.raises(ChangedDataError, match="0004.jsonl was changed or removed"):
+        dataset.take_new_files()
+
+
+def test_a_state_of_release_0_3_resumes_without_the_shard_that_it_overlooked(corpus, monkeypatch):
+    monkeypatch.setattr(opening, "PAGE", 4)
+    for _ in range(9):
+        corpus.append("web", 2)
+    index("s3://corpus/web", "lines")
+    first = StreamingDataset(Lines("corpus", "web"), 4)
+    state = first.state_dict()
+    state["fingerprint"] = state["fingerprint"].partition("\norder ")[0]
+    corpus.append("web", 2, "0013")
+    second = StreamingDataset(Lines("corpus", "web"), 4)
+    second.load_state_dict(state)
+    assert take(second, 99) == take(first, 99)

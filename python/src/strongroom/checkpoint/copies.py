@@ -105,7 +105,8 @@ def _loader_fields(state: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
             continue
         # Without shuffling, ranks may have different seeds.
         keys = LOADER_KEYS[:-1] if leaves[prefix + "shuffle"][1] is False else LOADER_KEYS
-        fields = [prefix + key for key in keys]
+        # The fingerprint also says how a rank has found its files, which may differ.
+        fields = [prefix + key for key in keys if key != "fingerprint"]
         if (iterator := prefix.removesuffix(DATASET_KEY) + ITERATOR_KEY) in leaves:
             fields.append(iterator)
         for field in fields:

@@ -34,6 +34,8 @@ class Index:
 
     named: Sequence[str] = ()
     """The keys and patterns that chose its shards, unless it has a whole folder."""
+    extends: Index | None = None
+    """The stored index of its folder, if that lacks some of its shards."""
     use_stored = True
     """Whether the program allows a stored catalog."""
 
@@ -75,10 +77,14 @@ class Index:
 
         return below([self.head.root])
 
-    def with_entries(self, entries: list[Entry], tables: dict[str, bytes] | None = None) -> Index:
-        """An index in memory of some of its shards, and of further ones with these tables."""
+    def table_in_memory(self, entry: Entry) -> bytes:
+        """Empty if the table is stored, or if the shard has none."""
+        return self._tables.get(entry.name, b"")
+
+    def with_entries(self, entries: list[Entry]) -> Index:
+        """An index in memory of some of its shards."""
         start = of_entries(self.kind, self.folder, entries)
-        other = Index(self.kind, self.folder, start, self._tables | (tables or {}))
+        other = Index(self.kind, self.folder, start, self._tables)
         other.named, other.use_stored = self.named, self.use_stored
         return other
 

@@ -64,10 +64,18 @@ def open_index(
 
 def reopen_index(index: Index) -> Index:
     """Of the files that are there now."""
-    kind, folder, named = index.kind, index.folder, index.named
-    if named:
-        return _selected_index(kind, folder.origin, named, index.use_stored)
-    return _folder_index(kind, folder, index.use_stored)
+    kind, folder = index.kind, index.folder
+    if index.is_stored and not index.named:
+        return _folder_index(kind, folder, index.use_stored)
+    if index.named:
+        _, shards, found = select(kind, folder.origin, index.named)
+    else:
+        listing = listed(folder, folder.origin.client.listing(folder.origin.bucket, folder.prefix))
+        found = {each.name: each for each in listing}
+        shards = list(shards_of_folder(kind, folder, found).values())
+    new = _from_entries(kind, folder, shards, found, index)
+    new.named, new.use_stored = index.named, index.use_stored
+    return new
 
 
 def named_index(
@@ -140,7 +148,9 @@ def stored_index(
         _log.warning("%s. Until then, each process indexes the added files itself", stale)
         found = {each.name: each for each in chain(page, rest)}
         shards = shards_of_folder(kind, folder, found).values()
-        return _from_entries(kind, folder, shards, found, index), iter(found.values())
+        extended = _from_entries(kind, folder, shards, found, index)
+        extended.extends = index
+        return extended, iter(found.values())
     if added:
         _log.warning("%s. Until then, added files are not read", stale)
     # In a part of a listing, a file may lack what would explain it.
@@ -170,18 +180,20 @@ def _from_entries(
     folder: Folder,
     shards: Iterable[Listed],
     found: dict[str, Listed],
-    stored: Index | None,
+    known: Index | None,
 ) -> Index:
-    """Only the shards that the stored index lacks are read."""
+    """Only the shards that the known index lacks are read."""
     wanted = {shard.name: shard for shard in shards}
     entries: dict[str, Entry] = {}
-    for entry in () if stored is None else stored.entries():
+    tables = {}
+    for entry in () if known is None else known.entries():
         companion = found.get(kind.companion(entry.name) or "")
         is_described = entry.companion == (companion.etag if companion else "")
         if wanted.get(entry.name) == entry[:3] and is_described:
             entries[entry.name] = entry
+            if known is not None and (table := known.table_in_memory(entry)):
+                tables[entry.name] = table
     rest = [shard for name, shard in wanted.items() if name not in entries]
-    tables = {}
     for entry, _, table in scanned(kind, folder, rest, found, is_kept=False):
         entries[entry.name] = entry
         if table:

@@ -25,6 +25,7 @@ def earlier_index(index: Index, shards: int, word: str) -> Index | None:
         return None
     kept = read_catalog(index.kind, index.folder, kept_name(index.kind, word))
     if kept is not None and kept.head.shards == shards:
+        kept.named, kept.use_stored = index.named, index.use_stored
         return kept
     for entries in earlier_files(index.folder, list(index.entries()), shards, lambda it: it.name):
         if any(entry.units for entry in entries):

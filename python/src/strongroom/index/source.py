@@ -57,6 +57,10 @@ class IndexedSource(Source[S]):
     def reopened(self) -> IndexedSource[S] | None:
         return self._with_index(reopen_index(self._index))
 
+    def as_indexed(self) -> IndexedSource[S]:
+        stored = self._index.extends
+        return self if stored is None else self._with_index(stored)
+
     def added_since(self, earlier: Source[S]) -> Part:
         assert isinstance(earlier, IndexedSource)
         # A sample of several units may lie across the borders of the added files. Counting as if

@@ -85,7 +85,8 @@ class SavedRun:
             raise ChangedDataError(f"the version was removed and named again: {replaced}")
         found: tuple[Samples[Any] | None, Place] | None
         if self._record is None:
-            found = given if has_samples(self._identity, given) else None, self.place
+            ways = (given, course.as_indexed(given))
+            found = next((it for it in ways if has_samples(self._identity, it)), None), self.place
         elif knows_place:
             found = course.resumed(given, self._record, self.order.shuffling_seed, self.place)
         else:

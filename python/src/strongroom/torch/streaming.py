@@ -12,13 +12,11 @@ from __future__ import annotations
 
 import json
 import logging
-import os
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any, Generic, TypeVar, get_args
 
 import torch
-import torch.distributed
 import torch.utils.data
 from torch.utils.data import get_worker_info
 
@@ -26,22 +24,20 @@ from strongroom import course
 from strongroom.cursor import Cursor, Loop, Place, check_share
 from strongroom.epoch import Plan
 from strongroom.errors import ChangedDataError
-from strongroom.ranks import RankFinder, Ranks
 from strongroom.share import Share
 from strongroom.source import Ordering, Samples, in_order, poor_order_of, versions_of
 from strongroom.torch import with_accelerate, with_lightning
-from strongroom.torch.agreement import Agreement, digest
+from strongroom.torch.agreement import digest
 from strongroom.torch.callers import call_of, calls_from
 from strongroom.torch.decoding import Decoder, OnError
 from strongroom.torch.mailbox import Mailbox, Slot
 from strongroom.torch.other_loaders import CountedBatches, WorkerBatches, check_batching
+from strongroom.torch.peers import Peers
 from strongroom.torch.reading import READ_AHEAD, as_it_is, read_batches
 from strongroom.torch.run_samples import RunSamples
 from strongroom.torch.state import RunOrder, SavedRun, encode
 
 T = TypeVar("T")
-UNKNOWN_WORKERS = 4
-"""Assumed of each rank where the ranks cannot agree on their number."""
 
 _log = logging.getLogger(__name__)
 
@@ -103,13 +99,9 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
                 raise ValueError(f"{name}={policy!r}: it is one of {get_args(OnError)}")
         if order not in (1, 2):
             raise ValueError(f"order={order!r}: it is 1 or 2")
-        is_named = rank is not None or world_size is not None
-        if is_named + (group is not None) + (ranks_per_replica > 1) > 1:
-            raise ValueError("pass only one of group, ranks_per_replica, and rank with world_size")
-        if group is not None:
-            rank, world_size = _place_in(group)
+        self._peers = Peers.of(rank, world_size, group, ranks_per_replica)
+        rank, world_size = self._peers.finder.rank, self._peers.finder.world_size
         self.on_error, self.on_erased, self.read_ahead = on_error, on_erased, read_ahead
-        self._has_replicas = group is not None or ranks_per_replica > 1
         self.samples = samples
         self._versions = versions_of(samples)
         self.transform = transform or as_it_is
@@ -117,8 +109,6 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self.uneven = uneven
         self._run = RunSamples(samples)
         self._whole = Share(len(self._run.get(order, "")), batch_size, drop_last=drop_last)
-        self._finder = RankFinder(rank, world_size, ranks_per_replica=ranks_per_replica)
-        self._agreement = Agreement()
         self._cursor = Cursor()
         self._loop: Loop | None = None
         """The loop that began last."""
@@ -144,7 +134,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     @seed.setter
     def seed(self, seed: int) -> None:
         self._mailbox.put(Slot.ORDER, self._order()._replace(seed=seed))
-        self._agreement.revise()
+        self._peers.agreement.revise()
 
     @property
     def shuffle(self) -> bool:
@@ -153,12 +143,12 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     @shuffle.setter
     def shuffle(self, shuffle: bool) -> None:
         self._mailbox.put(Slot.ORDER, self._order()._replace(shuffle=shuffle))
-        self._agreement.revise()
+        self._peers.agreement.revise()
 
     @property
     def share(self) -> Share:
         """The part of this rank, as far as the ranks are known by now."""
-        rank, world_size = self._ranks()
+        rank, world_size = self._peers.ranks()
         length = len(self._samples())
         return replace(self._whole, length=length, rank=rank or 0, world_size=world_size)
 
@@ -182,7 +172,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         """
         if self._mailbox.has_any(Slot.BEGUN):
             self._cursor.is_restored = False
-        self._look_for_replicas()
+        self._peers.look_for_replicas()
         self._is_read_ahead = with_accelerate.wraps(self.share)
         self._compare_ranks()
         # Accelerate counts epochs from 0 again after a resume.
@@ -214,7 +204,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         if worker:
             self._loaded_order, self._own_readers = order, None
             return
-        self._agreement.revise()
+        self._peers.agreement.revise()
         if self.restart:
             self._cursor.go_to(Place(place.epoch, 0))
         else:
@@ -226,16 +216,15 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         later ones. Every rank calls it at the same step, outside a loop.
         """
         self._check_counted()
-        order, share, before = self._order(), self.share, self._samples()
+        order, before = self._order(), self._samples()
         place = Place(self.epoch, 0) if self.restart else self._place()
         samples: Samples[Any] | None = course.with_new_files(before, order.shuffling_seed, place)
         assert samples is not None
-        if self._agreement.is_possible(share.world_size, self._has_replicas):
-            # Each rank has listed the folders at another time.
-            own = json.loads(json.dumps(course.record_of(samples)))
-            if (first := self._agreement.agreed("files", own)) != own:
-                samples = course.restored(self._run.given(order.version), first)
-        self._agreement.revise()
+        # Each rank has listed the folders at another time.
+        own = json.loads(json.dumps(course.record_of(samples)))
+        if (first := self._peers.agreed("files", own, own)) != own:
+            samples = course.restored(self._run.given(order.version), first)
+        self._peers.agreement.revise()
         if samples is None:
             raise ChangedDataError("a new file was changed or removed while the ranks looked at it")
         if samples is not before:
@@ -248,7 +237,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
 
     def __len__(self) -> int:
         """The number of batches of a whole epoch."""
-        self._look_for_replicas()
+        self._peers.look_for_replicas()
         if with_lightning.calling_trainer() is not None:
             self._is_in_lightning = True
             with_lightning.check_resume(self)
@@ -257,7 +246,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     def __iter__(self) -> Iterator[list[T]]:
         if self._has_plan:
             return self._planned_batches()
-        self._look_for_replicas()
+        self._peers.look_for_replicas()
         self._own_readers = None
         check_batching()
         if worker := get_worker_info():
@@ -274,7 +263,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
                 "loader.load_state_dict after the load"
             )
         # A spawned worker has no process group to ask.
-        self._look_for_group()
+        self._peers.look_for_group()
         return dict(vars(self))
 
     def __setstate__(self, state: dict[str, Any]) -> None:
@@ -282,10 +271,11 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         if "_run" not in state:
             # An earlier release has pickled it.
             self._run = RunSamples(self.samples)
+            self._peers = Peers(state["_finder"], state["_has_replicas"], state["_agreement"])
 
     def begin(self, workers: int = 0) -> Loop:
         """A loader begins a loop, and will count the batches that it returns."""
-        self._look_for_replicas()
+        self._peers.look_for_replicas()
         self._compare_ranks()
         with_lightning.check_resume(self)
         share, cursor = self.share, self._cursor
@@ -295,7 +285,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         elif with_lightning.evaluates():
             cursor = Cursor()
         plan = self._plan(cursor.start(share), workers)
-        self._agreement.check_start(*plan.start)
+        self._peers.agreement.check_start(*plan.start)
         self._loop = Loop.begin(cursor, share)
         self._mailbox.put(Slot.PLAN, plan)
         self._publish()
@@ -327,14 +317,14 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         return read_batches(samples, decoder, plan, turn, workers, self.read_ahead)
 
     def _plan(self, start: Place, workers: int) -> Plan:
-        rank, world_size = self._ranks()
+        rank, world_size = self._peers.ranks()
         if rank is None:
             raise RuntimeError(
                 f"this process is one of {world_size} ranks, and nothing says which: call "
                 "torch.distributed.init_process_group before the loop, set RANK, or pass rank= to "
                 "StreamingDataset"
             )
-        needs_even_steps = self._finder.group is not None and not self.uneven
+        needs_even_steps = self._peers.finder.group is not None and not self.uneven
         check_share(self.share, start.position, needs_even_steps=needs_even_steps)
         samples, order = self._samples(), self._order()
         readers = world_size
@@ -360,11 +350,8 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
                 text += "several processes read each compressed file"
                 _log.warning(text, order.batch_size, order.readers)
         else:
-            if self._agreement.is_possible(share.world_size, self._has_replicas):
-                workers = self._agreement.agreed(f"workers {start.epoch}", workers)
-            elif share.world_size > 1 or self._has_replicas:
-                workers = UNKNOWN_WORKERS
-            order = order._replace(batch_size=share.batch_size, readers=share.world_size * workers)
+            readers = self._peers.readers(start.epoch, workers)
+            order = order._replace(batch_size=share.batch_size, readers=readers)
         if get_worker_info():
             self._own_readers = order.batch_size, order.readers
         else:
@@ -373,12 +360,12 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
 
     def _compare_ranks(self) -> None:
         share = self.share
-        if self._agreement.is_due(share.world_size, self._has_replicas):
+        if self._peers.are_to_compare():
             order = self._order()
-            self._agreement.check(
+            self._peers.agreement.check(
                 {
                     "len(samples)": share.length,
-                    "a hash of samples.fingerprint": digest(str(self._samples().fingerprint)),
+                    "a hash of samples.fingerprint": digest(self._identity()),
                     "batch_size": share.batch_size,
                     "world_size": share.world_size,
                     "drop_last": share.drop_last,
@@ -405,6 +392,12 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         order = self._order()
         return self._run.get(order.version, order.samples)
 
+    def _identity(self) -> str:
+        samples = self._samples()
+        if not self._order().samples:
+            return str(samples.fingerprint)
+        return json.dumps(course.identity(course.record_of(samples)))
+
     def _has_samples_of(self, state: dict[str, Any]) -> bool:
         saved = SavedRun(state)
         try:
@@ -412,21 +405,6 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         except ChangedDataError:
             return False
         return True
-
-    def _ranks(self) -> Ranks:
-        self._look_for_group()
-        return self._finder.find(os.environ)
-
-    def _look_for_replicas(self) -> None:
-        self._look_for_group()
-        group = self._finder.group
-        if group and not get_worker_info() and (found := with_lightning.replicas(group.world_size)):
-            self._finder.replicas, self._has_replicas = found, True
-
-    def _look_for_group(self) -> None:
-        if torch.distributed.is_available() and torch.distributed.is_initialized():
-            rank, world_size = torch.distributed.get_rank(), torch.distributed.get_world_size()
-            self._finder.group = Ranks(rank, world_size)
 
     def _check_counted(self) -> None:
         if self._mailbox.has_any(Slot.BEGUN) and not self.restart:
@@ -442,14 +420,3 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
                 "Accelerate has read a batch ahead, which a resumed run would skip: pass a "
                 "strongroom.torch.DataLoader to accelerator.prepare"
             )
-
-
-def _place_in(group: Any) -> tuple[int, int]:
-    """Rank and size in a process group or a device mesh. Neither can be passed to a worker."""
-    if hasattr(group, "get_coordinate"):
-        # With hybrid sharding, the data-parallel ranks fill two dimensions.
-        members = group.mesh.flatten().tolist()
-        return members.index(torch.distributed.get_rank()), len(members)
-    if (rank := torch.distributed.get_rank(group)) < 0:
-        raise ValueError("this rank is not in the group: pass its own data-parallel group")
-    return rank, torch.distributed.get_world_size(group)
