@@ -86,6 +86,8 @@ class Bucket:
     shows_moment: int = 0
     # The steps of its last promotion or demotion, and of its last contact with its mirror.
     has_role_since: int = 0
+    # The version that `demote` has made. It is its owner's, who may remove it.
+    demoted_as: int = 0
     last_contact: int = 0
     # Keys and contents that a mirror has shown, and must keep.
     kept: set[tuple[str, int]] = field(default_factory=set)

@@ -37,6 +37,8 @@ def demote(life: Life, bucket: Bucket) -> None:
     answer = accepted(life.run(bucket, f"dataset demote {bucket.url}"))
     bucket.is_mirror, bucket.shows_moment, bucket.upload = True, 0, None
     bucket.kept, bucket.has_role_since = set(bucket.numbers().items()), life.moment
+    kept_as = re.search(r"kept as \S+--v(\d+)", answer.out)
+    bucket.demoted_as = int(kept_as[1]) if kept_as else 0
     # If the bucket becomes the sender again, the versions that it has now may travel.
     bucket.offered.append(State(life.moment, bucket.view()))
     for key in KEYS:

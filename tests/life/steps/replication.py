@@ -163,7 +163,8 @@ def keeping(life: Life) -> list[Bucket]:
 @step("replication", 1, keeping)
 def remove_kept_state(life: Life, mirror: Bucket) -> None:
     """A slip, with the key that the carrier has."""
-    for number in [it for it in BucketReader(life, mirror).datasets() if it > AUTOMATIC][:1]:
+    states = [it for it in BucketReader(life, mirror).datasets() if it != mirror.demoted_as]
+    for number in [it for it in states if it > AUTOMATIC][:1]:
         accepted(life.run(mirror, f"dataset rm {mirror.url} v{number}"))
     check_kept(life, mirror, "; the carrier's key has removed a state")
 
