@@ -68,6 +68,8 @@ def fork(life: Life, source: Bucket, number: int, target: Bucket) -> None:
     copies = {
         key: entry.copy(life.new_write(), "named" if entry.key == "named" else "")
         for key, entry in source.view(number).items()
+        # Without the client's key there is no copy, and the command says so.
+        if answer.ok or entry.key != "client"
     }
     store(target, copies, answer)
 

@@ -86,7 +86,9 @@ def misdirected(life: Life) -> Iterator[tuple[Bucket, Bucket]]:
     for bucket, target in each(senders(life), life.buckets()):
         # A key does not see a bucket above its label, and may make another one of that name.
         is_seen = target.level <= bucket.level
-        if target.site != bucket.site and target.name != bucket.name and target.names and is_seen:
+        # A demoted bucket waits for a first transfer, which may be that of any bucket.
+        is_taken = target.names and not (target.demoted_as and not target.shows_moment)
+        if target.site != bucket.site and target.name != bucket.name and is_taken and is_seen:
             yield bucket, target
 
 
