@@ -82,3 +82,11 @@ def test_even_a_small_file_that_is_left_out_is_named(store, caplog):
     store.put("corpus", "1.csv", b"1")
     Lines("corpus")
     assert "s3://corpus/1.csv" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("pattern", "lacking"), [("train-{08..11}", "11"), ("{test,val}-0", "val")]
+)
+def test_a_choice_without_a_file_is_named(files, caplog, pattern, lacking):
+    Lines("corpus", f"data/{pattern}.jsonl")
+    assert f"matches no file with {lacking}" in caplog.text

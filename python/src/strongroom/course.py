@@ -6,7 +6,7 @@ or carries the run over to what the program now wants.
 
     source      {"id": words, "at": address, "in": folder, "samples": number, "pin": its files,
                  "joined": [epoch, position, source]}
-    mixture     {"members": [source with "slot", …], "former": […], "recipe": …}
+    mixture     {"members": [source with "slot" and "marks", …], "former": […], "recipe": …}
 
 A record is JSON, and has no names: only digests.
 """
@@ -27,6 +27,8 @@ from strongroom.recipe import Recipe, Stage
 from strongroom.source import Samples, Source, address_of, contents_of, short_digest
 
 Record = dict[str, Any]
+MARKED_FILES = 8
+"""Of each member. They tell if a source that joins has much of one that has left."""
 
 _log = logging.getLogger(__name__)
 
@@ -35,8 +37,13 @@ def record_of(samples: Samples[Any]) -> Record:
     address = address_of(samples)
     record: Record = {"at": address and short_digest(address)}
     if isinstance(samples, Mixture):
-        members = zip(samples.members, samples.slots, strict=True)
-        own = [record_of(samples.sources[first]) | {"slot": slot} for (first, *_), slot in members]
+        members = zip(
+            (samples.sources[it[0]] for it in samples.members), samples.slots, strict=True
+        )
+        own = [
+            record_of(source) | {"slot": slot, "marks": sorted(_marks(source, MARKED_FILES))}
+            for source, slot in members
+        ]
         return record | {"members": own, "former": samples.former, "recipe": samples.recipe}
     record |= {"id": _words(samples), "in": _folder(address), "samples": len(samples)}
     if isinstance(samples, Source) and (pin := latest(samples).pin()):
@@ -195,15 +202,19 @@ def _changed(
     taken = set(matches)
     former = [each for at, each in enumerate(saved) if at not in taken]
     places = {each["at"] for each in former if each["at"] and each["drawn"]}
+    marks = {mark for each in former if each["drawn"] for mark in each["marks"]}
     slot = max(each["slot"] for each in saved)
     mixture.slots, drawn = [], []
     for (first, *_), match in zip(mixture.members, matches, strict=True):
-        address = address_of(mixture.sources[first])
-        if match is None and short_digest(address) in places:
-            raise ChangedDataError(
-                f"source {first} of the mixture, {address}, would begin again and repeat samples: "
-                "its files were changed or removed, or it has other options"
-            )
+        source = mixture.sources[first]
+        if match is None and not mixture.allow_repeats:
+            is_in_place = short_digest(address_of(source)) in places
+            if is_in_place or (marks and not marks.isdisjoint(_marks(source, None))):
+                raise ChangedDataError(
+                    f"source {first} of the mixture, {address_of(source)}, would begin again and "
+                    "repeat samples: the run has read it with other files or options. If that is "
+                    "meant, pass allow_repeats=True to Mixture"
+                )
         slot += match is None
         mixture.slots.append(slot if match is None else saved[match]["slot"])
         drawn.append(0 if match is None else saved[match]["drawn"])
@@ -224,6 +235,11 @@ def _name_new_files(given: Samples[Any], found: Samples[Any]) -> None:
     elif len(given) > len(found):
         text = "%s has %d more samples than the run. They join when it calls take_new_files()"
         _log.warning(text, address_of(given), len(given) - len(found))
+
+
+def _marks(samples: Samples[Any], count: int | None) -> set[str]:
+    marks = latest(samples).file_marks(count) if isinstance(samples, Source) else ()
+    return {short_digest(mark)[:10] for mark in marks}
 
 
 def _folder(address: str) -> str:

@@ -41,6 +41,7 @@ class Mixture(Source[Any]):
 
     A weight may be a schedule: `{0: 3, 1_000_000: 1}` is 3 at first, and 1 once the run has drawn a
     million samples. With `allow_changes`, a run may resume with other weights and sources.
+    With `allow_repeats`, too, a source may join that has the files of one that has left.
 
     An epoch has `length` samples: by default, as many as the sources together. A source repeats
     no sample before it has given all others, and goes on in the next epoch where it stopped.
@@ -54,6 +55,7 @@ class Mixture(Source[Any]):
         length: int | None = None,
         numbered: bool = False,
         allow_changes: bool = False,
+        allow_repeats: bool = False,
     ) -> None:
         pairs = list(sources)
         if not all(isinstance(pair, tuple | list) and len(pair) == 2 for pair in pairs):
@@ -61,7 +63,9 @@ class Mixture(Source[Any]):
         self._stages = _stages([weight for _, weight in pairs])
         self.weights = self._stages[0].weights
         self.numbered, self.allow_changes = numbered, allow_changes
-        self._given_length = length
+        if allow_repeats and not allow_changes:
+            raise ValueError("allow_repeats needs allow_changes=True")
+        self.allow_repeats, self._given_length = allow_repeats, length
         self._arrange([source for source, _ in pairs], version=1)
 
     def __setstate__(self, state: dict[str, Any]) -> None:
@@ -69,7 +73,7 @@ class Mixture(Source[Any]):
         if "recipe" not in state:
             # An earlier release has pickled it.
             self._stages, self._given_length = [Stage(0, self.weights)], state["_length"]
-            self.allow_changes = False
+            self.allow_changes = self.allow_repeats = False
             self._arrange(self.sources, version=1)
 
     def __len__(self) -> int:

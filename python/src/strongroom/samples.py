@@ -14,7 +14,7 @@ from strongroom.errors import ErasedError
 from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
 from strongroom.index.lookup import Index
 from strongroom.index.opening import stored_index
-from strongroom.index.pins import changed_file, earlier_files, earlier_index
+from strongroom.index.pins import changed_file, earlier_files, earlier_index, spread
 from strongroom.index.selection import Pattern, is_pattern
 from strongroom.names import Names
 from strongroom.part import Part, Ranges
@@ -101,6 +101,16 @@ class Objects(Source[Object]):
         del other.keys
         other._list(*self._listed)
         return other
+
+    def file_marks(self, count: int | None) -> Iterable[str]:
+        """Addresses, because small objects of different data sets may have the same bytes."""
+        index = self._index
+        if index is None:
+            numbers = range(len(self)) if count is None else spread(len(self), count)
+            return map(self._origin.address, map(self.keys.__getitem__, numbers))
+        places = [] if count is None else run(index.locate(spread(len(self), count)))
+        entries = index.entries() if count is None else (entry for entry, _ in places)
+        return map(self._origin.address, map(index.key, entries))
 
     def as_indexed(self) -> Objects:
         stored = None if self._index is None else self._index.extends

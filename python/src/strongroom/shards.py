@@ -11,7 +11,7 @@ import struct
 import sys
 from array import array
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Any
@@ -94,6 +94,9 @@ class Shards(IndexedSource[Sample]):
 
     def reopened(self) -> IndexedSource[Sample] | None:
         return None if isinstance(self._shards, ListedShards) else super().reopened()
+
+    def file_marks(self, count: int | None) -> Iterable[str]:
+        return () if isinstance(self._shards, ListedShards) else super().file_marks(count)
 
     def as_indexed(self) -> IndexedSource[Sample]:
         return self if isinstance(self._shards, ListedShards) else super().as_indexed()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar, overload
 
 from strongroom.errors import ErasedError
@@ -132,6 +132,10 @@ class Source(ABC, Generic[S]):
     def reopened(self) -> Source[S] | None:
         """The source with the files that are there now, if it can get further ones."""
         return None
+
+    def file_marks(self, count: int | None) -> Iterable[str]:
+        """Words that the same files have in any source: of `count` files far apart, or of all."""
+        return ()
 
     def as_indexed(self) -> Source[S]:
         """The source without the files that its stored index lacks."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from fractions import Fraction
 from typing import Any, TypeVar
 
@@ -123,6 +123,10 @@ class Subset(Source[S]):
     def pinned(self, pin: Any) -> Subset[S] | None:
         is_same = tuple(pin[1:]) == (self._validation, self._seed, self._is_held)
         return self._of(self._source.pinned(pin[0]) if is_same else None)
+
+    def file_marks(self, count: int | None) -> Iterable[str]:
+        """Validation shares the files with training, but no samples."""
+        return () if self._is_held else self._source.file_marks(count)
 
     def reopened(self) -> Subset[S] | None:
         return self._of(self._source.reopened())

@@ -191,6 +191,23 @@ def test_changes_are_refused_unless_they_are_allowed_and_repeat_nothing(corpus, 
         dataset(1, allow_changes=True).load_state_dict(first.state_dict())
 
 
+@pytest.mark.parametrize(
+    "narrower",
+    [lambda: Lines("corpus", "web/[01].jsonl"), lambda: Lines("corpus", "web").split(3)[0]],
+)
+def test_a_source_with_the_files_of_one_that_left_joins_only_if_it_may_repeat(corpus, narrower):
+    for number in range(3):
+        corpus.append("web", 10, str(number))
+    first = StreamingDataset(Mixture([(Lines("corpus", "web"), 1)]), 5)
+    take(first, 1)
+    second = StreamingDataset(Mixture([(narrower(), 1)], allow_changes=True), 5)
+    with pytest.raises(ChangedDataError, match="allow_repeats=True"):
+        second.load_state_dict(first.state_dict())
+    second = StreamingDataset(Mixture([(narrower(), 1)], allow_changes=True, allow_repeats=True), 5)
+    second.load_state_dict(first.state_dict())
+    assert len(take(second, 99)) == len(narrower()) - 5
+
+
 def test_a_running_loop_ends_when_files_join(corpus):
     corpus.append("web", 20)
     dataset = StreamingDataset(Lines("corpus", "web"), 4)

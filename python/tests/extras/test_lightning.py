@@ -9,10 +9,12 @@ import lightning
 import pytest
 import torch
 from counting import LENGTH, flat, numbers, order
+from fake import Store
 from lightning.pytorch.callbacks import ModelCheckpoint
 from torchdata.stateful_dataloader import StatefulDataLoader
 
-from strongroom.torch import DataLoader
+from strongroom import Lines
+from strongroom.torch import DataLoader, StreamingDataset
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 BY_STEPS = {"max_steps": 30, "max_epochs": -1}
@@ -184,3 +186,22 @@ def test_a_restarting_loader_overfits_the_same_batches() -> None:
     module = Module()
     trainer(overfit_batches=2).fit(module, DataLoader(numbers(shuffle=False, restart=True)))
     assert list(module.epochs.values()) == [list(range(8))] * 3
+
+
+def test_new_files_join_at_a_resume_or_lightning_is_stopped(tmp_path: Path, store: Store) -> None:
+    class Late(Module):
+        def on_train_start(self) -> None:
+            self.trainer.train_dataloader.take_new_files()
+
+    def loader(**options: Any) -> DataLoader:
+        return DataLoader(StreamingDataset(Lines("corpus"), 4, **options))
+
+    store.put("corpus", "0.jsonl", "\n".join(map(str, range(20))).encode())
+    first, second = Module(), Module()
+    trainer(every(tmp_path, every_n_train_steps=2), max_steps=2).fit(first, loader())
+    store.put("corpus", "1.jsonl", "\n".join(map(str, range(20, 30))).encode())
+    saved = tmp_path / "step=2.ckpt"
+    trainer(max_epochs=2).fit(second, loader(new_files_at_resume=True), ckpt_path=saved)
+    assert sorted(first.epochs[0] + second.epochs[0]) == sorted(second.epochs[1]) == [*range(30)]
+    with pytest.raises(RuntimeError, match="new_files_at_resume=True"):
+        trainer(max_epochs=2).fit(Late(), loader(), ckpt_path=saved)

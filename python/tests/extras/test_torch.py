@@ -150,8 +150,8 @@ def test_a_loader_that_does_not_count_gives_no_state(samples: Objects) -> None:
 
 def test_a_state_belongs_to_its_data(store: Store, samples: Objects) -> None:
     state = StreamingDataset(samples, 10).state_dict()
-    store.put("corpus", "train/new", b"")
-    with pytest.raises(ChangedDataError, match="103 samples, now there are 104"):
+    del store.objects["corpus/train/077"]
+    with pytest.raises(ChangedDataError, match="103 samples, now there are 102"):
         StreamingDataset(Objects("corpus", "train/"), 10).load_state_dict(state)
 
 

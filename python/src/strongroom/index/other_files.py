@@ -17,9 +17,9 @@ NOTES = re.compile(
     re.IGNORECASE,
 )
 """What people and programs put beside data of any kind."""
-TRAINING = re.compile(r"(?<![a-z])train(ing)?(?![a-z])", re.IGNORECASE)
+TRAINING = re.compile(r"(?<![a-z])train(ing)?(set)?(?![a-z])", re.IGNORECASE)
 HELD_OUT = re.compile(
-    r"(?<![a-z])(test(ing)?|val|valid|validation|dev|eval)(?![a-z])", re.IGNORECASE
+    r"(?<![a-z])(test(ing)?|val(id|idation)?|dev|eval(uation)?)(set)?(?![a-z])", re.IGNORECASE
 )
 MOST_NAMED = 20
 

@@ -6,7 +6,7 @@ are those of a catalog that `renewal` has kept, or the first ones by name, or th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from os.path import commonprefix
 from typing import Any, TypeVar
 
@@ -14,6 +14,7 @@ from strongroom.errors import ChangedDataError
 from strongroom.index.build import kept_name
 from strongroom.index.kind import Folder
 from strongroom.index.lookup import Index, read_catalog
+from strongroom.reads import run
 
 T = TypeVar("T")
 
@@ -62,6 +63,16 @@ def added_units(index: Index, earlier: Index) -> list[range]:
     if awaited:
         raise changed_file(index.folder.address(awaited.name))
     return added
+
+
+def marks_of(index: Index, count: int | None) -> Iterable[str]:
+    if count is None:
+        return (entry.etag for entry in index.entries() if entry.units)
+    return [entry.etag for entry, _ in run(index.locate(spread(len(index), count)))]
+
+
+def spread(length: int, count: int) -> list[int]:
+    return [(2 * at + 1) * length // (2 * count) for at in range(count)]
 
 
 def changed_file(address: str) -> ChangedDataError:

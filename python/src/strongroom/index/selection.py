@@ -7,6 +7,7 @@
 
 from __future__ import annotations
 
+import logging
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -26,12 +27,15 @@ LISTED_FROM = 8
 """With so many named files in a folder, one listing of it is cheaper than one for each file."""
 FIRST_PAGE = 1000
 
+_log = logging.getLogger(__name__)
+
 
 class Pattern:
     def __init__(self, text: str) -> None:
         self.start = WILDCARD.split(text, maxsplit=1)[0]
         """What every matching key begins with."""
-        self._ranges: list[range] = []
+        self._choices: list[range | list[str]] = []
+        """What each pair of braces allows."""
         literals = map(re.escape, WILDCARD.split(text))
         wildcards = [*map(self._expression, WILDCARD.findall(text)), ""]
         parts = chain.from_iterable(zip(literals, wildcards, strict=True))
@@ -42,8 +46,20 @@ class Pattern:
 
     def matches(self, key: str) -> bool:
         found = self._whole.fullmatch(key)
-        numbers = zip(found.groups(), self._ranges, strict=True) if found else ()
-        return bool(found) and all(int(number) in allowed for number, allowed in numbers)
+        return found is not None and all(
+            isinstance(allowed, list) or int(chosen) in allowed
+            for chosen, allowed in zip(found.groups(), self._choices, strict=True)
+        )
+
+    def unused_choice(self, keys: Iterable[str]) -> int | str | None:
+        """A word or number in braces that none of these matching keys has."""
+        groups = [found.groups() for key in keys if (found := self._whole.fullmatch(key))]
+        for at, allowed in enumerate(self._choices):
+            used = {it[at] if isinstance(allowed, list) else int(it[at]) for it in groups}
+            choices: Iterable[int | str] = allowed
+            if (unused := next((it for it in choices if it not in used), None)) is not None:
+                return unused
+        return None
 
     def _expression(self, wildcard: str) -> str:
         inner = wildcard[1:-1]
@@ -51,10 +67,11 @@ class Pattern:
             letters = re.escape(inner.removeprefix("!")).replace(r"\-", "-")
             return f"[^/{letters}]" if inner[0] == "!" else f"[{letters}]"
         if wildcard[0] == "{" and "," in inner:
-            return f"(?:{'|'.join(map(re.escape, inner.split(',')))})"
+            self._choices.append(inner.split(","))
+            return f"({'|'.join(map(re.escape, inner.split(',')))})"
         if wildcard[0] == "{":
             first, last = inner.split("..")
-            self._ranges.append(range(int(first), int(last) + 1))
+            self._choices.append(range(int(first), int(last) + 1))
             return f"([0-9]{{{len(first)},{max(len(first), len(last))}}})"
         return {"**/": "(?:.*/)?", "*": "[^/]*", "?": "[^/]"}.get(wildcard, ".*")
 
@@ -167,5 +184,7 @@ def _matching(kind: Kind, folder: Folder, name: str, near: dict[str, Listed]) ->
         shards = {key: each for key, each in matching.items() if kind.is_shard(each)}
     if not shards:
         raise FileNotFoundError(f"{folder.address(name)} matches no {kind.description}")
+    if (unused := pattern.unused_choice(shards)) is not None:
+        _log.warning("%s matches no file with %s", folder.address(name), unused)
     check_files(kind, folder, matching, shards)
     return shards

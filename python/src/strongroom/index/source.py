@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Iterable
 from typing import Any, TypeVar
 
 from strongroom.index.lookup import Index
 from strongroom.index.opening import reopen_index
-from strongroom.index.pins import added_units, earlier_index
+from strongroom.index.pins import added_units, earlier_index, marks_of
 from strongroom.part import Part, Ranges
 from strongroom.source import Source, short_digest
 
@@ -56,6 +57,9 @@ class IndexedSource(Source[S]):
 
     def reopened(self) -> IndexedSource[S] | None:
         return self._with_index(reopen_index(self._index))
+
+    def file_marks(self, count: int | None) -> Iterable[str]:
+        return marks_of(self._index, count)
 
     def as_indexed(self) -> IndexedSource[S]:
         stored = self._index.extends

@@ -61,6 +61,9 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
         """As `StreamingDataset.set_epoch`. This loader goes on to the next epoch without it."""
         self.dataset.set_epoch(epoch)
 
+    def take_new_files(self) -> None:
+        self.dataset.take_new_files()
+
     def state_dict(self) -> dict[str, Any]:
         """Where the run is, after the batches that this loader has returned."""
         return self.dataset.state_dict()
@@ -90,6 +93,8 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
                 yield deliver(batch, loop.is_over)
 
     def _start(self, loop: Loop) -> Iterator[Any]:
+        # PyTorch would warn of each batch beyond the length that it was last asked for.
+        self._IterableDataset_len_called = None
         try:
             if self._seeds_workers:
                 run = f"workers {self.dataset.seed} {loop.place.epoch} {loop.place.position}"

@@ -95,7 +95,7 @@ class SavedRun:
             raise ChangedDataError(
                 f"the data set has changed: the state was saved with {self._length} samples, "
                 f"now there are {len(given)}, or others. Names, bytes and ETags of files "
-                "count, and options that decide the order, such as weights, length and streams"
+                "count, and options that decide the order: weights, length, streams or a split"
                 + self._advice(given, knows_place)
             )
         return found[0], found[1]

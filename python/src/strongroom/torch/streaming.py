@@ -68,7 +68,9 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     """For a data set that an earlier release has pickled."""
     _own_readers: tuple[int, int] | None = None
     """In a worker of another loader: the batch size and the readers that its loop has chosen."""
-    _has_warned = False
+    _has_warned = new_files_at_resume = False
+    _earlier_steps = 0
+    """Of an epoch, before files last joined."""
 
     def __init__(
         self,
@@ -89,6 +91,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         on_error: OnError = "raise",
         on_erased: OnError = "raise",
         read_ahead: int = READ_AHEAD,
+        new_files_at_resume: bool = False,
     ) -> None:
         counts = {"batch_size": batch_size, "read_ahead": read_ahead}
         for name, count in (counts | {"ranks_per_replica": ranks_per_replica}).items():
@@ -106,7 +109,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self._versions = versions_of(samples)
         self.transform = transform or as_it_is
         self.restart = restart
-        self.uneven = uneven
+        self.uneven, self.new_files_at_resume = uneven, new_files_at_resume
         self._run = RunSamples(samples)
         self._whole = Share(len(self._run.get(order, "")), batch_size, drop_last=drop_last)
         self._cursor = Cursor()
@@ -190,9 +193,11 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     def load_state_dict(self, state: dict[str, Any]) -> None:
         """Continues there, with any number of workers, any number of ranks and any batch size.
 
-        The run keeps the files that it had, also if others were added since.
+        The run keeps the files that it had, unless the data set has `new_files_at_resume`.
         """
         saved, worker = SavedRun(state), get_worker_info()
+        if worker and self.new_files_at_resume:
+            raise ValueError("with workers, new_files_at_resume needs strongroom.torch.DataLoader")
         version = saved.order.version
         given = self._run.given(version)
         # `StatefulDataLoader` loads states in its workers. `WorkerBatches` gets the position.
@@ -210,13 +215,15 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         else:
             self._cursor.restore(place)
         self._publish()
+        if self.new_files_at_resume:
+            self.take_new_files()
 
     def take_new_files(self) -> None:
         """Adds the files that the sources' folders have got, to the rest of this epoch and to all
         later ones. Every rank calls it at the same step, outside a loop.
         """
         self._check_counted()
-        order, before = self._order(), self._samples()
+        order, before, steps = self._order(), self._samples(), len(self.share)
         place = Place(self.epoch, 0) if self.restart else self._place()
         samples: Samples[Any] | None = course.with_new_files(before, order.shuffling_seed, place)
         assert samples is not None
@@ -228,6 +235,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         if samples is None:
             raise ChangedDataError("a new file was changed or removed while the ranks looked at it")
         if samples is not before:
+            self._earlier_steps = steps
             name = self._run.set(order.version, samples, tells_others=True)
             self._mailbox.put(Slot.ORDER, order._replace(samples=name))
             # A loop that is still running keeps the earlier cursor, and notices.
@@ -278,6 +286,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self._peers.look_for_replicas()
         self._compare_ranks()
         with_lightning.check_resume(self)
+        with_lightning.check_length(self, self._earlier_steps)
         share, cursor = self.share, self._cursor
         if self.restart:
             cursor = replace(cursor)
@@ -347,7 +356,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
             fits = fits and not order.readers % (share.world_size * workers)
             if not (fits or self._has_warned or share.rank):
                 text = "this epoch began with batches of %d for %d processes. Until it ends, "
-                text += "several processes read each compressed file"
+                text += "each process reads many more files. To avoid that, keep those numbers"
                 _log.warning(text, order.batch_size, order.readers)
         else:
             readers = self._peers.readers(start.epoch, workers)

@@ -113,6 +113,23 @@ def check_resume(dataset: StreamingDataset[Any]) -> None:
             )
 
 
+def check_length(dataset: StreamingDataset[Any], earlier: int) -> None:
+    """Refuses a loop that Lightning would end after the `earlier` number of batches."""
+    trainer = calling_trainer()
+    if (
+        trainer is None
+        or not trainer.training
+        or not isinstance(trainer.limit_train_batches, float)
+    ):
+        return
+    if trainer.num_training_batches == earlier != len(dataset.share):
+        raise RuntimeError(
+            "Lightning would end this epoch without the new files. Pass new_files_at_resume=True "
+            "to StreamingDataset. Or call take_new_files() in on_train_epoch_end, and give the "
+            "Trainer reload_dataloaders_every_n_epochs=1"
+        )
+
+
 def _load_unused_state(fit: Any, dataset: StreamingDataset[Any]) -> None:
     """Lightning saves the states of loaders at the end of an epoch, but does not load them."""
     loaders = [each for each in fit._combined_loader.flattened if hasattr(each, "state_dict")]
