@@ -1,0 +1,1 @@
+‚ªstep_aside…¦server¤disk§symptom§starved¥peers‘§seconds	®silent_servers‘

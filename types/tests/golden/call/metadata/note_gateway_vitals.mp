@@ -1,0 +1,1 @@
+‚§gateway¦report‚¦vitals‚ªcomplaints‘ƒ§symptom¬packets_lost¤peer§seconds	§reached‘¨readable‘

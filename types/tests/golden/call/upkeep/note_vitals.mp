@@ -1,0 +1,1 @@
+ƒ¦server¦vitals‚ªcomplaints‘ƒ§symptom¬packets_lost¤peer§seconds	§reached‘¥disks‘‚¤disk¦millis

@@ -1,0 +1,1 @@
+—¬volume_hangs«volume_slow§starved«unreachable¬unresponsive±large_frames_lost¬packets_lost
