@@ -91,6 +91,9 @@ def begin(life: Life, bucket: Bucket, destruction: Destruction, options: str) ->
 
     rehearsed = site.run(f"{BEGIN} {options} --dry-run --json")
     answer = site.both(f"{BEGIN} {options} --json")
+    if answer.ok and answer.json()["waiting"]:
+        # A version that no name showed any more has gone between the two operators.
+        answer = site.run(f"{BEGIN} {options} --json")
     if rehearsed.ok != answer.ok:
         detail = f"the dry run says {rehearsed.text}, and the real run {answer.text}"
         life.report(Promise.TRUE, "a dry run tells what happens", detail)
