@@ -78,8 +78,8 @@ mod tests {
         ("client/src/read/fetched.rs", 1),
         ("client/src/session/lookup_batcher.rs", 1),
         ("client/src/task.rs", 1),
+        ("client/src/write/parked_chunk.rs", 1),
         ("client/src/write/pipeline.rs", 1),
-        ("client/src/write/upload.rs", 1),
         ("gateway/src/admin/operations.rs", 1),
         ("gateway/src/http/listener.rs", 1),
         ("gateway/src/s3/batch/entry_stream.rs", 3),
@@ -89,6 +89,7 @@ mod tests {
         ("rpc/src/calls/channel.rs", 1),
         ("rpc/src/calls/http2.rs", 1),
         ("rpc/src/connection/accept.rs", 1),
+        ("rpc/src/connection/dial.rs", 1),
         ("storage-node/src/node.rs", 2),
         // Their owners get the panic, or report it as a failure.
         ("client/src/recode/mod.rs", 1),
