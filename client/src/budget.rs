@@ -4,10 +4,10 @@
 //! takes the chunk's first byte, a GET reserves a read before it asks a disk.
 //!
 //! ```text
-//! common     7/16   uploads, downloads, reading ahead
+//! common     9/16   uploads, downloads, reading ahead
 //! finishing  1/8    whole chunks that were begun, when the common lane is empty
 //! reads      3/16   the next read of a download, when the common lane is empty
-//! rescue     1/4    rebuilding and sending again
+//! rescue     1/8    rebuilding and sending again
 //! ```
 //!
 //! Each lane serves users in fair order, and the reservations of one user in the order of their arrival. What always holds:
@@ -34,13 +34,11 @@ use types::size::ByteCount;
 
 pub(crate) use crate::fair::semaphore::Permit as Reservation;
 
-/// The rescue lane has one part in this many.
-const RESCUE_PART: usize = 4;
+/// The rescue lane and the finishing lane have one part in this many together, and half of that each.
+const RESERVE_PART: usize = 4;
 /// The reads lane has one part in this many of the rest.
 const READS_PART: usize = 4;
-/// The finishing lane has one part in this many.
-const FINISHING_PART: usize = 8;
-/// A smaller finishing lane would not hold a chunk of 4+2. Its bytes then stay in the common lane.
+/// A smaller finishing lane would not hold a chunk of 4+2. Its bytes then stay in the rescue lane.
 const MIN_FINISHING_BYTES: usize = 7 << 20;
 /// Chunks on their way to the disks have one part in this many, and at least so many bytes. More would only wait in the
 /// queues of the disks, where their time runs out.
@@ -112,11 +110,12 @@ impl BufferBudget {
     /// A budget of `total` bytes, in which a wait ends if nobody is served for `timeout`.
     pub(crate) fn new(total: ByteCount, timeout: Duration) -> Self {
         let total = total.as_usize();
-        let rescue = total / RESCUE_PART;
-        let reads = (total - rescue) / READS_PART;
-        let finishing = Some(total / FINISHING_PART).filter(|it| *it >= MIN_FINISHING_BYTES);
+        let reserve = total / RESERVE_PART;
+        let reads = (total - reserve) / READS_PART;
+        let common = total - reserve - reads;
+        let finishing = Some(reserve / 2).filter(|it| *it >= MIN_FINISHING_BYTES);
         let finishing = finishing.unwrap_or(0);
-        let common = total - rescue - reads - finishing;
+        let rescue = reserve - finishing;
         let sending = MIN_SENDING_BYTES.max(total / SENDING_PART);
         Self {
             common: Lane::new(common, common / EXPRESS_PART),

@@ -51,6 +51,8 @@ pub(crate) struct ChunkBuilder {
     idle_looks: u32,
     /// The gateway itself holds back the next bytes.
     is_held_back: bool,
+    /// It has waited for the rest of its memory, and keeps that unless its client stalls.
+    has_waited: bool,
     /// Sealed segments.
     segments: usize,
     /// Where the unsealed segment begins, with the room for its nonce. If the buffer ends here, none has begun.
@@ -109,6 +111,7 @@ impl ChunkBuilder {
             seen: None,
             idle_looks: 0,
             is_held_back: false,
+            has_waited: false,
             segments: 0,
             begins: 0,
             last_plain: 0,
@@ -176,7 +179,9 @@ impl ChunkBuilder {
         self.idle_looks = self.idle_looks.saturating_add((!self.is_held_back).into());
         match self.seen.replace(length) {
             _ if self.idle_looks > STALLED_LOOKS => ClientPace::Stalled,
-            Some(before) if length - before < self.part_bytes() => ClientPace::Slow,
+            Some(before) if length - before < self.part_bytes() && !self.has_waited => {
+                ClientPace::Slow
+            }
             _ => ClientPace::Brisk,
         }
     }
@@ -209,7 +214,8 @@ impl ChunkBuilder {
     }
 
     /// Waits until it has memory for `bytes` in total, if it returned some. It then reserves a further part of the
-    /// chunk, so that it does not wait for each segment.
+    /// chunk, so that it does not ask for each segment. If it has to wait, it takes all that it will need: memory that all
+    /// begun chunks share in small pieces lets none of them end.
     pub(crate) async fn reacquire(
         &mut self,
         budget: &BufferBudget,
@@ -220,9 +226,17 @@ impl ChunkBuilder {
             return Ok(());
         }
         let wanted = self.capacity.min(bytes + self.part_bytes());
-        match budget.reserve_further(wanted - held, self.capacity).await? {
-            FurtherMemory::More(more) => self.memory.join(more),
-            FurtherMemory::Whole(whole) => (self.memory, self.is_finishing) = (whole, true),
+        if let Some(more) = budget.try_reserve_for_upload(wanted - held) {
+            self.memory.join(more);
+        } else {
+            match budget
+                .reserve_further(self.capacity - held, self.capacity)
+                .await?
+            {
+                FurtherMemory::More(more) => self.memory.join(more),
+                FurtherMemory::Whole(whole) => (self.memory, self.is_finishing) = (whole, true),
+            }
+            self.has_waited = true;
         }
         (self.seen, self.idle_looks) = (None, 0);
         let length = self.framed.len();

@@ -283,7 +283,8 @@ async fn a_modest_user_is_hardly_delayed() {
         sleep(MEASURED / 2).await;
         let beside = user(1.0).scope(modest()).await;
         assert!(storm.take() > one_link());
-        // Here, reads and writes share one direction of a link, so both requests wait behind two or three packets.
-        assert!(beside < alone * 4, "{beside:?}, not {alone:?}");
+        // Here, reads and writes share one direction of a link, so both requests wait behind a few packets: 2.5 to 5.5
+        // times as long, by how the streams fall. Behind a single shard, each would take 16 times as long.
+        assert!(beside < alone * 6, "{beside:?}, not {alone:?}");
     }
 }

@@ -98,7 +98,7 @@ async fn stalled_clients_do_not_lock_others_out() {
 }
 
 /// All uploads of a crowd end, in little more time than the memory allows.
-/// Method: eight times as many slow clients as there is memory for chunks, at one pace and at several.
+/// Method: seven times as many slow clients as there is memory for chunks, at one pace and at several.
 #[tokio::test(start_paused = true)]
 async fn a_crowd_of_slow_uploads_ends() {
     const PIECE: usize = 128 << 10;
@@ -128,9 +128,9 @@ async fn a_crowd_of_slow_uploads_ends() {
         };
         let begun = tokio::time::Instant::now();
         futures::future::join_all(pauses.iter().cycle().take(40).enumerate().map(send)).await;
-        // Five at a time would take 160 s.
+        // Six at a time would take 140 s.
         assert!(
-            begun.elapsed() < Duration::from_secs(240),
+            begun.elapsed() < Duration::from_secs(180),
             "{:?}",
             begun.elapsed()
         );
