@@ -38,6 +38,7 @@ use lines::Lines;
 use plan::{MissingItems, Planner};
 use s3s::{Body, S3Error, S3ErrorCode, S3Result, StdError, s3_error};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The most lines of a batch.
@@ -46,8 +47,10 @@ const MAX_LINES: usize = 100_000;
 const MAX_LINES_BYTES: usize = 16 << 20;
 /// A missing item among the first ones is reported with the status of the answer.
 const FOUND_FIRST: usize = 1000;
-/// The memory that a batch counts beside its lines, for what it has looked up.
-const BATCH_BYTES: usize = 128 << 10;
+/// A shorter body counts as this long.
+const MIN_BODY_BYTES: usize = 16 << 10;
+/// How long a batch waits while too many others are open. S3 clients commonly give up after a minute.
+const TURN_TIMEOUT: Duration = Duration::from_secs(50);
 /// Asks for marks instead of missing items. The parameter is for clients that cannot set headers.
 const MISSING_HEADER: &str = "x-strongroom-missing";
 const MISSING_PARAMETER: &str = "missing";
@@ -63,6 +66,8 @@ pub(crate) async fn get(call: &Call, payload: Payload) -> S3Result<Response> {
     let (body, memory) =
         read_body(call, payload, MAX_LINES_BYTES, "The lines of a batch have").await?;
     let lines = Lines::check(body)?;
+    let turn = tokio::time::timeout(TURN_TIMEOUT, call.resources.batches.take()).await;
+    let turn = turn.map_err(|_| S3ErrorCode::SlowDown)?;
     let mut reader = EntryReader::new(Planner::new(call, missing)?, lines);
     if missing == MissingItems::Fail {
         reader.find_first(FOUND_FIRST).await?;
@@ -73,8 +78,8 @@ pub(crate) async fn get(call: &Call, payload: Payload) -> S3Result<Response> {
     let pieces = stream::iter(first)
         .chain(reader.stream())
         .map(move |piece| {
-            // The memory is held as long as the answer lasts.
-            let _ = &memory;
+            // Both are held as long as the answer lasts.
+            let _ = (&memory, &turn);
             span.in_scope(|| frame(piece))
         });
     Ok(typed(
@@ -83,7 +88,7 @@ pub(crate) async fn get(call: &Call, payload: Payload) -> S3Result<Response> {
     ))
 }
 
-/// Reads the body of a batch, and reserves the memory for answering it. `subject` begins the message about a long one.
+/// Reads the body of a batch, and reserves its memory. `subject` begins the message about a long one.
 async fn read_body(
     call: &Call,
     payload: Payload,
@@ -100,7 +105,7 @@ async fn read_body(
             }
             _ => error,
         })?;
-    let bytes = u32::try_from(read.bytes.len() + BATCH_BYTES).unwrap_or(u32::MAX);
+    let bytes = u32::try_from(read.bytes.len().max(MIN_BODY_BYTES)).unwrap_or(u32::MAX);
     let memory = Arc::clone(&call.resources.batch_memory).try_acquire_many_owned(bytes);
     let memory = memory.map_err(|_| S3ErrorCode::SlowDown)?;
     Ok((read.into_bytes().into(), memory))

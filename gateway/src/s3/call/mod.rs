@@ -40,9 +40,11 @@ const MAX_COMPLETIONS: usize = 16;
 const MAX_COPIES: usize = 16;
 /// Packs that are made or stored at once. Each holds up to 16 MiB of small objects.
 const MAX_PACKS: usize = 8;
+/// Batches that are being answered. Each has about 128 KiB of what it has looked up.
+const MAX_BATCHES: usize = 1000;
 /// Groups of entries that all batches read at a time.
 const MAX_BATCH_READS: usize = 8;
-/// Bytes of the lines of batches that are being answered.
+/// Bytes of the lines of batches that wait or are being answered.
 const BATCH_MEMORY: usize = 128 << 20;
 /// A request that waits longer for its turn is answered `SlowDown`.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,6 +64,7 @@ pub(crate) struct Resources {
     pub(crate) completions: FairTurns,
     pub(crate) copies: FairTurns,
     pub(crate) transfers: FairTurns,
+    pub(crate) batches: FairTurns,
     pub(crate) batch_reads: FairTurns,
     pub(crate) batch_memory: Arc<Semaphore>,
     pub(crate) notifications: Arc<Notifications>,
@@ -79,6 +82,7 @@ impl Resources {
             completions: FairTurns::new(MAX_COMPLETIONS),
             copies: FairTurns::new(MAX_COPIES),
             transfers: FairTurns::new(MAX_PACKS),
+            batches: FairTurns::new(MAX_BATCHES),
             batch_reads: FairTurns::new(MAX_BATCH_READS),
             batch_memory: Arc::new(Semaphore::new(BATCH_MEMORY)),
             notifications: Arc::new(notifications),
