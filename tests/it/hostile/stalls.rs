@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use strongroom_tests::process::Vitals;
-use strongroom_tests::{Cluster, Content, wait_until};
+use strongroom_tests::{Cluster, Content, Shape, wait_until};
 use strongroom_wire::{now, signed_chunks};
 
 /// The server's timeout for a handshake, a request head and a body.
@@ -29,6 +29,8 @@ const DRIP: Duration = Duration::from_secs(1);
 const EACH: usize = 3;
 /// More than the sockets of both ends can buffer.
 const BIG: u64 = 48 * MIB;
+/// By default the budget follows the machine, and with it what paused downloads may read ahead.
+const BUDGET: [&str; 2] = ["--transfer-memory-mib", "512"];
 /// How much more memory the server may use after the clients are gone.
 const MEMORY: u64 = 192 << 20;
 /// Longest wait for a small object on another connection at the same time.
@@ -58,7 +60,8 @@ enum Then {
 /// server's descriptors, memory and log.
 #[tokio::test]
 async fn stalled_clients_are_disconnected() {
-    let mut cluster = Cluster::start("stalls").expect("the cluster starts");
+    let mut cluster =
+        Cluster::start_with("stalls", Shape::default(), &BUDGET).expect("the cluster starts");
     let keys = cluster.credentials().expect("credentials");
     let at = cluster.endpoints().s3;
     let target = Target {
