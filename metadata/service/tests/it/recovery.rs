@@ -204,6 +204,7 @@ fn giving_up_takes_two_operators_each_time() {
     machine.apply(Command::Raise(RaiseLevel { level: 9 }));
     assert!(!may(1, 3) && !may(1, 3) && !may(2, 4));
     assert!(may(2, 3) && may(2, 1) && may(1, 1) && !may(5, 1));
+    assert!(!may(1, 100), "more was lost since");
     approval(ApprovalCommand::EndGiveUp);
     assert!(!may(2, 3));
 }

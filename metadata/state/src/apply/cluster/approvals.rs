@@ -45,10 +45,12 @@ pub(in crate::apply) fn apply(txn: &mut Txn<'_>, command: &ApprovalCommand) -> A
         ApprovalCommand::Approve { by, number } => approve(txn, *by, *number),
         ApprovalCommand::GiveUp { by, objects } => {
             revoked_operators::check(txn, *by)?;
-            let is_own = |(_, row): &(u64, ApprovalRow)| {
-                row.requested_by == *by || row.approved_by == Some(*by)
+            // A run that was interrupted goes on, but not with what was lost since.
+            let covers = |(_, row): &(u64, ApprovalRow)| {
+                (row.requested_by == *by || row.approved_by == Some(*by))
+                    && matches!(row.subject, ApprovalSubject::GiveUp { objects: seen } if *objects <= seen)
             };
-            if open_give_ups(txn)?.iter().any(is_own) {
+            if open_give_ups(txn)?.iter().any(covers) {
                 return Ok(Reply::Done);
             }
             let subject = ApprovalSubject::GiveUp { objects: *objects };
