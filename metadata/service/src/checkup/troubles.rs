@@ -62,6 +62,7 @@ impl ComplaintBoard {
             .complaints
             .retain(|it| it.peer.is_some() == it.symptom.is_about_peer());
         vitals.complaints.truncate(MAX_ENTRIES);
+        vitals.complaints.shrink_to_fit();
         self.reports.insert((node, role), (at, vitals.complaints));
     }
 
