@@ -24,6 +24,7 @@ pub(crate) mod slot_moves;
 mod table_updates;
 pub(crate) mod unreadable_objects;
 mod unreadable_uploads;
+mod wanted_chunks;
 
 use crate::server::MetadataServer;
 use listed_groups::ListedGroups;

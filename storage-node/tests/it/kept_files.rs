@@ -1,7 +1,10 @@
 //! The files of the metadata's copy on a disk.
 
 use crate::upkeep::{SHARDS, World, disk, key};
+use crate::world;
 use bytes::Bytes;
+use types::ByteOffset;
+use types::wire::ShardStore;
 use types::wire::disk_copy::{
     CopyAnswer, CopyCall, CopyEpoch, CopyError, CopyFileKind, CopyFileName,
 };
@@ -58,4 +61,18 @@ async fn an_absent_disk_lacks_no_shard() {
         verify(SHARDS, 1).await,
         Err(CopyError::Unavailable(_))
     ));
+}
+
+/// Parts of a damaged shard may still be read, so it is not called missing.
+#[test]
+fn a_damaged_shard_is_not_missing() {
+    world::run(async {
+        let disk = world::stamped(1).await;
+        let node = world::node(&disk, world::SMALL).await;
+        let put = world::shard(world::DISK, 0, 5000, 0);
+        node.put(put.clone()).await.unwrap();
+        disk.corrupt_byte("volume-00000001", ByteOffset::new(1024), 4);
+        let answer = node.answer_copy_call(world::DISK, CopyCall::VerifyShard(put.key));
+        assert_eq!(answer.await, Err(CopyError::DamagedShard));
+    });
 }

@@ -136,7 +136,7 @@ fn give_up(cluster: &Cluster, objects: u64) -> Result<()> {
         (true, _) => write_json(&json!({ "given_up": given_up, "unreadable": left }))?,
         (false, 0) => write_line(&format!("{} object versions are given up", given_up.len()))?,
         (false, count) => write_line(&format!(
-            "{count} objects stay. They are locked, a data set version has them, or their shards are being repaired:{}",
+            "{count} objects stay. They are locked, a data set version has them, or disks still have parts of their shards:{}",
             object_lines(&left, MAX_NAMED)
         ))?,
     }

@@ -375,7 +375,7 @@ pub struct UnreadableObject {
 pub struct UnreadablePage {
     /// In the order of bucket ids and keys.
     pub objects: Vec<UnreadableObject>,
-    /// The last object that was checked: the next page begins after it. `None` if all objects were checked.
+    /// Where the next page begins; callers only hand it back. `None` if all objects were checked.
     pub next: Option<(BucketId, ObjectKey)>,
 }
 

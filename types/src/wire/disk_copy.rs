@@ -199,6 +199,9 @@ pub enum CopyError {
     /// The caller no longer leads.
     #[error("a later leader has written to it")]
     Superseded,
+    /// The rest of it may still be read.
+    #[error("a part of the shard is damaged")]
+    DamagedShard,
 }
 
 /// How far the copy is, as the leader knows it.

@@ -1,6 +1,7 @@
 //! Finds the objects of restored rows whose shards the disks no longer have. It needs no running server.
 
-use super::unreadable_objects::{RunJudge, all_unreadable, chunks_with};
+use super::unreadable_objects::{RunJudge, all_unreadable};
+use super::wanted_chunks::chunks_with;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::GROUPS;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,12 +65,11 @@ impl RunJudge for ShardInventory {
         let Some(group) = self.groups.get(&run.group) else {
             return Ok(false);
         };
-        Ok(chunks_with(blob, run, bytes).all(|(chunk, segments)| {
+        Ok(chunks_with(blob, run, bytes).all(|chunk| {
             let held = |slot| self.slots.get(&(run.group, slot)).into_iter().flatten();
-            let has = |slot| held(slot).any(|it| it.has(chunk));
-            let stored = group.slots().map(|(slot, _)| slot);
-            let stored = stored.filter(|slot| group.profile.has_bytes(segments, slot.0));
-            stored.filter(|slot| !has(*slot)).count() <= group.profile.parity_shards()
+            let has = |slot| held(slot).any(|it| it.has(chunk.id));
+            let lacking = chunk.slots(group).filter(|(slot, _)| !has(*slot));
+            lacking.count() <= group.profile.parity_shards()
         }))
     }
 }

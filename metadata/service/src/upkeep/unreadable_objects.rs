@@ -6,27 +6,26 @@
 use crate::server::{MetadataServer, lock};
 use crate::upkeep::disks_of_servers::{disks_in, disks_of_removed_servers};
 use crate::upkeep::repair_tally::{SlotSet, slot_bit};
-use crate::upkeep::unreadable_uploads::{self, UnreadableUpload};
+use crate::upkeep::unreadable_uploads;
 use metadata_state::queries::datasets::{self, KeptObject};
 use metadata_state::queries::object_lookup::runs_covering;
 use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     BLOBS, BUCKETS, BlobRow, BlobRowLocation, DATASETS, HeadRow, KeptVersion, MANIFESTS, REPAIRS,
-    TableKey,
+    TableKey, UploadKey,
 };
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::block::SEGMENT_BYTES;
 use types::id::{BlobId, BucketId, GroupId, NodeId};
 use types::manifest::ChunkRun;
 use types::name::ObjectKey;
 use types::wire::admin::{UnreadableObject, UnreadablePage};
 use types::wire::metadata::MetadataError;
-use types::{ByteCount, ChunkId, Profile};
+use types::{ByteCount, Profile};
 
 /// Objects that one read checks.
 const AT_ONCE: usize = 1000;
@@ -99,8 +98,11 @@ impl MetadataServer {
             return Ok(found);
         }
         let began = Instant::now();
-        // Objects that only versions of data sets have come last.
+        // Objects that only versions of data sets have come after the others, and uploads last.
         if let Some(after) = &after {
+            if let Some(from) = unreadable_uploads::position(after) {
+                return self.unreadable_uploads(short, Some(from)).await;
+            }
             let dataset = after.0;
             if self
                 .read(move |store| DATASETS.contains(store, &dataset))
@@ -153,12 +155,12 @@ impl MetadataServer {
             found.objects.extend(page.objects);
             let is_full = found.objects.len() >= NAMED || began.elapsed() >= ANSWERED_WITHIN;
             if page.next.is_none() {
-                let uploads = self.unreadable_uploads(&short).await?;
-                found
-                    .objects
-                    .extend(uploads.into_iter().map(|it| it.object));
+                let uploads = self.unreadable_uploads(short, None).await?;
+                found.objects.extend(uploads.objects);
+                found.next = uploads.next;
+                return Ok(found);
             }
-            if page.next.is_none() || is_full {
+            if is_full {
                 found.next = page.next;
                 return Ok(found);
             }
@@ -166,22 +168,27 @@ impl MetadataServer {
         }
     }
 
-    /// The first of them, if there are many.
-    pub(super) async fn unreadable_uploads(
+    async fn unreadable_uploads(
         &self,
-        short: &Arc<DegradedGroups>,
-    ) -> Result<Vec<UnreadableUpload>, MetadataError> {
-        let (mut found, mut from) = (Vec::new(), None);
+        short: Arc<DegradedGroups>,
+        mut from: Option<UploadKey>,
+    ) -> Result<UnreadablePage, MetadataError> {
+        let began = Instant::now();
+        let mut found = UnreadablePage::default();
         loop {
-            let judge = Arc::clone(short);
+            let judge = Arc::clone(&short);
             let page =
                 self.read(move |store| unreadable_uploads::page(store, &*judge, from.as_ref()));
             let (uploads, next) = page.await?;
-            found.extend(uploads);
-            from = next;
-            if from.is_none() || found.len() >= NAMED {
+            found
+                .objects
+                .extend(uploads.into_iter().map(|it| it.object));
+            let is_full = found.objects.len() >= NAMED || began.elapsed() >= ANSWERED_WITHIN;
+            found.next = next.as_ref().and_then(unreadable_uploads::cursor);
+            if next.is_none() || (is_full && found.next.is_some()) {
                 return Ok(found);
             }
+            from = next;
         }
     }
 
@@ -355,28 +362,6 @@ pub(super) fn has_enough_shards(
         }
     }
     Ok(true)
-}
-
-/// The chunks of a run that have any of these bytes of a blob, each with the number of its segments.
-pub(super) fn chunks_with(
-    (profile, length): (Profile, ByteCount),
-    run: &ChunkRun,
-    bytes: &Range<u64>,
-) -> impl Iterator<Item = (ChunkId, usize)> + use<> {
-    let in_chunk = profile.segments_per_chunk() as u64;
-    let chunk_bytes = in_chunk * SEGMENT_BYTES as u64;
-    let wanted = bytes.start / chunk_bytes..=(bytes.end - 1) / chunk_bytes;
-    let segments = length.get().div_ceil(SEGMENT_BYTES as u64);
-    let (first_chunk, first_index) = (run.first_chunk, run.first_index);
-    let indexes = run.indexes().filter(move |index| wanted.contains(index));
-    indexes.map(move |index| {
-        let chunk = ChunkId::new(first_chunk.get() + index - first_index);
-        let left = segments.saturating_sub(index * in_chunk).min(in_chunk);
-        (
-            chunk,
-            usize::try_from(left).expect("a chunk has few segments"),
-        )
-    })
 }
 
 /// All objects that cannot be read, for rows that nobody else uses.

@@ -30,7 +30,7 @@ fn attributes(etag: &str) -> Attributes {
     }
 }
 
-fn checksums(number: u32) -> Vec<Checksum> {
+pub(crate) fn checksums(number: u32) -> Vec<Checksum> {
     vec![Checksum {
         algorithm: ChecksumAlgorithm::Crc32,
         kind: ChecksumKind::FullObject,

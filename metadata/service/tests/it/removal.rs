@@ -1,6 +1,7 @@
 //! Servers with disks are removed or revoked.
 
 use crate::fixture::{OverMemoryLog, chunk_bytes, key};
+use crate::multipart::checksums;
 use crate::service::Gateway;
 use crate::upkeep::gateway;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use strongroom_metadata::{Refusal, Reply};
 use types::placement::{Disk, Slot};
 use types::profile::DiskClass;
 use types::wire::admin::UnreadableObject;
-use types::wire::metadata::{MetadataError, WrittenLocation};
+use types::wire::metadata::{CommitPart, MetadataError, WrittenLocation};
 use types::wire::{MetadataService, UpkeepService};
 use types::{DiskId, NodeId};
 
@@ -139,6 +140,46 @@ async fn the_disks_of_a_revoked_server_are_out_of_reach() {
     assert_eq!(gateway.tolerates().await, Some(1));
     gateway.pass().await;
     assert_eq!(gateway.unreadable(None).await, []);
+}
+
+/// Unfinished uploads with a lost part are named once each, also if they need several answers and share names.
+#[tokio::test(start_paused = true)]
+async fn all_unreadable_uploads_are_named() {
+    let mut gateway = gateway().await;
+    let (node, _) = gateway.second_server(3).await;
+    let epoch = gateway.table().await.groups[0].epoch;
+    let names: Vec<String> = (0..1200).map(|it| format!("{:03}", it / 3)).collect();
+    for name in &names {
+        let upload = gateway.begin_upload(name).await;
+        let (mut commit, _) = gateway.chunked(name, chunk_bytes()).await;
+        if let WrittenLocation::Runs { runs, .. } = &mut commit.place {
+            runs[0].epoch = epoch;
+        }
+        let part = CommitPart {
+            request: commit.request,
+            bucket: commit.bucket,
+            key: commit.key,
+            upload,
+            number: 1,
+            etag: String::new(),
+            checksums: checksums(1),
+            blob: commit.blob,
+            wrap: commit.wrap,
+            wrap_expires_ms: commit.wrap_expires_ms,
+            length: commit.length,
+            place: commit.place,
+            copied_from: None,
+        };
+        gateway.server.commit_part(part).await.unwrap();
+    }
+    gateway.pass().await;
+    let first = gateway.server.unreadable(Some(node), None).await.unwrap();
+    assert!(first.next.is_some());
+    let rest = gateway.server.unreadable(Some(node), first.next).await;
+    let rest = rest.unwrap();
+    assert_eq!(rest.next, None);
+    let found = first.objects.iter().chain(&rest.objects);
+    assert!(found.map(|it| it.key.as_str()).eq(&names));
 }
 
 /// Slots move away from a revoked server's disks as from any other.

@@ -37,9 +37,8 @@ impl DiskHandle {
             CopyCall::Verify(name) => drop(disk.read_copy(name).await?),
             CopyCall::VerifyShard(key) => match self.open_disk.verify(key, throttle).await {
                 Ok(()) => {}
-                Err(ReadError::Missing { .. } | ReadError::Corrupt { .. }) => {
-                    return Err(CopyError::Missing);
-                }
+                Err(ReadError::Missing { .. }) => return Err(CopyError::Missing),
+                Err(ReadError::Corrupt { .. }) => return Err(CopyError::DamagedShard),
                 Err(error) => return Err(unavailable(error)),
             },
             CopyCall::Write(name, content) => {
