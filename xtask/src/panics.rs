@@ -1,4 +1,4 @@
-//! Picks the messages of panics from the output of tests. A run repeats them at its end, because a long log is often
+//! Picks the messages of panics and other failures from the output of tests. A run repeats them at its end, because a long log is often
 //! cut in the middle, and a test that fails rarely may not fail again.
 
 /// So that a run with many failures ends with a page, not with a second log.
@@ -18,7 +18,9 @@ impl Panics {
     /// Takes the next line of the output.
     pub(crate) fn read(&mut self, line: &str) {
         let line = line.trim();
-        if line.starts_with("thread '") && line.contains(" panicked at ") {
+        let is_panic = line.starts_with("thread '") && line.contains(" panicked at ");
+        // So `life` and pytest name a failure, and `half-broken` a row.
+        if is_panic || line.starts_with("FAILED ") || line.contains("| FAILED;") {
             self.open = MAX_LINES_OF_PANIC;
         } else if ["note: run with", "stack backtrace:", "---- ", "failures:"]
             .iter()
@@ -58,6 +60,14 @@ mod tests {
             ---- b stdout ----\nthread 'b' panicked at b.rs:3:4:\nthird\n\nfailures:\n    a\n    b\n";
         let expected = "\n    thread 'a' (41) panicked at a.rs:1:2:\n    first\n    second\
             \n    thread 'b' panicked at b.rs:3:4:\n    third";
+        assert_eq!(quoted(output), expected);
+    }
+
+    #[test]
+    fn failed_lives_are_picked() {
+        let output =
+            "seed-3: ok\nseed-6: FAILED; 24 steps\n\nFAILED seed-6; transcript\nwork ends\n";
+        let expected = "\n    FAILED seed-6; transcript\n    work ends";
         assert_eq!(quoted(output), expected);
     }
 
