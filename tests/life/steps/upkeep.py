@@ -202,7 +202,7 @@ def hand_over(life: Life, name: str, machine: str) -> None:
 @step("restarts", 2, calm)
 def restart_in_turn(life: Life, name: str) -> None:
     life.await_good(name)
-    answer = life.sites[name].run(f"upgrade {name}/cluster.toml --minutes 1")
+    answer = life.sites[name].run(f"upgrade {name}/cluster.toml --minutes {PATIENCE // 60}")
     if not answer.ok:
         troubles = "".join(f"; {it}" for it in (*life.halls[name].troubles, *life.halls[name].past))
         life.report(Promise.ENDS, "a good site can be upgraded", answer.text[-400:] + troubles)
