@@ -22,6 +22,7 @@ from indexing import index
 
 from strongroom import Client, Mixture
 from strongroom.order import Permutation
+from strongroom.source import Ordering
 
 MANUAL = Path(__file__).parents[3] / "docs" / "training" / "frameworks.md"
 LENGTH = 97
@@ -173,6 +174,8 @@ def test_every_program_of_the_manual_is_tested() -> None:
 def order_of(samples: Any, seed: int | None, epoch: int) -> list[int]:
     if not isinstance(samples, Mixture):
         return list(range(LENGTH) if seed is None else Permutation(LENGTH, seed, epoch))
+    # The manual trains with `order=2`, and validates without it.
+    samples = samples.in_order(Ordering(1 if seed is None else 2))
     draws = map(samples.order(seed, epoch), range(LENGTH))
     return [50 * source + sample for source, sample in draws]
 
