@@ -20,6 +20,8 @@ use types::wire::trouble::{Complaint, Symptom, Vitals};
 const SLOW_FROM: Duration = Duration::from_millis(50);
 /// Storing rows also computes, and waits for merges. So it only counts as hung, and only after this long.
 const ROWS_HANG_AFTER: Duration = Duration::from_secs(8);
+/// For so long after a hang, the write that hung still counts among the usual ones.
+const HANG_LINGERS: Duration = Duration::from_secs(3);
 /// Peers hear the worst time of so many looks. So one hiccup that all have had makes no server look better than another.
 const LOOKS_REMEMBERED: usize = 10;
 /// The rest doubles each time that the server gives way again within [`FORGIVEN_AFTER`].
@@ -42,6 +44,7 @@ struct State {
     vitals: Vitals,
     volume_times: VecDeque<Option<Duration>>,
     volume_unsound_since: Option<Instant>,
+    last_hung: Option<Instant>,
     last_unsound: Option<Instant>,
     /// When it last gave way, and the rest that this has earned.
     gave_way: Option<(Instant, Duration)>,
@@ -115,11 +118,15 @@ impl OwnStanding {
             None => false,
         };
         let (waiting, usual, now) = (self.waiting(), self.usual(), Instant::now());
-        let symptom = match waiting >= HANGS_AFTER {
+        let mut state = self.state();
+        if waiting >= HANGS_AFTER {
+            state.last_hung = Some(now);
+        }
+        let has_hung = state.last_hung.is_some_and(|at| now - at < HANG_LINGERS);
+        let symptom = match waiting >= HANGS_AFTER || (has_hung && is_slow) {
             true => Some(Symptom::VolumeHangs),
             false => is_slow.then_some(Symptom::VolumeSlow),
         };
-        let mut state = self.state();
         let since = state.volume_unsound_since.unwrap_or(now - waiting);
         state.volume_unsound_since = symptom.map(|_| since);
         let seconds = (now - since).as_secs();
@@ -213,6 +220,21 @@ mod tests {
         sleep(HANGS_AFTER).await;
         assert_eq!(symptoms(&own, 9000).await, [Symptom::VolumeHangs]);
         assert_eq!(own.standing().volume_ms, Some(2000));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_end_of_a_hang_is_no_new_trouble() {
+        let log = Arc::<WriteTimer>::default();
+        let own = OwnStanding::new(Arc::clone(&log), Arc::default());
+        let hung = log.begin();
+        sleep(5 * HANGS_AFTER).await;
+        assert_eq!(symptoms(&own, 1).await, [Symptom::VolumeHangs]);
+        drop(hung);
+        for _ in 0..8 {
+            sleep(500 * MILLISECOND).await;
+            assert_ne!(symptoms(&own, 1).await, [Symptom::VolumeSlow]);
+        }
+        assert_eq!(symptoms(&own, 1).await, []);
     }
 
     #[tokio::test(start_paused = true)]
