@@ -408,6 +408,11 @@ impl RaftNode {
         NodeId::new(self.id)
     }
 
+    /// How long the oldest running write to its volume has taken so far.
+    pub fn volume_wait(&self) -> Duration {
+        self.peers.own.waiting()
+    }
+
     /// The leader, as far as this server knows.
     pub fn leadership(&self) -> Leadership {
         let metrics = self.raft.metrics();

@@ -46,6 +46,8 @@ const DEFAULT_PROFILE: &str = "4+2";
 
 /// The leader takes up to three seconds for a checkup.
 const CHECKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// A metadata server is not ready once a write has taken so long. A busy volume takes less.
+const UNREADY_AFTER_HANG: Duration = Duration::from_secs(10);
 /// How old the gateways' probes may be for a status, and for metrics, which every gateway is asked for all the time.
 const STATUS_PROBE_AGE_MS: u64 = 1000;
 const METRICS_PROBE_AGE_MS: u64 = 15_000;
@@ -287,6 +289,12 @@ fn ensure_member(node: &RaftNode) -> Result<()> {
         "{id} is not a member of the metadata servers: it was removed, or is still to be added with \
          `strongroom metadata add {}`",
         id.number()
+    );
+    let hung = node.volume_wait();
+    ensure!(
+        hung < UNREADY_AFTER_HANG,
+        "its volume has hung for {} s; check its drive, its mount and the kernel's log",
+        hung.as_secs()
     );
     ensure!(
         node.leadership().leader.is_some(),

@@ -7,7 +7,7 @@ use crate::command::output::display::table;
 use crate::command::output::progress;
 use crate::command::output::progress::{ProgressStep, Unit};
 use crate::role;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use client::RemoteMetadata;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -23,6 +23,8 @@ use types::wire::metadata::MetadataError;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A learner that makes no progress for so long is not running.
 const NO_PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
+/// Longer than an election and a detour take.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -309,18 +311,25 @@ fn status(cluster: &Cluster) -> Result<()> {
     let (members, held) = cluster.ask(async |servers: &RemoteMetadata| {
         let members = servers.members().await;
         let members = members.context("asking for the metadata servers")?;
-        let held = match servers.held().await {
+        let held = match tokio::time::timeout(QUORUM_TIMEOUT, servers.held()).await {
             // Earlier builds never hold deletions.
-            Err(MetadataError::NoSuchCall) => None,
-            held => held.context("asking whether deletions are held")?,
+            Ok(Err(MetadataError::NoSuchCall)) => Ok(None),
+            Ok(held) => held.context("asking whether deletions are held"),
+            Err(_) => Err(anyhow!("no majority of the metadata servers works")),
         };
         Ok((members, held))
     })?;
-    if held.is_some() {
+    // Without a majority, the table is needed most.
+    show_members(cluster, &members)?;
+    if held?.is_some() {
         eprintln!(
             "deletions are held since the metadata was restored; allow them with: strongroom metadata release"
         );
     }
+    Ok(())
+}
+
+fn show_members(cluster: &Cluster, members: &[MetadataMember]) -> Result<()> {
     if cluster.json {
         return write_json(&members);
     }
@@ -342,11 +351,13 @@ fn row(member: &MetadataMember) -> Vec<String> {
         Some(silent) => format!("{:.1} s ago", silent as f64 / 1000.0),
         None => "never to this leader".to_owned(),
     };
+    // The leader does not know what such a server has.
+    let behind = member.silent_ms.map(|_| member.behind.to_string());
     vec![
         server_cell(member.node),
         member.address.clone(),
         role.to_owned(),
-        member.behind.to_string(),
+        behind.unwrap_or_else(|| "unknown".to_owned()),
         answered,
         trouble_text(member),
     ]
