@@ -33,7 +33,7 @@ use strongroom_tests::Joined;
 use strongroom_tests::roles::Server;
 
 /// Metrics that a healthy cluster does not have, or not within minutes, and when they appear.
-const RARE: [(&str, &str); 12] = [
+const RARE: [(&str, &str); 14] = [
     ("ALERTS", "while an alert fires"),
     (
         "strongroom_audit_export_failing",
@@ -45,6 +45,7 @@ const RARE: [(&str, &str); 12] = [
         "strongroom_disk_errors_total",
         "once an operation on a disk has failed",
     ),
+    ("strongroom_flapping", "while a server or a disk flaps"),
     (
         "strongroom_gateway_event_failures_total",
         "once a notification target has failed",
@@ -69,6 +70,10 @@ const RARE: [(&str, &str); 12] = [
     (
         "strongroom_outvoted_total",
         "once a disk has returned wrong data",
+    ),
+    (
+        "strongroom_trouble_seconds",
+        "while something is half broken",
     ),
 ];
 /// The file in which every metric of the product is described.
