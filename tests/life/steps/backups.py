@@ -165,6 +165,9 @@ def reopen(life: Life, name: str) -> None:
     life.must(name, site.add_second_operator(200 + life.moment), "a second operator")
     add_other_site(life, name)
     if other(name) in life.halls:
+        destruction = life.halls[other(name)].destruction
+        if destruction and destruction.stage == "waiting":
+            destruction.other_site_was_restored = True
         # The site key is that of the backup.
         introduce(life, name)
 
