@@ -97,15 +97,25 @@ def healing(life: Life) -> Iterator[tuple[str, str]]:
 def await_healing(life: Life, name: str, disk: str) -> None:
     """The other disks rebuild a lost one, or the status says why they do not."""
     site, hall = life.sites[name], life.halls[name]
+    number = site.disk_id(disk)
+
+    def is_not_needed() -> bool:
+        answer = site.ask("disk ls --json")
+        disks = answer.json() if answer.out.startswith("[") else []
+        is_absent = any(it["disk_text"] == number and it["state_text"] == "absent" for it in disks)
+        return is_absent and site.status().get("verdict", {}).get("level") == "good"
 
     def outcome() -> str:
         status = site.ask("repair status").out
+        # A new disk may be lost before it has got anything.
+        if "nothing is moved" in status and is_not_needed():
+            return "empty"
         return next((it for it in (": rebuilt on", "waits") if it in status), "")
 
     if not (ended := until(outcome, 2 * PATIENCE, pause=1)):
         life.end(Promise.ENDS, "healing ends", site.ask("repair status").text, name)
     site.run("repair status")
-    if ended == "waits":
+    if ended in ("waits", "empty"):
         raise Refused
     lost = hall.troubles.pop(f"{disk} is lost")
     hall.troubles[f"{disk} is healed"] = Trouble("healed", lost.mend)
