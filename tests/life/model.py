@@ -172,8 +172,8 @@ class Destruction:
     # Contents that an erasure may take wherever they are.
     contents: set[int] = field(default_factory=set)
     follows_request: bool = False
-    # In the waiting time. It may then send all objects again.
-    other_site_was_restored: bool = False
+    # The other site has added this one anew in the waiting time, so it may send all objects again.
+    was_added_again: bool = False
     # Uploads after this one came after the approval.
     last_write: int = 0
     # "waiting", "deleting", or "deleted" while keys are replaced.

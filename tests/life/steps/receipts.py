@@ -25,7 +25,7 @@ def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict
     if member and member not in contents.MEMBERS and finding["outcome"] != "not_found":
         life.report(Promise.TRUE, RULE, f"no shard has the member {member}: {finding}")
     survivors = [it["name"] for it in receipt.get("copies", ()) if not destruction.is_erasure]
-    facts = circumstances({"the other site was restored": destruction.other_site_was_restored})
+    facts = circumstances({"the site was added again": destruction.was_added_again})
     for place, body in remains(life, site, destruction, survivors):
         if not member or contents.member_mark(contents.number_in(body), member) in body:
             life.report(Promise.TRUE, RULE, f"--{destruction.kind}: {place} is readable{facts}")
