@@ -52,7 +52,9 @@ pub(crate) fn run(options: Options) -> Result<()> {
         return write_json(&status);
     }
     match healing::lines(&status).join("\n") {
-        text if text.is_empty() => write_line("no disk is away, and nothing is moved or repaired"),
+        text if text.is_empty() => {
+            write_line("no disk with data is away, and nothing is moved or repaired")
+        }
         text => write_line(&options.cluster.server_names()?.in_text(&text)),
     }
 }
