@@ -200,9 +200,12 @@ class Site:
         answer = self.ask("status --json")
         return answer.json() if answer.out.startswith("{") else {}
 
+    def listed_disks(self) -> list[dict[str, Any]]:
+        """Empty if the cluster does not answer."""
+        answer = self.ask("disk ls --json")
+        return answer.json() if answer.out.startswith("[") else []
+
     def disk_id(self, disk: str) -> str | None:
         """The newest disk of the cluster in that folder."""
-        answer = self.ask("disk ls --json")
-        disks = answer.json() if answer.out.startswith("[") else []
-        found = [it for it in disks if it.get("folder") == str(self.folder / disk)]
+        found = [it for it in self.listed_disks() if it.get("folder") == str(self.folder / disk)]
         return max(found, key=lambda it: it["disk"])["disk_text"] if found else None

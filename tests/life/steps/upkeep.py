@@ -100,8 +100,7 @@ def await_healing(life: Life, name: str, disk: str) -> None:
     number = site.disk_id(disk)
 
     def is_not_needed() -> bool:
-        answer = site.ask("disk ls --json")
-        disks = answer.json() if answer.out.startswith("[") else []
+        disks = site.listed_disks()
         is_absent = any(it["disk_text"] == number and it["state_text"] == "absent" for it in disks)
         return is_absent and site.status().get("verdict", {}).get("level") == "good"
 
