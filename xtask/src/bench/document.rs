@@ -3,7 +3,7 @@
 
 use super::rows::Case;
 use super::run::Run;
-use super::{chart, goals, headlines, links, table};
+use super::{chart, headlines, links, table};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::Path;
@@ -38,18 +38,7 @@ const SECTIONS: [Section; 3] = [
         picture: "performance-links.svg",
         caption: "Share of the links, and bytes sent for each byte",
         is_in: |run| run.link_mbit.is_some(),
-        tables: |run| {
-            let mut missed = links::results::goals(run);
-            missed.retain(|goal| goal.met() != Some(true));
-            let verdict = match missed[..] {
-                [] => "All goals of these cases are met.\n".into(),
-                _ => format!(
-                    "All goals of these cases are met, except:\n\n{}",
-                    goals::table(&missed)
-                ),
-            };
-            Ok(format!("{}\n{verdict}", links::results::tables(run)))
-        },
+        tables: |run| Ok(links::results::tables(run)),
         chart: links::results::chart,
     },
     Section {
