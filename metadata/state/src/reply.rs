@@ -494,6 +494,10 @@ pub enum TransferRefusal {
         "the bucket has mirrored another bucket of that site. If this one shall replace its objects, add --go-back once"
     )]
     FormerSource,
+    #[error(
+        "the sender's bucket lacks transfer {0}, for which its site has signed a receipt: it was restored from a backup, or is another bucket. So the demoted bucket would lose more than `strongroom dataset demote` has listed. To keep it as it is, run `strongroom dataset promote` on it. To replace its objects, add --go-back once; the version that `demote` has named stays"
+    )]
+    ReceiptForgotten(u64),
 }
 
 impl From<TransferRefusal> for MetadataError {

@@ -10,6 +10,7 @@ use metadata_state::command::{NewExport, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{
     ExportPermission, NUMBERS_PER_INCARNATION, exports_of, live_dataset, permission, protection,
+    received_by,
 };
 use metadata_state::queries::unsent::{MAX_NOTED, left_by};
 use metadata_state::store::{Store, StoreError};
@@ -355,6 +356,7 @@ fn sender_state(
         left_by(store, export).try_fold(dataset.left_out, |count, row| row.map(|_| count + 1))?;
     Ok(Some(SenderState {
         ledger_ends,
+        received: received_by(store, bucket, export.to)?,
         // A mirror has at most one of them under this number.
         replaced: replaced.split_off(replaced.len().saturating_sub(100)),
         left_out,

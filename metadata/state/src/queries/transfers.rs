@@ -8,7 +8,7 @@ use crate::store::txn::Rows;
 use crate::tables::TableKey;
 use crate::tables::{
     BUCKET_USAGE, BUCKETS, BucketRow, DATASETS, DROPPED_DATASETS, DatasetRow, EXPORT_APPROVALS,
-    EXPORTS, ExportRow, MIRRORS, MirrorRow, NAMED_REVISIONS, SITES,
+    EXPORTS, ExportRow, MIRRORS, MirrorRow, NAMED_REVISIONS, RECEIVED, SITES,
 };
 use types::id::BucketId;
 use types::wire::metadata::{AUTOMATIC_VERSIONS, Bucket, MirrorStage, Protection};
@@ -94,6 +94,25 @@ pub fn exports_of(rows: &impl Rows, bucket: BucketId) -> Result<Vec<ExportRow>, 
         .scan(rows, &bucket.bytes())
         .map(|row| Ok(row?.1))
         .collect()
+}
+
+/// The buckets of another cluster that this bucket has mirrored, each with the last transfer that has arrived.
+///
+/// # Errors
+/// When the store is broken.
+pub fn received_by(
+    rows: &impl Rows,
+    bucket: BucketId,
+    from: ClusterId,
+) -> Result<Vec<(BucketId, u64)>, StoreError> {
+    let mut received = Vec::new();
+    for row in RECEIVED.entries(rows, &from.to_string().bytes()) {
+        let ((_, source), last) = row?;
+        if last.mirror == bucket {
+            received.push((source, last.number));
+        }
+    }
+    Ok(received)
 }
 
 /// A version of this bucket that is not removed.

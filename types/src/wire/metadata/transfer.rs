@@ -182,6 +182,9 @@ pub struct TransferContents {
 pub struct SenderState {
     /// The highest number in its ledger from each time between two restores. It has forgotten transfers above these.
     pub ledger_ends: Vec<u64>,
+    /// The last transfer that its bucket has got from each bucket of the receiver, while it was a mirror.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub received: Vec<(BucketId, u64)>,
     /// Removed versions that had the number of this one.
     pub replaced: Vec<DatasetIdentity>,
     /// As in [`Dataset::left_out`].

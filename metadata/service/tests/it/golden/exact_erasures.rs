@@ -34,9 +34,17 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     }];
     let sender = SenderState {
         ledger_ends: vec![7, 1_000_000_002],
+        received: Vec::new(),
         replaced: vec![IDENTITY],
         left_out: 1,
         protection: protection(),
+    };
+    let way_back = IncomingTransfer {
+        sender: Some(SenderState {
+            received: vec![(bucket, 7)],
+            ..sender.clone()
+        }),
+        ..incoming()
     };
     let open = IncomingTransfer {
         sender: Some(sender),
@@ -86,6 +94,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
             },
         ),
         ("open guarded transfer", T::Open(open)),
+        ("open the way back", T::Open(way_back)),
     ];
     let ask = DestructionCommand::Ask {
         by: 1,
@@ -107,7 +116,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     steps.into_iter().chain([ask]).collect()
 }
 
-pub(super) fn refusals() -> [(&'static str, Refusal); 6] {
+pub(super) fn refusals() -> [(&'static str, Refusal); 7] {
     [
         ("inexact erasure", TransferRefusal::Inexact),
         ("sender behind", TransferRefusal::SenderBehind(7)),
@@ -115,6 +124,7 @@ pub(super) fn refusals() -> [(&'static str, Refusal); 6] {
         ("no such state", TransferRefusal::NoSuchState),
         ("awaits destruction", TransferRefusal::AwaitsDestruction),
         ("former source", TransferRefusal::FormerSource),
+        ("receipt forgotten", TransferRefusal::ReceiptForgotten(7)),
     ]
     .map(|(name, refusal)| (name, Refusal::Transfer(refusal)))
 }

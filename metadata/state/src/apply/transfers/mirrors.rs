@@ -19,7 +19,8 @@ use crate::feature_level;
 use crate::queries::past_states::is_to_be_destroyed;
 use crate::queries::time::cluster_time_ms;
 use crate::queries::transfers::{
-    NUMBERS_PER_INCARNATION, next_automatic_number, site_of, versions_of_bucket,
+    NUMBERS_PER_INCARNATION, exports_of, next_automatic_number, received_by, site_of,
+    versions_of_bucket,
 };
 use crate::reply::{MAX_DATASETS, Refusal, Reply, TransferRefusal};
 use crate::store::StoreError;
@@ -106,6 +107,7 @@ fn admit(rows: &impl Rows, transfer: &IncomingTransfer) -> Result<Admitted, Appl
         if mirror.source.is_none() && last.is_none() && base.is_none() {
             check_former_source(rows, transfer)?;
         }
+        check_way_back(rows, &mirror, transfer)?;
         check_sender(&mirror, last.map(|last| last.number), transfer, base)?;
     }
     let holder =
@@ -143,12 +145,34 @@ fn is_guarded(rows: &impl Rows) -> Result<bool, StoreError> {
 
 /// A demoted bucket has no source. It must not follow a wrong one of a site whose other bucket it has mirrored.
 fn check_former_source(rows: &impl Rows, transfer: &IncomingTransfer) -> Result<(), ApplyError> {
-    for row in RECEIVED.scan(rows, &transfer.from.to_string().bytes()) {
-        if row?.1.mirror == transfer.bucket && !transfer.may_go_back {
-            return Err(TransferRefusal::FormerSource.into());
-        }
+    match transfer.may_go_back || received_by(rows, transfer.bucket, transfer.from)?.is_empty() {
+        true => Ok(()),
+        false => Err(TransferRefusal::FormerSource.into()),
     }
-    Ok(())
+}
+
+/// A demoted bucket counts on the other site having all that it has confirmed. A restore there may have undone that.
+fn check_way_back(
+    rows: &impl Rows,
+    mirror: &MirrorRow,
+    transfer: &IncomingTransfer,
+) -> Result<(), ApplyError> {
+    let shows_its_own = mirror.shown.is_some() && (mirror.source.is_none() || mirror.is_demoted);
+    let Some(sender) =
+        (transfer.sender.as_ref()).filter(|_| shows_its_own && !transfer.may_go_back)
+    else {
+        return Ok(());
+    };
+    let ledger = exports_of(rows, transfer.bucket)?;
+    let confirmed =
+        (ledger.iter()).rfind(|row| row.to == transfer.from && row.record.confirmed.is_some());
+    let has = |wanted| {
+        (sender.received.iter()).any(|&(of, last)| of == transfer.bucket && last >= wanted)
+    };
+    match confirmed.map(|row| row.record.number) {
+        Some(number) if !has(number) => Err(TransferRefusal::ReceiptForgotten(number).into()),
+        _ => Ok(()),
+    }
 }
 
 /// Refuses a sender that was restored to a time before the version which the mirror shows.

@@ -15,6 +15,7 @@ use anyhow::{Result, ensure};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use std::collections::BTreeMap;
 use types::wire::metadata::Protection;
 
 /// What a bucket has sent and received.
@@ -254,7 +255,6 @@ pub(crate) fn demote(client: &S3Client, bucket: &str, as_json: bool) -> Result<(
     let transfers = Transfers::of(client, bucket)?;
     let kept = transfers.mirror.as_ref().and_then(|it| it.shows.clone());
     let kept = kept.context("the bucket is a mirror already, and shows nothing")?;
-    let sent = transfers.exports.iter().rfind(|it| it.confirmed.is_some());
     let all = versions(client, bucket)?;
     // The version may be gone, and its number given again. And a state of replication may have gone without objects.
     let since = |it: &LedgerEntry| {
@@ -268,23 +268,33 @@ pub(crate) fn demote(client: &S3Client, bucket: &str, as_json: bool) -> Result<(
         }
     };
     let number = kept.name.rsplit("--").next().unwrap_or_default();
-    let diff = sent.map(|it| {
+    let diff = |it| {
         format!(
             "strongroom dataset diff s3://{bucket} {} {number}",
             since(it)
         )
-    });
+    };
+    let confirmed = || transfers.exports.iter().filter(|it| it.confirmed.is_some());
+    let last_of_sites: BTreeMap<_, _> = confirmed().map(|it| (&it.site, diff(it))).collect();
     if as_json {
-        return write_json(
-            &json!({ "kept": kept, "last_confirmed": sent.map(|it| it.version), "diff": diff }),
-        );
+        let last = confirmed().next_back();
+        return write_json(&json!({
+            "kept": kept, "last_confirmed": last.map(|it| it.version), "diff": last.map(diff), "diffs": last_of_sites,
+        }));
     }
     write_line(&format!(
         "{bucket} is a mirror now. What it had is kept as {}",
         kept.name
     ))?;
-    write_line(&match diff {
-        Some(diff) => format!("what was written here after the last receipt: {diff}"),
-        None => "no transfer of it has a receipt, so any of its objects may leave the bucket with the next import".to_owned(),
+    for (site, diff) in &last_of_sites {
+        write_line(&format!(
+            "what was written here after the last receipt of {site}: {diff}"
+        ))?;
+    }
+    write_line(match last_of_sites.is_empty() {
+        true => {
+            "no transfer of it has a receipt, so any of its objects may leave the bucket with the next import"
+        }
+        false => "a transfer from any other site may replace all of its objects",
     })
 }
