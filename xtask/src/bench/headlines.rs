@@ -19,13 +19,11 @@ const SCHEMES: [(&str, &str); 2] = [
 /// A table for each scheme that was measured.
 pub(super) fn tables(run: &Run) -> String {
     let table = |(scheme, title)| {
-        let rows: String = measured(run, scheme)
-            .map(|(case, wanted)| row(run, case, wanted))
-            .collect();
+        let rows: String = measured(run, scheme).map(|case| row(run, case)).collect();
         (!rows.is_empty()).then(|| {
             format!(
-                "| {title} | one process | processes | MinIO | ÷ MinIO | wanted | processor: one process | processes | MinIO |\n\
-                 |---|---|---|---|---|---|---|---|---|\n{rows}"
+                "| {title} | one process | processes | MinIO | ÷ MinIO | processor: one process | processes | MinIO |\n\
+                 |---|---|---|---|---|---|---|---|\n{rows}"
             )
         })
     };
@@ -36,7 +34,7 @@ pub(super) fn tables(run: &Run) -> String {
         .join("\n")
 }
 
-fn row(run: &Run, case: Case, wanted: f64) -> String {
+fn row(run: &Run, case: Case) -> String {
     let (id, servers) = (case.id(), [ONE_PROCESS, STRONGROOM, MINIO]);
     let speeds =
         servers.map(
@@ -52,15 +50,8 @@ fn row(run: &Run, case: Case, wanted: f64) -> String {
         cpu(run, case, server).map_or("–".into(), |cpu| format!("{cpu:.2} {unit}"))
     });
     let times = ratio(run, &id, MINIO).map_or("–".into(), |times| format!("{times:.2}"));
-    let verdict = match speed_goal(run, case, wanted).met() {
-        Some(false) => ", **missed**",
-        _ => "",
-    };
     let (speeds, costs) = (speeds.join(" | "), costs.join(" | "));
-    format!(
-        "| {} | {speeds} | {times} | ≥ {wanted}{verdict} | {costs} |\n",
-        title(case)
-    )
+    format!("| {} | {speeds} | {times} | {costs} |\n", title(case))
 }
 
 pub(super) fn goals(run: &Run) -> Vec<Goal> {
@@ -118,8 +109,9 @@ pub(super) fn chart(run: &Run) -> Result<String> {
     )
 }
 
-fn measured(run: &Run, scheme: &'static str) -> impl Iterator<Item = (Case, f64)> {
-    Case::headlines(scheme).filter(|(case, _)| run.cases.contains_key(&case.id()))
+fn measured(run: &Run, scheme: &'static str) -> impl Iterator<Item = Case> {
+    let cases = Case::headlines(scheme).map(|(case, _)| case);
+    cases.filter(|case| run.cases.contains_key(&case.id()))
 }
 
 fn title(case: Case) -> String {
