@@ -5,8 +5,8 @@ use crate::error::BucketError;
 use types::ObjectKey;
 use types::id::BucketId;
 use types::wire::metadata::{
-    BucketTransfers, ChangePage, Dataset, Export, ExportRecord, ExportSource, Import, KeyHistory,
-    LeftOutObject, ListChanges, MirrorChange, MirrorStage, MirrorWork, PendingRewrite,
+    Arrival, BucketTransfers, ChangePage, Dataset, Export, ExportRecord, ExportSource, Import,
+    KeyHistory, LeftOutObject, ListChanges, MirrorChange, MirrorStage, MirrorWork, PendingRewrite,
     ShardVerdict, WallTime, WantedExport,
 };
 
@@ -40,7 +40,7 @@ calls! {
     fn promote_mirror(bucket: BucketId) -> bool;
     fn demote_bucket(bucket: BucketId) -> ();
     fn next_rewrite(bucket: BucketId, key: ObjectKey, last: Option<ShardVerdict>) -> Option<PendingRewrite>;
-    fn key_histories(bucket: BucketId, keys: Vec<ObjectKey>, with_names: bool) -> Vec<KeyHistory>;
+    fn key_histories(bucket: BucketId, arrivals: Vec<Arrival>) -> Vec<KeyHistory>;
     fn exchange_letters(bucket: BucketId, letters: Vec<String>) -> Vec<String>;
     fn leave_out(bucket: BucketId, number: u64, objects: Vec<LeftOutObject>) -> ();
     fn open_older_import(bucket: BucketId, header: String) -> Import;

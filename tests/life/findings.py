@@ -39,11 +39,6 @@ class ExpectedFailure:
         return finding.rule == self.rule and bool(re.search(self.detail, finding.detail, re.S))
 
 
-def circumstances(facts: dict[str, object]) -> str:
-    """The end of a detail: those facts that hold. Expected failures are told apart by them."""
-    return "".join(f"; {fact}" for fact, holds in facts.items() if holds)
-
-
 def mended_stories() -> dict[str, str]:
     listed = tomllib.loads(EXPECTED.with_name("mended.toml").read_text())
     return {name: fields["story"] for name, fields in listed.items()}

@@ -172,8 +172,6 @@ class Destruction:
     # Contents that an erasure may take wherever they are.
     contents: set[int] = field(default_factory=set)
     follows_request: bool = False
-    # The other site has added this one anew in the waiting time, so it may send all objects again.
-    was_added_again: bool = False
     # Uploads after this one came after the approval.
     last_write: int = 0
     # "waiting", "deleting", or "deleted" while keys are replaced.

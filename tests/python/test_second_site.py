@@ -1,11 +1,13 @@
 """What a mirror guards, what replication goes on without, and whether a failover is safe."""
 
+import io
 import re
 import time
 
 import pytest
 from halls import two_halls, wait_until
 from steward import MIB
+from test_erasure import end_waiting_time
 from test_transfer import bodies, carry, export, fill, refusal, replicate
 
 CLIENT_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
@@ -173,6 +175,19 @@ def test_the_way_back_lists_what_was_not_sent_and_keeps_named_keys(halls):
     assert a.s3.head_object(Bucket="back", Key="secret")["SSEKMSKeyId"].endswith("narrow")
 
 
+def test_the_way_back_is_refused_to_a_bucket_that_lacks_a_confirmed_transfer(halls):
+    a, b = halls
+    mirrored(a, b, "forgotten", {"key": b"confirmed"})
+    fill(b, "stranger", {"key": b"other"})
+    a.run("strongroom dataset demote s3://forgotten")
+    b.both("strongroom site approve hall-a stranger --replicate")
+    line = f"strongroom dataset replicate s3://stranger --to hall-a {a.target()} --once"
+    assert "lacks transfer 1" in b.run(f"{line} --target s3://forgotten", code=1)
+    assert bodies(a, "forgotten") == {"key": b"confirmed"}
+    b.run(f"{line} --target s3://forgotten --go-back")
+    assert bodies(a, "forgotten") == {"key": b"other"}
+
+
 def test_a_mirror_that_a_transfer_has_filled_is_promoted(halls):
     a, b = halls
     mirrored(a, b, "full", {"1": bytes(MIB)})
@@ -206,3 +221,28 @@ def test_one_carrier_finds_the_approved_buckets(halls):
     finally:
         for hall in halls:
             hall.use("open")
+
+
+def test_an_erasure_that_waits_takes_what_a_transfer_brings_again(halls):
+    a, b = halls
+    records = {"small": b"record", "in-parts": b"r" * 9 * MIB}
+
+    def send(objects):
+        for key, body in objects.items():
+            a.s3.upload_fileobj(io.BytesIO(body), "again", key)
+        return re.findall(r"again--v\d+", replicate(a, b, "again"))[-1]
+
+    mirrored(a, b, "again", {"other": b"stays"})
+    send(records)
+    fill(b, "deleted", {"key": b"record"})
+    targets = "--erase again/small --erase again/in-parts --erase deleted/key"
+    b.both(f"strongroom destroy begin --reason r --after 1h {targets}")
+    b.s3.delete_object(Bucket="deleted", Key="key")
+    mirrored(a, b, "deleted", {"key": b"record"})
+    between = send(dict.fromkeys(records, b"corrected"))
+    send(records)
+    end_waiting_time(b)
+    wait_until(lambda: not re.search('"(Waiting|Deleting)"', b.run("strongroom destroy status --json")))
+    for bucket, key in (("again", "small"), ("again", "in-parts"), ("deleted", "key")):
+        assert refusal(b.s3.get_object, Bucket=bucket, Key=key) == "ObjectErased"
+    assert bodies(b, between) == {"other": b"stays"} | dict.fromkeys(records, b"corrected")

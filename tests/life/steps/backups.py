@@ -12,7 +12,7 @@ from ..model import Backup, Hall, Holdings, Name
 from ..site import NAMED_KEY, Answer, until
 from .access import share
 from .faults import empty
-from .mirrors import add_other_site_again, introduce, other
+from .mirrors import add_other_site, introduce, other
 from .table import Refused, each, step
 
 # Storage servers note a change of access within ten seconds.
@@ -163,7 +163,7 @@ def reopen(life: Life, name: str) -> None:
     site = life.sites[name]
     life.must(name, site.run("metadata release"), "`metadata release`")
     life.must(name, site.add_second_operator(200 + life.moment), "a second operator")
-    add_other_site_again(life, name)
+    add_other_site(life, name)
     if other(name) in life.halls:
         # The site key is that of the backup.
         introduce(life, name)

@@ -178,13 +178,5 @@ def introduce(life: Life, name: str) -> None:
     add_other_site(life, other(name))
 
 
-def add_other_site_again(life: Life, name: str) -> None:
-    """After its removal or a restore, when this site may no longer know what the other one has."""
-    add_other_site(life, name)
-    far = life.halls.get(other(name))
-    if far and far.destruction and far.destruction.stage == "waiting":
-        far.destruction.was_added_again = True
-
-
 def add_other_site(life: Life, name: str) -> None:
     life.must(name, life.sites[name].both(ground.introduction(other(name))), "`site add`")

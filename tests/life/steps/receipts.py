@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from .. import contents
-from ..findings import Promise, circumstances
+from ..findings import Promise
 from ..judge import BucketReader
 from ..life import Life
 from ..model import Destruction
@@ -25,10 +25,9 @@ def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict
     if member and member not in contents.MEMBERS and finding["outcome"] != "not_found":
         life.report(Promise.TRUE, RULE, f"no shard has the member {member}: {finding}")
     survivors = [it["name"] for it in receipt.get("copies", ()) if not destruction.is_erasure]
-    facts = circumstances({"the site was added again": destruction.was_added_again})
     for place, body in remains(life, site, destruction, survivors):
         if not member or contents.member_mark(contents.number_in(body), member) in body:
-            life.report(Promise.TRUE, RULE, f"--{destruction.kind}: {place} is readable{facts}")
+            life.report(Promise.TRUE, RULE, f"--{destruction.kind}: {place} is readable")
 
 
 def note_what_is_left(life: Life, site: str, destruction: Destruction) -> None:
@@ -54,7 +53,9 @@ def remains(
             yield f"the copy {bucket.describe(name)}", entry.body
     for bucket in hall.buckets.values():
         # The cluster cannot know what was uploaded again in the waiting time.
-        again = {it.number for it in bucket.view().values() if it.write not in destruction.named}
+        later = (it for it in bucket.view().values() if it.write not in destruction.named)
+        # An erasure recognises what a transfer brings again.
+        again = {it.number for it in later if not (destruction.is_erasure and bucket.is_mirror)}
         destroyed = set(destruction.named.values()) - again
         for name, body in BucketReader(life, bucket).other_names():
             is_named = destruction.names(bucket, name) and (bucket.made, name) in destruction.left

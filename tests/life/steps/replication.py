@@ -10,7 +10,7 @@ from ..model import AUTOMATIC, Bucket, State
 from ..site import Answer
 from .datasets import differing
 from .mirrors import (
-    add_other_site_again,
+    add_other_site,
     add_version,
     check_kept,
     check_requests,
@@ -153,7 +153,7 @@ def remove_site(life: Life, bucket: Bucket) -> None:
     life.must(bucket.site, life.run(bucket, f"site rm {far}"), "`site rm`")
     # The judge sees it if anything arrives.
     life.run(bucket, line)
-    add_other_site_again(life, bucket.site)
+    add_other_site(life, bucket.site)
     for its in life.hall(bucket).buckets.values():
         its.approved_at_level = None
 

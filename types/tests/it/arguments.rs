@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Mutex;
 use strongroom_types::wire::metadata::{
-    ErasureObstacle, LeftOutObject, LeftOutReason, ShardVerdict, WallTime,
+    Arrival, ErasureObstacle, LeftOutObject, LeftOutReason, RecordIdentity, ShardVerdict, WallTime,
 };
 use types::placement::{Disk, Slot};
 use types::wire::accounts::{AccessKeySecret, AccessKeyState, NewAccessKey, PolicyDocument};
@@ -192,7 +192,17 @@ fn transfer_calls(line: &Line) {
         reason: LeftOutReason::ClientKey,
     };
     send(line.next_rewrite(BUCKET, key(), Some(verdict)));
-    send(line.key_histories(BUCKET, vec![key()], true));
+    let record = RecordIdentity {
+        length: 3,
+        etag: "900150983cd24fb0d6963f7d28e17f72".into(),
+        later_etags: Vec::new(),
+        ranges: Vec::new(),
+    };
+    let arrival = Arrival {
+        key: key(),
+        content: Some((record, WallTime(1_700_000_000_000))),
+    };
+    send(line.key_histories(BUCKET, vec![arrival]));
     send(line.exchange_letters(BUCKET, vec!["signed lines".into()]));
     send(line.leave_out(BUCKET, 7, vec![left_out]));
     send(line.open_older_import(BUCKET, "signed lines".into()));

@@ -5,9 +5,9 @@ use super::permit::Permit;
 use crate::s3::protocol::error::ToS3;
 use s3s::S3Result;
 use types::wire::metadata::{
-    BucketTransfers, ChangePage, ChangePosition, ChangeScope, Dataset, Export, ExportRecord,
-    ExportSource, Import, KeyHistory, LeftOutObject, ListChanges, MirrorChange, MirrorStage,
-    MirrorWork, PendingRewrite, ShardVerdict, WallTime, WantedExport,
+    Arrival, BucketTransfers, ChangePage, ChangePosition, ChangeScope, Dataset, Export,
+    ExportRecord, ExportSource, Import, KeyHistory, LeftOutObject, ListChanges, MirrorChange,
+    MirrorStage, MirrorWork, PendingRewrite, ShardVerdict, WallTime, WantedExport,
 };
 use types::{BucketId, ObjectKey};
 
@@ -72,8 +72,8 @@ impl Permit<Whole> {
     }
 
     /// For the gateway's own decisions about what arrives in a mirror.
-    pub(crate) async fn key_histories(&self, keys: Vec<ObjectKey>) -> S3Result<Vec<KeyHistory>> {
-        self.read(|client, bucket| client.key_histories(bucket.id, keys, false))
+    pub(crate) async fn key_histories(&self, arrivals: Vec<Arrival>) -> S3Result<Vec<KeyHistory>> {
+        self.read(|client, bucket| client.key_histories(bucket.id, arrivals))
             .await
             .map_err(ToS3::to_s3)
     }
@@ -153,7 +153,8 @@ impl Permit<Listing> {
     pub(crate) async fn erased_keys(&self, mut keys: Vec<ObjectKey>) -> S3Result<Vec<KeyHistory>> {
         let prefix = self.target.prefix.as_deref().unwrap_or_default();
         keys.retain(|key| key.as_str().starts_with(prefix));
-        self.read(|client, bucket| client.key_histories(bucket.id, keys, true))
+        let arrivals = keys.into_iter().map(|key| Arrival { key, content: None });
+        self.read(|client, bucket| client.key_histories(bucket.id, arrivals.collect()))
             .await
             .map_err(ToS3::to_s3)
     }

@@ -1,5 +1,5 @@
-//! Compares what arrives with what its key has had here. An erased record stays out, and an object that comes back keeps
-//! its named key.
+//! Compares what arrives with what its key has had here. An erased record stays out. An object that comes back keeps
+//! its named key, and counts as a copy of its earlier version, so that an erasure which still waits takes both.
 
 use super::pack::{Content, Entry, PackedObject};
 use super::plan::Source;
@@ -16,7 +16,7 @@ use futures::stream;
 use s3s::{S3Result, s3_error};
 use serde_json::{Value, json};
 use types::wire::metadata::{
-    ChangePosition, ChangedObject, EXACT_ERASURE_LEVEL, Erasure, KeyHistory, ObjectState,
+    Arrival, ChangePosition, ChangedObject, EXACT_ERASURE_LEVEL, Erasure, KeyHistory, ObjectState,
     RecordIdentity,
 };
 use types::{Attributes, ObjectKey};
@@ -66,10 +66,9 @@ impl<'a> Arrivals<'a> {
 
     /// One admission for each entry.
     pub(super) async fn admit(&mut self, entries: &[&Entry]) -> S3Result<Vec<Admission<'a>>> {
-        let with_bytes = entries.iter().filter(|it| object_of(it).is_some());
-        let keys: Vec<_> = with_bytes.map(|it| it.key.clone()).collect();
-        let histories = match self.permit.filter(|_| !keys.is_empty()) {
-            Some(permit) => permit.key_histories(keys).await?,
+        let arrivals: Vec<_> = entries.iter().filter_map(|it| arrival_of(it)).collect();
+        let histories = match self.permit.filter(|_| !arrivals.is_empty()) {
+            Some(permit) => permit.key_histories(arrivals).await?,
             None => Vec::new(),
         };
         let admit = |entry: &&Entry| match object_of(entry)
@@ -143,6 +142,7 @@ impl<'a> Arrivals<'a> {
             .filter(|_| object.has_named_key && is_its);
         Ok(Admission::Store(Mirror {
             encryption: named_key.map(Method::Named),
+            original: history.same_content,
             ..self.mirror.clone()
         }))
     }
@@ -209,6 +209,15 @@ fn object_of(entry: &Entry) -> Option<&PackedObject> {
         Content::Whole(object) | Content::Part(object, _) => Some(object),
         _ => None,
     }
+}
+
+fn arrival_of(entry: &Entry) -> Option<Arrival> {
+    let object = object_of(entry)?;
+    let content = RecordIdentity::of(object.length.get(), &object.attributes, Vec::new());
+    Some(Arrival {
+        key: entry.key.clone(),
+        content: Some((content, object.modified)),
+    })
 }
 
 /// For an import: which of these keys have had a record that was erased. Below feature level 9, none is known.

@@ -106,7 +106,7 @@ pub(super) async fn restore(
         {
             return Ok(());
         }
-        original = Some((source, head));
+        original = Some(head.version);
     }
     let mirror = Mirror {
         encryption: match &before.attributes.encryption {
@@ -115,7 +115,7 @@ pub(super) async fn restore(
             }
             _ => None,
         },
-        original: original.as_ref().map(|(source, head)| (&**source, head)),
+        original,
         ..mirror.clone()
     };
     let wanted = ChangedObject {

@@ -19,7 +19,9 @@ use s3s::{S3ErrorCode, S3Result};
 use std::sync::Arc;
 use types::attributes::WritePurpose;
 use types::encryption::ObjectEncryption;
-use types::wire::metadata::{MirrorChange, ObjectLock, SelectedPart, Tags, WriteCondition};
+use types::wire::metadata::{
+    CopySource, MirrorChange, ObjectLock, SelectedPart, Tags, WriteCondition,
+};
 use types::{Attributes, ObjectKey, VersionId};
 
 /// A mirror in one turn.
@@ -30,8 +32,8 @@ pub(super) struct Mirror<'a> {
     pub(super) turn: u64,
     /// What objects are written with in place of the bucket's default.
     pub(super) encryption: Option<Method>,
-    /// The object here that the bytes are read from. The copy is recorded, so that an erasure finds it.
-    pub(super) original: Option<(&'a Permit<Object>, &'a ObjectHead)>,
+    /// The version of the same key that has these bytes already. The copy is recorded, so that an erasure finds it.
+    pub(super) original: Option<VersionId>,
 }
 
 pub(super) enum PartOutcome {
@@ -82,17 +84,9 @@ impl<'a> Mirror<'a> {
             Content::Whole(object) | Content::Part(object, _) => {
                 let new = self.new_object(key, &object).await?;
                 let class = new.attributes.storage_class;
-                let upload = match self.original {
-                    Some((source, head)) => new.permit.put_copy(source, head, class).await,
-                    None => new.permit.put(class, Some(object.length)).await,
-                };
-                let mut upload = write(
-                    upload
-                        .map_err(ToS3::to_s3)?
-                        .bound_to(new.encryption.binding()),
-                    bytes,
-                )
-                .await?;
+                let upload = new.permit.put(class, Some(object.length)).await;
+                let upload = upload.map_err(ToS3::to_s3)?;
+                let mut upload = write(self.prepared(upload, key, &new), bytes).await?;
                 upload.set_lock(object.lock);
                 let stored = new.permit.commit(
                     upload,
@@ -164,21 +158,9 @@ impl<'a> Mirror<'a> {
             return Ok(PartOutcome::UploadGone);
         }
         let (number, class) = (part.number, new.attributes.storage_class);
-        let upload = match self.original {
-            Some(original) => {
-                permit
-                    .put_copied_part(number, class, original, part.length)
-                    .await
-            }
-            None => permit.put_part(number, class, Some(part.length)).await,
-        };
-        let upload = write(
-            upload
-                .map_err(ToS3::to_s3)?
-                .bound_to(new.encryption.binding()),
-            bytes,
-        )
-        .await?;
+        let upload = permit.put_part(number, class, Some(part.length)).await;
+        let upload = upload.map_err(ToS3::to_s3)?;
+        let upload = write(self.prepared(upload, key, &new), bytes).await?;
         permit
             .commit_part(upload, part.etag.clone(), part.checksums.clone())
             .await
@@ -242,6 +224,18 @@ impl<'a> Mirror<'a> {
             copied => copied
                 .map(|_| true)
                 .map_err(|error| about(source.key(), error.to_s3())),
+        }
+    }
+
+    fn prepared(&self, upload: Upload, key: &ObjectKey, new: &NewObject) -> Upload {
+        let upload = upload.bound_to(new.encryption.binding());
+        match self.original {
+            Some(version) => upload.copied_from(CopySource {
+                bucket: new.permit.bucket().id,
+                key: key.clone(),
+                version,
+            }),
+            None => upload,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Notes which object an approved version is, for as long as its erasure waits.
 //!
-//! Its owner may delete it meanwhile. Other sites then still have it, and only this note can say what to ask them for.
+//! Its owner may delete it meanwhile. Other sites then still have it, and only this note can say what to ask them for,
+//! or recognise it when they send it again.
 
 use super::outgoing_requests::Subject;
 use crate::server::MetadataServer;
@@ -14,12 +15,13 @@ use types::name::ObjectKey;
 use types::wire::destruction::DestructionTarget;
 use types::wire::metadata::{MetadataError, RecordIdentity};
 
-/// An approved version that has no note yet.
-struct Unheld {
+/// An object version whose erasure operators have approved.
+#[derive(Clone)]
+pub(crate) struct ApprovedVersion {
     at: (u64, u32),
-    object: (BucketId, ObjectKey),
+    pub(crate) object: (BucketId, ObjectKey),
     member: Option<String>,
-    version: VersionId,
+    pub(crate) version: VersionId,
 }
 
 impl MetadataServer {
@@ -58,6 +60,17 @@ impl MetadataServer {
         version: VersionId,
     ) -> Result<(), MetadataError> {
         self.remove_site_secret(&row_name(at, version)).await
+    }
+
+    /// `None`: it has no note yet, or no longer.
+    pub(crate) async fn held_record(
+        &self,
+        of: &ApprovedVersion,
+    ) -> Result<Option<RecordIdentity>, MetadataError> {
+        let mut found = self
+            .site_secrets::<Subject>(row_name(of.at, of.version))
+            .await?;
+        Ok(found.pop().map(|(.., subject)| subject.record))
     }
 
     async fn held_requests(&self) -> Result<Vec<Subject>, MetadataError> {
@@ -101,35 +114,45 @@ fn row_name((number, index): (u64, u32), version: VersionId) -> String {
     )
 }
 
-/// Those of the records whose erasure has not begun. A cluster without sites needs none.
-fn unheld(store: &Store) -> Result<Vec<Unheld>, StoreError> {
+/// Those without a note, of the records whose erasure has not begun. A cluster without sites needs none.
+fn unheld(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
     let mut all = Vec::new();
-    let has_sites = SITES.scan(store, &[]).next().transpose()?.is_some();
-    let Some((number, row)) = open_destruction(store)?.filter(|_| has_sites) else {
+    if SITES.scan(store, &[]).next().transpose()?.is_none() {
+        return Ok(all);
+    }
+    let due = due_erasure(store)?.map(|due| due.at);
+    for it in approved_versions(store)? {
+        if Some(it.at) != due && !SITE_SECRETS.contains(store, &row_name(it.at, it.version))? {
+            all.push(it);
+        }
+    }
+    Ok(all)
+}
+
+/// Those of the records whose erasure has not ended.
+pub(crate) fn approved_versions(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
+    let mut all = Vec::new();
+    let Some((number, row)) = open_destruction(store)? else {
         return Ok(all);
     };
-    let first = row.gone + u32::from(due_erasure(store)?.is_some());
-    for (index, target) in (0..).zip(row.targets).filter(|(index, _)| *index >= first) {
-        let DestructionTarget::Record {
+    for (index, target) in (0..)
+        .zip(row.targets)
+        .filter(|(index, _)| *index >= row.gone)
+    {
+        if let DestructionTarget::Record {
             bucket,
             key,
             member,
             versions,
             ..
         } = target
-        else {
-            continue;
-        };
-        for version in versions {
-            let at = (number, index);
-            if !SITE_SECRETS.contains(store, &row_name(at, version))? {
-                all.push(Unheld {
-                    at,
-                    object: (bucket, key.clone()),
-                    member: member.clone(),
-                    version,
-                });
-            }
+        {
+            all.extend(versions.into_iter().map(|version| ApprovedVersion {
+                at: (number, index),
+                object: (bucket, key.clone()),
+                member: member.clone(),
+                version,
+            }));
         }
     }
     Ok(all)

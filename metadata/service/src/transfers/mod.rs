@@ -16,7 +16,7 @@
 mod choice;
 mod erasures;
 mod exports;
-mod held_requests;
+pub(crate) mod held_requests;
 mod imports;
 mod incoming_requests;
 mod letters;

@@ -155,6 +155,14 @@ pub enum ErasureObstacle {
     Linked,
 }
 
+/// A key under which something is about to be stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Arrival {
+    pub key: ObjectKey,
+    /// What a transfer brings, and its date. `None`: it is an import, for which the targets of destructions are searched.
+    pub content: Option<(RecordIdentity, super::WallTime)>,
+}
+
 /// What a bucket remembers about a key under which something is about to be stored.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyHistory {
@@ -167,6 +175,9 @@ pub struct KeyHistory {
     pub named_key: Option<NamedKeyUse>,
     /// That named key is only for an object with this ETag. `None`: for any, since the mirror was demoted.
     pub only_for: Option<String>,
+    /// An object version with the content that arrives: the same write, or one whose erasure waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub same_content: Option<VersionId>,
 }
 
 /// It has ETags and the context of a key, which are never printed.

@@ -52,7 +52,7 @@ pub use dataset_description::{
 };
 pub use digests::{DigestPage, ObjectDigests};
 pub use erasure::{
-    EXACT_ERASURE_LEVEL, ErasedRecord, Erasure, ErasureObstacle, FILLER_NAME, KeyHistory,
+    Arrival, EXACT_ERASURE_LEVEL, ErasedRecord, Erasure, ErasureObstacle, FILLER_NAME, KeyHistory,
     PendingRewrite, RecordIdentity, ShardVerdict,
 };
 pub use error::{ExceededQuota, MetadataError};
@@ -386,10 +386,9 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
         fn next_rewrite(bucket: BucketId, key: ObjectKey, last: Option<ShardVerdict>) -> Option<PendingRewrite>;
 
-        /// Those of at most 1000 keys about which there is something to say. `with_names` also searches the targets of
-        /// destructions. Linearizable.
+        /// Those of at most 1000 keys about which there is something to say. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
-        fn key_histories(bucket: BucketId, keys: Vec<ObjectKey>, with_names: bool) -> Vec<KeyHistory>;
+        fn key_histories(bucket: BucketId, arrivals: Vec<Arrival>) -> Vec<KeyHistory>;
 
         /// Takes in those letters that are for this cluster, and returns the bucket's letters for other sites.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]

@@ -204,12 +204,15 @@ fn end_what_needs_nobody(txn: &mut Txn<'_>, due: &DueErasure) -> Result<bool, Ap
             has_work = true;
         }
     }
+    let is_waiting = obstacle(txn)?.is_some();
     for (at, row, key, now) in ready(txn, due, None)? {
         let ended = match now {
             Queued::Gone => QueueEnd::Gone,
             Queued::Note => QueueEnd::Clean,
             // Otherwise anybody who may copy the record could stop its erasure everywhere.
             Queued::Locked if !row.is_named => QueueEnd::Remains(ErasureObstacle::Locked),
+            // Its writer may begin again at once. While the erasure waits, that would never end.
+            Queued::Upload if is_waiting => continue,
             Queued::Upload => {
                 uploads::abort_one(txn, at.1.bucket, &key, at.2)?;
                 // Nobody has looked for a member in it.
