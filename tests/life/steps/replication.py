@@ -45,7 +45,7 @@ def replicate(life: Life, bucket: Bucket, options: str = "") -> None:
     if answer.ok:
         bucket.last_confirmed = bucket.offered[-1]
         check_requests(life, bucket, mirror, life.moment)
-    elif has_no_obstacle(life, bucket, mirror):
+    elif has_no_obstacle(life, bucket, mirror) and not waits_for_named_key(mirror, answer):
         plain = {key for key, it in bucket.view().items() if not it.key}
         if not is_partial or plain & set(differing_keys(life, bucket, mirror)):
             life.report(Promise.ENDS, "replication goes on", answer.text[-400:])
@@ -134,6 +134,12 @@ def has_no_obstacle(life: Life, bucket: Bucket, mirror: Bucket | None) -> bool:
         return False
     is_behind = mirror and (mirror.made < bucket.made or "restored" in life.hall(bucket).past)
     return not bucket.locked and not is_behind
+
+
+def waits_for_named_key(mirror: Bucket | None, answer: Answer) -> bool:
+    """The first transfer into a demoted bucket does not leave such objects out."""
+    is_demoted = bool(mirror and mirror.demoted_as and not mirror.shows_moment)
+    return is_demoted and "give this bucket a default named key" in answer.text
 
 
 def approved(life: Life) -> list[Bucket]:
