@@ -46,6 +46,7 @@ mod logging;
 mod manual;
 mod metadata_connection;
 mod panics;
+mod process_end;
 mod role;
 mod root_key;
 mod s3_endpoint;
@@ -211,17 +212,15 @@ fn main() -> ExitCode {
     if arguments.command.shows_servers() {
         want_server_names();
     }
-    match run(arguments.command) {
-        Ok(code) => code,
-        Err(error) => {
-            eprintln!("strongroom: {}", named(&format!("{error:#}")));
-            match is_unknown_label(&error) || error.is::<UnknownServer>() {
-                true => ExitCode::from(WRONG_ARGUMENTS),
-                false if error.is::<command::NeedsAttention>() => ExitCode::from(3),
-                false => ExitCode::FAILURE,
-            }
+    let code = run(arguments.command).unwrap_or_else(|error| {
+        eprintln!("strongroom: {}", named(&format!("{error:#}")));
+        match is_unknown_label(&error) || error.is::<UnknownServer>() {
+            true => ExitCode::from(WRONG_ARGUMENTS),
+            false if error.is::<command::NeedsAttention>() => ExitCode::from(3),
+            false => ExitCode::FAILURE,
         }
-    }
+    });
+    process_end::after_main(code)
 }
 
 fn run(command: Command) -> Result<ExitCode> {

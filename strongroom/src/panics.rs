@@ -23,7 +23,7 @@ pub(crate) fn watch() {
             task,
             "a background task has panicked, so the server stops; restart it"
         );
-        std::process::exit(1)
+        crate::process_end::at_once(1)
     });
     #[cfg(debug_assertions)]
     plant_for_tests();
@@ -67,7 +67,14 @@ mod tests {
         "storage-node",
         "strongroom",
     ];
-    const LEFT_OUT: [&str; 5] = ["command", "console", "tests", "tests.rs", "panics.rs"];
+    const LEFT_OUT: [&str; 6] = [
+        "command",
+        "console",
+        "tests",
+        "tests.rs",
+        "panics.rs",
+        "process_end.rs",
+    ];
 
     /// The files that start tasks or threads which are not essential, and how many.
     const NOT_ESSENTIAL: &[(&str, usize)] = &[

@@ -5,6 +5,7 @@ use crate::admin::withheld_events::WithheldAt;
 use crate::command::client::admin_api::AdminApi;
 use crate::command::client::cluster::Cluster;
 use crate::command::client::server_names;
+use crate::process_end::spawn_abandonable;
 use anyhow::Result;
 use std::process::ExitCode;
 use std::sync::mpsc;
@@ -46,8 +47,7 @@ fn add_withheld_events(gateways: Vec<AdminApi>, known: &mut Vec<WithheldAt>) {
     let (sender, answers) = mpsc::channel();
     for api in gateways {
         let sender = sender.clone();
-        // The thread of a silent server ends with the command.
-        std::thread::spawn(move || drop(sender.send(api.get::<Vec<WithheldAt>>("/events"))));
+        spawn_abandonable(move || drop(sender.send(api.get::<Vec<WithheldAt>>("/events"))));
     }
     drop(sender);
     let deadline = Instant::now() + OTHERS_TIMEOUT;

@@ -1,5 +1,6 @@
 //! The admin API of one server process: HTTPS, with the operator's certificate.
 
+use crate::process_end::spawn_abandonable;
 use anyhow::{Context, Result, anyhow, ensure};
 use ca::{Credentials, Identity};
 use gateway::AdminError;
@@ -11,7 +12,6 @@ use serde::de::DeserializeOwned;
 use std::io::Read;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::OnceLock;
-use std::thread;
 use std::time::Duration;
 use types::HostAddress;
 
@@ -163,8 +163,7 @@ pub(super) fn in_turn(
     servers: Vec<AdminApi>,
     timeout: Duration,
 ) -> impl Iterator<Item = Result<AdminApi>> {
-    // The thread of a silent server ends with the command.
-    let probe = |server: AdminApi| thread::spawn(move || server.probe(timeout));
+    let probe = |server: AdminApi| spawn_abandonable(move || server.probe(timeout));
     let probes: Vec<_> = servers.into_iter().map(probe).collect();
     let probes = probes.into_iter();
     probes.map(|probe| probe.join().expect("a probe does not panic"))

@@ -4,6 +4,7 @@ use super::admin_api::{AdminApi, PROBE_TIMEOUT, first_answer, in_turn};
 use super::server_names;
 use crate::connection_file::ConnectionFile;
 use crate::files;
+use crate::process_end::spawn_abandonable;
 use crate::role::{ServerAddresses, block_on, credentials};
 use anyhow::{Context, Result, anyhow, ensure};
 use ca::{CertificateRequest, Credentials, Identity, PeerCertificate, Role};
@@ -197,7 +198,7 @@ async fn discover_late(
     if router.member_addresses().borrow().is_empty() {
         let (sender, found) = oneshot::channel();
         // The runtime would wait for a blocking task of its own before the command ends.
-        std::thread::spawn(move || drop(sender.send(discover(listed))));
+        spawn_abandonable(move || drop(sender.send(discover(listed))));
         if let Ok(Ok(found)) = found.await {
             // A known server may listen elsewhere now, as that of `dev` does after each start.
             for (node, address) in &found {

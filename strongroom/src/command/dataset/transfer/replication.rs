@@ -168,7 +168,7 @@ fn for_ever(link: &Link<'_>, options: &Options) -> Result<()> {
                 running.extract_if(.., |_, it: &mut ScopedJoinHandle<'_, ()>| it.is_finished())
             {
                 if thread.join().is_err() {
-                    std::process::exit(101);
+                    crate::process_end::at_once(101);
                 }
             }
             for bucket in lock(wanted).clone() {
