@@ -8,7 +8,7 @@ import subprocess
 
 from halls import Hall
 
-# Holds back connections to one port until the process runs its destructors, and gives them time then.
+# Holds back connections to one port until the process runs its destructors, which then wait.
 LIBRARY = """
 #define _GNU_SOURCE
 #include <netinet/in.h>

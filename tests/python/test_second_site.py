@@ -242,7 +242,9 @@ def test_an_erasure_that_waits_takes_what_a_transfer_brings_again(halls):
     between = send(dict.fromkeys(records, b"corrected"))
     send(records)
     end_waiting_time(b)
-    wait_until(lambda: not re.search('"(Waiting|Deleting)"', b.run("strongroom destroy status --json")))
+    wait_until(
+        lambda: not re.search('"(Waiting|Deleting)"', b.run("strongroom destroy status --json"))
+    )
     for bucket, key in (("again", "small"), ("again", "in-parts"), ("deleted", "key")):
         assert refusal(b.s3.get_object, Bucket=bucket, Key=key) == "ObjectErased"
     assert bodies(b, between) == {"other": b"stays"} | dict.fromkeys(records, b"corrected")
