@@ -30,6 +30,11 @@ def judge(life: "Life", site: str) -> None:
             reader.check_access()
 
 
+def is_absent(name: Name, response: Response) -> bool:
+    """A delete marker answers 405 when it is asked for by its id."""
+    return response.status in MISSING or (response.status == 405 and bool(name.version_id))
+
+
 class BucketReader:
     def __init__(self, life: "Life", bucket: Bucket):
         self.life, self.bucket = life, bucket
@@ -117,7 +122,7 @@ class BucketReader:
             if shown := shown or self.rewritten(name, entries, body):
                 return self.check_headers(name, shown, response)
             seen = f"content {contents.number_in(body)}"
-        elif response.status in MISSING and None in outcomes:
+        elif is_absent(name, response) and None in outcomes:
             return None
         elif not self.hall.named_key_works and any(it.key == "named" for it in entries):
             if response.status not in MISSING:
