@@ -122,7 +122,7 @@ class BucketReader:
             if shown := shown or self.rewritten(name, entries, body):
                 return self.check_headers(name, shown, response)
             seen = f"content {contents.number_in(body)}"
-        elif is_absent(name, response) and None in outcomes:
+        elif is_absent(name, response) and (None in outcomes or self.has_new_id(name, entries)):
             return None
         elif not self.hall.named_key_works and any(it.key == "named" for it in entries):
             if response.status not in MISSING:
@@ -151,6 +151,13 @@ class BucketReader:
                 self.check_ranges(name, entry.key, body)
                 return replace(entry, body=body)
         return None
+
+    def has_new_id(self, name: Name, entries: list[Entry]) -> bool:
+        """Whether a rewritten shard has taken the place of this version."""
+        if not name.version_id or name in self.bucket.locked:
+            return False
+        others = (it for it in self.other_names() if it[0].version_id and it[0].key == name.key)
+        return any(self.rewritten(other, entries, body) for other, body in others)
 
     def check_ranges(self, name: Name, key: str, body: bytes) -> None:
         """Clients download in ranges, wherever those fall."""

@@ -1,6 +1,5 @@
 """Destruction and erasure. Added cluster time stands for the waiting times."""
 
-import re
 import shlex
 import time
 from collections import Counter
@@ -183,14 +182,10 @@ def end_waiting_time(life: Life, name: str) -> None:
         obstacle = fields.get("obstacle", "")
         if "dataset redact" not in obstacle:
             return obstacle or None
-        shard = re.search(
-            r"record ([\w-]+)/(\w+), [^\n]*dataset redact", site.ask("destroy status").out
-        )
-        if shard:
-            line = f"dataset redact s3://{shard[1]}/{shard[2]}"
-            is_rewritten = site.run(line, level=hall.buckets[shard[1]].level).ok
-            failures[shard[0]] += not is_rewritten
-        # One failure says little: the status may be from before the last rewrite.
+        for shard in (it["Record"] for it in fields["waiting"][:1]):
+            path, level = f"{shard['name']}/{shard['key']}", hall.buckets[shard["name"]].level
+            failures[path] += not site.run(f"dataset redact s3://{path}", level=level).ok
+        # One failure says little: it may be about one version of the shard.
         return obstacle if max(failures.values(), default=0) > 2 else None
 
     outcome = until(has_ended)
