@@ -25,7 +25,7 @@ async fn read_members(world: &World, shard: &[u8]) {
     let put = Ask::new("PUT", format!("/{BUCKET}/key"), KEY, SECRET).body(shard);
     let (head, _) = put.head(world.address(), &now());
     world.forget();
-    let stored = world.send(head.as_bytes(), shard).await;
+    let stored = world.send_whole(head.as_bytes(), shard).await;
     assert_eq!(stored.expect("an answer").status, 200);
     world.serve(true);
     for block in shard.chunks(BLOCK) {
@@ -62,6 +62,6 @@ async fn send(world: &World, lines: &[u8]) -> Reply {
         .header("x-strongroom-missing", "mark")
         .body(lines);
     let (head, _) = ask.head(world.address(), &now());
-    let reply = world.send(head.as_bytes(), lines).await;
+    let reply = world.send_whole(head.as_bytes(), lines).await;
     reply.expect("an answer")
 }

@@ -30,7 +30,7 @@ pub(crate) async fn try_one(world: &World, data: &[u8]) {
     }
     let (head, _) = ask.head(world.address(), &now());
     let reply = world
-        .send(head.as_bytes(), document)
+        .send_whole(head.as_bytes(), document)
         .await
         .expect("an answer");
     assert!(

@@ -28,7 +28,7 @@ async fn unsigned(world: &World, body: &[u8]) {
         .body(body);
     let (head, _) = put.head(world.address(), &now());
     world.forget();
-    let reply = world.send(head.as_bytes(), body).await;
+    let reply = world.send_whole(head.as_bytes(), body).await;
     let stored = world.stored();
     assert!(
         stored.is_none() || stored == plain,
@@ -67,7 +67,7 @@ async fn signed(world: &World, how: u8, rest: &[u8]) {
     let put = put.header("content-length", &body.len().to_string());
     let (head, _) = put.head(world.address(), &date);
     world.forget();
-    world.send(head.as_bytes(), &body).await;
+    world.send_whole(head.as_bytes(), &body).await;
     match world.stored() {
         None => assert!(changed, "what is signed well is stored"),
         // Changing a hexadecimal letter to the other case changes nothing.

@@ -12,9 +12,9 @@ use tokio::runtime::Runtime;
 use types::NodeId;
 use types::wire::metadata::WrittenLocation;
 
-/// A complete request is answered sooner. After this time, the client sends nothing more.
+/// After this time without an answer, a client whose request may be incomplete closes its side.
 const PATIENCE: Duration = Duration::from_millis(100);
-/// A gateway must answer an incomplete request, or close the connection, within this time.
+/// A gateway must answer a request, or close the connection, within this time.
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// A running gateway.
@@ -79,6 +79,13 @@ impl World {
     pub(crate) async fn send(&self, head: &[u8], body: &[u8]) -> Option<Reply> {
         let request = [head, body].concat();
         try_exchange(self.address(), &request, PATIENCE, LIMIT).await
+    }
+
+    /// The same for a request that is complete. The client keeps its side open, since closing it would end a request that
+    /// is only slow.
+    pub(crate) async fn send_whole(&self, head: &[u8], body: &[u8]) -> Option<Reply> {
+        let request = [head, body].concat();
+        try_exchange(self.address(), &request, LIMIT, LIMIT).await
     }
 
     /// Number of calls about buckets and objects.
