@@ -29,6 +29,11 @@ def wait_until(is_true, seconds=180):
         time.sleep(0.2)
 
 
+def end_waiting_time(hall):
+    number = hall.json("strongroom metadata time add 61m --reason wait")["number"]
+    hall.run(f"strongroom metadata time approve {number} 61m", operator="profile-2.toml")
+
+
 def manual(page: str, beginning: str) -> str:
     """The first command on a page of the manual that begins like this."""
     lines = (MANUAL / page).read_text().splitlines()

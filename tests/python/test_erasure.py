@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 from boto3.s3.transfer import TransferConfig
-from halls import two_halls, wait_until
+from halls import end_waiting_time, two_halls, wait_until
 from steward import MIB
 from test_transfer import bodies, carry, export, fill, medium, refusal, replicate
 
@@ -92,11 +92,6 @@ def released_package(desk):
         return None
     subprocess.run(["tar", "x"], input=archive.stdout, cwd=desk, check=True)
     return desk / "python/src"
-
-
-def end_waiting_time(hall):
-    number = hall.json("strongroom metadata time add 61m --reason wait")["number"]
-    hall.run(f"strongroom metadata time approve {number} 61m", operator="profile-2.toml")
 
 
 def finish(hall):

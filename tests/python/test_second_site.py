@@ -5,9 +5,8 @@ import re
 import time
 
 import pytest
-from halls import two_halls, wait_until
+from halls import end_waiting_time, two_halls, wait_until
 from steward import MIB
-from test_erasure import end_waiting_time
 from test_transfer import bodies, carry, export, fill, refusal, replicate
 
 CLIENT_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
