@@ -71,6 +71,7 @@ pub(crate) fn write(options: &Options) -> Result<()> {
 
     // The image and the bundle share one copy of the program.
     copy(&workspace.root().join("deploy"), &staged)?;
+    debian::program("busybox", &["busybox"])?;
     let image = staged.join("deploy/container/image");
     run(Command::new(staged.join("deploy/container/collect"))
         .arg(&program)
