@@ -49,7 +49,8 @@ struct Client {
 
 const CLIENTS: [Client; 17] = [
     client("boto3", Home::Suite, true),
-    client("awscli", Home::Suite, true),
+    // Each of its calls starts Python. The suite has `test_awscli.py`, and this scenario with boto3.
+    client("awscli", Home::Suite, false),
     client("s5cmd", Home::Suite, true),
     client("rclone", Home::Suite, true),
     client("pyarrow", Home::Suite, true),

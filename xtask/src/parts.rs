@@ -24,8 +24,10 @@ pub(crate) enum Part {
     HalfBroken,
     /// Random lives of two sites, with new seeds
     Life,
-    /// S3 clients and programs of others, the console, monitoring, key services, migration and transfers
+    /// S3 clients and programs of others
     Clients,
+    /// The console, monitoring, key services, migration and transfers
+    Services,
     /// The Python package with the training frameworks, its wheel, and a training run
     Python,
     /// Rolling upgrades from earlier releases
@@ -62,6 +64,7 @@ impl Part {
             Self::Suite => &[Steps(suite::steps)],
             Self::Seeds => &[
                 Steps(more_seeds),
+                Steps(more_power_cuts),
                 Steps(many_gateways),
                 Command("soak disk --minutes 2"),
                 Command("soak listing --objects 50000"),
@@ -76,9 +79,8 @@ impl Part {
             ],
             Self::HalfBroken => &[Command("half-broken"), Command("half-broken --overload 10")],
             Self::Life => &[Command("life --expected"), Command("life --minutes 50")],
-            Self::Clients => &[
-                Command("clients"),
-                Command("programs"),
+            Self::Clients => &[Command("clients"), Command("programs")],
+            Self::Services => &[
                 Command("console"),
                 Command("monitoring"),
                 Command("root-keys"),
@@ -131,6 +133,15 @@ fn more_seeds(report: &Report, _: &Workspace) -> Result<()> {
     let mut tests = cargo("test");
     features::select(&mut tests, &[suite::SIMULATION]).args(["--test", "it", "--"]);
     report.tests("planted bugs, more seeds", tests.args(suite::MORE_SEEDS))
+}
+
+/// Continues after the seeds that `soak disk` begins with.
+fn more_power_cuts(report: &Report, _: &Workspace) -> Result<()> {
+    let mut tests = cargo("test");
+    features::select(&mut tests, &["strongroom-storage-node"])
+        .args(["--test", "it", "power::"])
+        .envs([("STRONGROOM_SEED", "100"), ("STRONGROOM_SEEDS", "200")]);
+    report.tests("power cuts, more seeds", &mut tests)
 }
 
 /// The suite runs the same test with six gateways.

@@ -37,6 +37,9 @@ const CORE_TESTS: [&str; 9] = [
 const CORE_CASES: &str = "not (sent_to_the_process_of_async_save or older_than_the_process_group \
                           or (rank_that_is_killed and 0-http) or (workers_do_not_matter and spawn))";
 
+/// How many of the random runs of `test_checkpoint_property.py` belong to the core.
+const CORE_EXAMPLES: &str = "12";
+
 /// Everything that [`CORE_TESTS`] import.
 const CORE: [&str; 7] = [
     PYTHON, PYTORCH, TORCHDATA, HYPOTHESIS, "botocore", "numpy", "pytest",
@@ -94,6 +97,7 @@ pub(crate) fn torch_core(report: &Report, workspace: &Workspace, python: &Python
     python::quietly(&mut tests)
         .args(CORE_TESTS.map(|file| python.script("extras").join(file)))
         .args(["-k", CORE_CASES])
+        .env("STRONGROOM_EXAMPLES", CORE_EXAMPLES)
         .env("PYTHONPATH", workspace.root().join("python/src"));
     let outcome = report.tests_beside("PyTorch", &mut tests);
     outcome.and(cluster.stop().map(drop))

@@ -52,7 +52,7 @@ pub(crate) const LONG: [&str; 5] = [
 /// How many whole-system tests run at once.
 const SYSTEM_THREADS: &str = "--test-threads=4";
 /// Tests of the simulation that run only with `--all`.
-pub(crate) const MORE_SEEDS: [&str; 3] = ["planted::", "more_seeds::", "a_second_cluster_survives"];
+pub(crate) const MORE_SEEDS: [&str; 2] = ["planted::", "more_seeds::"];
 
 /// Runs all steps. A step is left out only if it needs what a failed step should have made: a build, a Python
 /// environment, or a cluster.

@@ -65,7 +65,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 /// Twenty cases per seed. `PROPTEST_RNG_SEED` chooses them.
 pub(crate) fn cases() -> ProptestConfig {
-    ProptestConfig::with_cases(20 * u32::try_from(seeds(50).count()).unwrap())
+    ProptestConfig::with_cases(20 * u32::try_from(seeds(20).count()).unwrap())
 }
 
 proptest! {

@@ -10,8 +10,8 @@ use types::ByteCount;
 use types::wire::ShardStore;
 use types::wire::shard_store::{DiskState, PutShard, ReadError};
 
-/// Crashes that are tried after each cut.
-const SEEDS: u64 = 300;
+/// Crashes that are tried after each cut. `cargo xtask test --all` tries 300.
+const SEEDS: u64 = 60;
 /// After one in this many of them, the test continues.
 const ONWARD: usize = 10;
 
@@ -212,7 +212,8 @@ fn lose_power(scenario: &Scenario) {
     }
     eprintln!("power cut at each of {changes} changes, by seeds {seeds:?}");
     // Otherwise the cuts would have no effect.
-    let enough = seeds.end - seeds.start < SEEDS || (kept_unacknowledged > 200 && lost > 2000);
+    let tried = seeds.end - seeds.start;
+    let enough = tried < SEEDS || (3 * kept_unacknowledged > 2 * tried && 3 * lost > 20 * tried);
     assert!(enough, "{kept_unacknowledged} {lost}");
 }
 

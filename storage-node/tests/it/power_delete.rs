@@ -16,8 +16,8 @@ use strongroom_storage_node::{Damage, Node};
 use types::wire::ShardStore;
 use types::wire::shard_store::{DiskState, PutError, PutShard, ReadError};
 
-/// Crashes that are tried after each cut.
-const SEEDS: u64 = 100;
+/// Crashes that are tried after each cut. `cargo xtask soak disk` tries more.
+const SEEDS: u64 = 40;
 /// After one in this many of them, the test continues.
 const ONWARD: usize = 10;
 /// For one in this many of them, the power is cut again while the disk opens.

@@ -10,10 +10,10 @@ use std::ops::Range;
 use std::time::Instant;
 use strongroom_sim::{Faults, Record, run};
 
-/// Number of seeds in each of the tests below.
-const SEEDS: u64 = 50;
-/// Number of seeds that run twice.
-const REPLAYED: u64 = 6;
+/// Number of seeds that run with each commit. Faults of all kinds happen in so many.
+const SEEDS: u64 = 25;
+/// Number of seeds that run twice with each commit.
+const REPLAYED: u64 = 2;
 
 /// Prints the seed of a run that panics.
 struct Named(u64);
@@ -73,17 +73,15 @@ fn a_cluster_survives() {
     survives(0..SEEDS);
 }
 
-/// The same, with other seeds.
-#[test]
-fn a_second_cluster_survives() {
-    survives(SEEDS..2 * SEEDS);
-}
-
 /// A seed repeats a run exactly: every call on a disk, every message with its time, and every answer.
 /// Method: run some seeds twice and compare line by line.
 #[test]
 fn a_seed_replays_exactly() {
-    for seed in seeds(0..REPLAYED) {
+    replays(0..REPLAYED);
+}
+
+fn replays(range: Range<u64>) {
+    for seed in seeds(range) {
         let [once, again] = [(); 2].map(|()| run(seed, None, Record::Lines).trace);
         let differ = once
             .1
