@@ -213,6 +213,10 @@ fn show_request(
     let number = number.context("the destruction is gone")?;
     match cluster.json {
         true => write_json(&json!({ "waiting": false, "number": number })),
+        false if after_ms == 0 => write_line(&format!(
+            "{}destruction {number} begins now. Follow it with: strongroom destroy status",
+            chosen.to_text()
+        )),
         false => write_line(&format!(
             "{}destruction {number} begins in {}. Until then: strongroom destroy cancel {number}",
             chosen.to_text(),
@@ -263,6 +267,9 @@ fn state(one: &Destruction) -> String {
 
 fn stage_text(one: &Destruction) -> String {
     match &one.stage {
+        DestructionStage::Waiting { left_ms: ..60_000 } => {
+            "begins in less than a minute".to_owned()
+        }
         DestructionStage::Waiting { left_ms } => {
             format!("begins in {}", readable_duration(*left_ms))
         }
