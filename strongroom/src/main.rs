@@ -2,6 +2,7 @@
 //! process.
 //!
 //! ```text
+//! help/          the overview of the commands, their examples, and directions for words that are no command
 //! console/       the cluster in a browser; runs commands
 //! command/       the operator's commands; client/ calls servers, output/ prints
 //! dev/           all servers in one process
@@ -18,9 +19,6 @@
 //! Imports run downwards in this list. The work itself is done by the other crates: this one reads configuration, puts
 //! their parts together, and talks to people. It is the only one, with the tools, that uses `anyhow`: its errors are
 //! read by people, not by code.
-//!
-//! Exit codes: 0 done; 1 failed; 2 wrong arguments; 3, from commands that check something: they have found what needs an
-//! operator.
 
 // First, since its macro holds only for the modules that follow.
 #[macro_use]
@@ -31,14 +29,13 @@ mod background_task;
 mod backup;
 mod certificates;
 mod command;
-#[cfg(test)]
-mod command_reference;
 mod connection_file;
 mod console;
 mod date;
 mod dev;
 mod disk_folders;
 mod files;
+mod help;
 mod key_program;
 mod listen_address;
 mod logging;
@@ -58,18 +55,17 @@ mod traces;
 mod typed_secret;
 
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use command::client::label_names::is_unknown_label;
 use command::client::server_names::{UnknownServer, named, want_server_names};
 use mimalloc::MiMalloc;
+use process_end::Exit;
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 /// Faster than glibc's allocator, which faults in each page of a large buffer again: `docs/design/data-path.md#memory`.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
-
-/// The exit code for wrong arguments, as clap has it.
-const WRONG_ARGUMENTS: u8 = 2;
 
 #[derive(Parser)]
 #[command(
@@ -94,7 +90,7 @@ enum Command {
     Deploy(command::deploy::Options),
     /// Restart the servers one after the other, for a new version
     Upgrade(command::upgrade::Options),
-    /// Run a metadata server; or show, add, remove, back up and restore metadata servers
+    /// Back up and restore the metadata; show, add and remove its servers, or run one
     Metadata(command::metadata::Options),
     /// Run a storage server, which serves the disks of one machine
     Storage(role::storage::Options),
@@ -158,7 +154,7 @@ enum Command {
     Unseal(command::root_key::UnsealOptions),
     /// Collect state and logs for outside support, without secrets
     Support(command::support::Options),
-    /// Name, list, compare and remove versions of data sets; with an access key, as S3 clients have it
+    /// Import, freeze, compare, export and replicate data sets; with an access key, as S3 clients have it
     Dataset(command::dataset::Options),
     /// Introduce other sites, and approve what leaves for them
     Site(command::site::Options),
@@ -208,22 +204,36 @@ impl Command {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let arguments = parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
     if arguments.command.shows_servers() {
         want_server_names();
     }
-    let code = run(arguments.command).unwrap_or_else(|error| {
+    let exit = run(arguments.command).unwrap_or_else(|error| {
         eprintln!("strongroom: {}", named(&format!("{error:#}")));
         match is_unknown_label(&error) || error.is::<UnknownServer>() {
-            true => ExitCode::from(WRONG_ARGUMENTS),
-            false if error.is::<command::NeedsAttention>() => ExitCode::from(3),
-            false => ExitCode::FAILURE,
+            true => Exit::WrongArguments,
+            false if error.is::<command::NeedsAttention>() => Exit::NeedsAttention,
+            false => Exit::Failed,
         }
     });
-    process_end::after_main(code)
+    process_end::after_main(exit)
 }
 
-fn run(command: Command) -> Result<ExitCode> {
+/// The definitions of all commands.
+fn program() -> clap::Command {
+    help::explained(Arguments::command())
+}
+
+fn parse(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error> {
+    let mut program = program();
+    match program.try_get_matches_from_mut(words) {
+        Ok(mut matches) => Arguments::from_arg_matches_mut(&mut matches)
+            .map_err(|error| error.format(&mut program)),
+        Err(error) => Err(help::with_directions(error, &program)),
+    }
+}
+
+fn run(command: Command) -> Result<Exit> {
     command::crypto::require_fips()?;
     let result = match command {
         Command::Dev(options) => dev::run(options),
@@ -272,17 +282,16 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::KmsKey(options) => command::kms_key::run(options),
         Command::Label(options) => command::label::run(options),
     };
-    result.map(|()| ExitCode::SUCCESS)
+    result.map(|()| Exit::Done)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     /// The definitions of all commands are consistent.
     #[test]
     fn commands_are_well_formed() {
-        Arguments::command().debug_assert();
+        program().debug_assert();
     }
 }

@@ -1,4 +1,4 @@
-//! Ends the process while other threads may still be at work.
+//! Ends the process with an exit code, while other threads may still be at work.
 //!
 //! An ordinary exit runs AWS-LC's destructor. If a thread then draws its first random bytes, as for a TLS handshake,
 //! AWS-LC aborts. A command that has done its work would seem to have failed, and a core dump would contain keys.
@@ -9,6 +9,27 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 
 static UNFINISHED: AtomicUsize = AtomicUsize::new(0);
+
+/// How a command has ended. The numbers are the exit codes.
+#[derive(Clone, Copy)]
+pub(crate) enum Exit {
+    Done = 0,
+    Failed = 1,
+    /// As clap has it.
+    WrongArguments = 2,
+    /// A command that checks something has worked, and has found what needs an operator.
+    NeedsAttention = 3,
+}
+
+impl Exit {
+    /// The end of a command that checks something.
+    pub(crate) fn of_check(is_fine: bool) -> Self {
+        match is_fine {
+            true => Self::Done,
+            false => Self::NeedsAttention,
+        }
+    }
+}
 
 /// Starts a thread that the command need not wait for, such as a request to a server that may be silent.
 pub(crate) fn spawn_abandonable<T: Send + 'static>(
@@ -23,15 +44,13 @@ pub(crate) fn spawn_abandonable<T: Send + 'static>(
 }
 
 /// What `main` returns. Without abandoned threads, destructors run: they clear keys, and write the guided build's profile.
-pub(crate) fn after_main(code: ExitCode) -> ExitCode {
+pub(crate) fn after_main(exit: Exit) -> ExitCode {
     if UNFINISHED.load(Ordering::SeqCst) > 0 {
         // Nobody can be told of a failure any more.
         drop(std::io::stdout().flush());
-        // `ExitCode` does not reveal its number.
-        let number = (0..=u8::MAX).find(|number| ExitCode::from(*number) == code);
-        at_once(number.unwrap_or(1));
+        at_once(exit as u8);
     }
-    code
+    ExitCode::from(exit as u8)
 }
 
 /// Runs no destructors.

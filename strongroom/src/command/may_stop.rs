@@ -5,10 +5,10 @@
 use super::client::cluster::Cluster;
 use super::client::server_names::{ServerArg, named};
 use super::{write_json, write_line};
+use crate::process_end::Exit;
 use anyhow::{Context, Result, bail, ensure};
 use client::RemoteMetadata;
 use serde_json::json;
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use types::NodeId;
 use types::wire::AdminService;
@@ -16,8 +16,6 @@ use types::wire::metadata::MetadataError;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::stopping::{StopAnswer, StopQuestion};
 
-/// The exit code for "no".
-const HARMFUL: u8 = 3;
 /// Between two questions of a command that waits.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -39,7 +37,7 @@ pub(super) enum InMaintenance {
     Running,
 }
 
-pub(super) fn run(cluster: &Cluster, asked: &Servers) -> Result<ExitCode> {
+pub(super) fn run(cluster: &Cluster, asked: &Servers) -> Result<Exit> {
     let mut servers = Vec::new();
     for node in &asked.nodes {
         servers.extend(node.resolve_all(cluster)?);
@@ -68,11 +66,7 @@ pub(super) fn run(cluster: &Cluster, asked: &Servers) -> Result<ExitCode> {
             (false, _) => format!("NO: {}", harms(&servers, &answer)),
         }))?;
     }
-    Ok(if may_stop {
-        ExitCode::SUCCESS
-    } else {
-        HARMFUL.into()
-    })
+    Ok(Exit::of_check(may_stop))
 }
 
 /// Returns once the servers may stop, and fails if they still may not after `patience`. A harm that no waiting avoids, as

@@ -8,6 +8,7 @@ use crate::command::client::admin_api::{AdminApi, UnknownRoute};
 use crate::command::client::cluster::{Cluster, is_role_refused};
 use crate::command::client::s3_client::S3Client;
 use crate::command::output::display;
+use crate::process_end::Exit;
 use crate::role::credentials;
 use anyhow::{Context, Result};
 use ca::Role;
@@ -17,15 +18,11 @@ use gateway::{CHANGED_AT_LEVEL, FindingKind, PolicyCheck, PolicyFinding, has_own
 use reqwest::Method;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use types::wire::MetadataService;
 use types::wire::accounts::User;
 use types::wire::metadata::{Bucket, BucketSetting, MetadataError};
 use types::wire::policies::UserGroup;
 use types::wire::usage::BucketUsage;
-
-/// The exit code if something was found, or could not be checked.
-const NEEDS_ATTENTION: u8 = 3;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -58,7 +55,7 @@ struct CheckOptions {
 }
 
 /// Runs the command.
-pub(crate) fn run(options: Options) -> Result<ExitCode> {
+pub(crate) fn run(options: Options) -> Result<Exit> {
     let Options {
         cluster,
         action: Action::Check(options),
@@ -71,12 +68,8 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         true => write_json(&check)?,
         false => write_line(&describe(&check))?,
     }
-    Ok(
-        match check.findings.is_empty() && check.unchecked.is_empty() {
-            true => ExitCode::SUCCESS,
-            false => NEEDS_ATTENTION.into(),
-        },
-    )
+    let is_fine = check.findings.is_empty() && check.unchecked.is_empty();
+    Ok(Exit::of_check(is_fine))
 }
 
 fn check(cluster: &Cluster, options: &CheckOptions) -> Result<PolicyCheck> {

@@ -7,10 +7,10 @@ use crate::command::client::label_names::names_at;
 use crate::command::client::server_names::{Among, ServerArg, known, named};
 use crate::command::output::display::{date, key_scope, table};
 use crate::command::output::json_text::write_json_with_names;
+use crate::process_end::Exit;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use serde_json::json;
-use std::process::ExitCode;
 use types::server_names::{SERVER_NAME_RULE, is_server_name};
 use types::wire::AdminService;
 use types::wire::admin::{DiskSlots, ServerInfo, UnreadableObject};
@@ -77,7 +77,7 @@ fn server_name(text: &str) -> Result<String, &'static str> {
         .ok_or(SERVER_NAME_RULE)
 }
 
-pub(crate) fn run(options: Options) -> Result<ExitCode> {
+pub(crate) fn run(options: Options) -> Result<Exit> {
     let cluster = &options.cluster;
     let done = match options.action {
         Action::MayStop(servers) => return may_stop::run(cluster, &servers),
@@ -92,7 +92,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
                 }
             })?;
             if cluster.json {
-                return write_json_with_names(&servers, &names).map(|()| ExitCode::SUCCESS);
+                return write_json_with_names(&servers, &names).map(|()| Exit::Done);
             }
             let heading = [
                 "server", "name", "role", "rack", "keys", "address", "since", "",
@@ -158,7 +158,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
             revoke(cluster, node.resolve(cluster, Among::All)?, dry_run)
         }
     };
-    done.map(|()| ExitCode::SUCCESS)
+    done.map(|()| Exit::Done)
 }
 
 /// Prints how many access keys a removed gateway knows, and how to replace them.

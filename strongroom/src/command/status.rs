@@ -5,9 +5,9 @@ use crate::admin::withheld_events::WithheldAt;
 use crate::command::client::admin_api::AdminApi;
 use crate::command::client::cluster::Cluster;
 use crate::command::client::server_names;
+use crate::process_end::Exit;
 use crate::process_end::spawn_abandonable;
 use anyhow::Result;
-use std::process::ExitCode;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -17,13 +17,11 @@ pub(crate) struct Options {
     cluster: Cluster,
 }
 
-/// The exit code if the cluster answers, but something is missing or uploads are refused.
-const INCOMPLETE: u8 = 3;
 /// How long the gateways may take to report their withheld events.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Prints the status. Scripts see from the exit code whether everything serves.
-pub(crate) fn run(options: Options) -> Result<ExitCode> {
+pub(crate) fn run(options: Options) -> Result<Exit> {
     let mut status = options.cluster.status()?;
     let gateways = match status.health {
         Some(_) => options.cluster.gateways(OTHERS_TIMEOUT)?,
@@ -36,10 +34,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
     } else {
         write_line(status.to_string().trim_end())?;
     }
-    Ok(match status.is_whole() {
-        true => ExitCode::SUCCESS,
-        false => INCOMPLETE.into(),
-    })
+    Ok(Exit::of_check(status.is_whole()))
 }
 
 /// Adds the withheld events of every gateway that answers in time. Each knows only its own.

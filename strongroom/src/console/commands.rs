@@ -4,6 +4,7 @@
 //! that of the command. Only the commands listed here run, with at most one argument, which is never taken for an option.
 
 use crate::command::client::own_program::{own_command, user_command};
+use crate::process_end::Exit;
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -50,8 +51,6 @@ const METRICS: &[&str] = &[
     "strongroom_metadata_",
     "process_",
 ];
-/// The exit code of `status` when something is missing. It has printed the status.
-const INCOMPLETE: i32 = 3;
 /// How many commands run at once. Others wait.
 const MAX_RUNNING: usize = 4;
 
@@ -113,7 +112,7 @@ impl Commands {
 
 fn answer(output: Output) -> Response {
     let code = output.status.code();
-    if output.status.success() || code == Some(INCOMPLETE) {
+    if output.status.success() || code == Some(Exit::NeedsAttention as i32) {
         let kind = match output.stdout.first() {
             Some(b'{' | b'[' | b'"') => "application/json",
             _ => "text/plain; charset=utf-8",

@@ -5,6 +5,11 @@ use crate::role::metadata_args::MetadataArgs;
 use crate::role::storage_part::UpkeepArgs;
 use clap::builder::RangedU64ValueParser;
 
+/// The flags that `-h` shows. `--help` shows all.
+const FIRST_FLAGS: [&str; 8] = [
+    "trial", "data", "disks", "profile", "metadata", "s3", "s3_tls", "audit",
+];
+
 #[derive(clap::Args)]
 #[command(
     mut_arg("data", |flag| flag.help("The data folder").default_value("strongroom-data")),
@@ -23,6 +28,10 @@ use clap::builder::RangedU64ValueParser;
             "Address of the first metadata server; each further one has the next port. Other processes find them in \
              DIR/metadata.toml [default: free ports]",
         )
+    }),
+    mut_args(|flag| {
+        let is_first = FIRST_FLAGS.contains(&flag.get_id().as_str());
+        flag.hide_short_help(!is_first)
     })
 )]
 pub(crate) struct Options {

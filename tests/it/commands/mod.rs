@@ -61,12 +61,20 @@ fn commands_below(words: &str) -> Vec<String> {
     let arguments: Vec<&str> = words.split_whitespace().chain(["-h"]).collect();
     let help = place::run(&place::program().unwrap(), &arguments).unwrap();
     let help = String::from_utf8(help.stdout).unwrap();
-    let Some((_, list)) = help.split_once("\nCommands:\n") else {
-        return vec![words.trim().to_owned()];
+    // The program lists its commands in groups, and a command lists its subcommands under one heading.
+    let is_list = |paragraph: &&str| match words {
+        "" => !["How to start:", "Options:"]
+            .iter()
+            .any(|other| paragraph.starts_with(other)),
+        _ => paragraph.starts_with("Commands:\n"),
     };
+    let lists: Vec<&str> = help.split("\n\n").filter(is_list).collect();
+    if lists.is_empty() {
+        return vec![words.trim().to_owned()];
+    }
     // A description that goes on in the next line is indented further.
-    let lines = list.lines().map_while(|line| line.strip_prefix("  "));
-    let names = lines.filter_map(|line| line.split(' ').next());
+    let lines = lists.iter().flat_map(|list| list.lines());
+    let names = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names = names.filter(|name| !["", "help"].contains(name));
     names
         .flat_map(|name| commands_below(&format!("{words} {name}")))

@@ -93,7 +93,7 @@ enum Action {
         /// The bucket, such as s3://corpus
         source: Location,
     },
-    /// Keep mirrors at another site up to date, until this command is stopped
+    /// Keep mirrors at another site up to date, until this command is stopped; needs `site add` and `site approve` first
     Replicate(replication::Options),
     /// Prove that a version is equal at two sites; each reads every byte of its own
     Compare {

@@ -1,7 +1,7 @@
 //! `docs/reference/commands.md`, written from the texts of `--help`.
 
-use super::Arguments;
-use clap::{Arg, Command, CommandFactory};
+use super::value_name;
+use clap::{Arg, Command};
 use std::path::Path;
 
 const HEAD: &str = "\
@@ -18,7 +18,7 @@ const TABLE: [&str; 3] = ["", "| command or option | meaning |", "| --- | --- |"
 const SHARED: [&str; 2] = ["cluster", "json"];
 
 fn reference() -> String {
-    let program = Arguments::command();
+    let program = crate::program();
     let status = program.find_subcommand("status").unwrap();
     let mut lines = vec![HEAD.trim_end().to_owned()];
     lines.extend(TABLE.map(str::to_owned));
@@ -78,16 +78,6 @@ fn argument_row(argument: &Arg) -> Option<String> {
         text += &format!(" (`{}`)", variable.display());
     }
     Some(format!("| `{}` | {} |", cell(&name), cell(&text)))
-}
-
-fn value_name(argument: &Arg) -> String {
-    let values = argument.get_possible_values();
-    let values: Vec<&str> = values.iter().map(|value| value.get_name()).collect();
-    match argument.get_value_names() {
-        _ if !values.is_empty() => values.join("|"),
-        Some([name, ..]) => name.to_string(),
-        _ => argument.get_id().as_str().to_uppercase(),
-    }
 }
 
 fn cell(text: &str) -> String {
