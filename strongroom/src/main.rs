@@ -1,65 +1,38 @@
-//! The one binary of Strongroom: the servers, the operator's commands, and `strongroom dev`, a whole cluster in one
-//! process.
+//! The one binary of Strongroom. It reads the command line, and calls the crate that has the command. `help/` has the
+//! overview of the commands, their examples, and directions for words that are no command.
+//!
+//! The crates are folders beside `src/`:
 //!
 //! ```text
-//! help/          the overview of the commands, their examples, and directions for words that are no command
 //! console/       the cluster in a browser; runs commands
-//! command/       the operator's commands; client/ calls servers, output/ prints
-//! dev/           all servers in one process
-//! role/          one server as a process: metadata, storage, gateway; `dev` starts them, too
-//! backup/        backups of the metadata: their schedule, copies in S3, and the keys that open them
-//! admin/         what a server reports, and what an operator may do to its disks
-//! disk_folders/  which disk is in which folder
-//! certificates/  certificates on disk: read, renewed, reported to the cluster
-//! root_key/      where the root key of a metadata server comes from
-//! *.rs           small files, logs, panics, signals, standard output, addresses, connections to metadata servers
-//!                and to S3
+//! deployer/      a cluster from one file, over SSH; upgrades
+//! dataset/       imports, compares, exports and replicates data sets
+//! commands/      all other commands, with a crate for each subject
+//! cli/           what commands share: their client, their arguments and their output
+//! server/        one server as a process, or all of them in `strongroom dev`
+//! status/        the status of a cluster: its verdict, its words and its metrics
+//! root-key/      where the root key of a metadata server comes from
+//! s3-endpoint/   the client of other S3 stores
+//! host/          the process, its files, and text for people
 //! ```
 //!
-//! Imports run downwards in this list. The work itself is done by the other crates: this one reads configuration, puts
-//! their parts together, and talks to people. It is the only one, with the tools, that uses `anyhow`: its errors are
-//! read by people, not by code.
+//! Imports run downwards in this list. These crates read configuration, put the parts of the store together, and talk to
+//! people. Only they and the tools use `anyhow`: their errors are read by people, not by code.
 
-// First, since its macro holds only for the modules that follow.
+// For its `eprintln!`, which escapes what could steer a terminal.
 #[macro_use]
-mod terminal;
+extern crate host;
 
-mod admin;
-mod background_task;
-mod backup;
-mod certificates;
-mod command;
-mod connection_file;
-mod console;
-mod date;
-mod dev;
-mod disk_folders;
-mod files;
 mod help;
-mod key_program;
-mod listen_address;
-mod logging;
 #[cfg(test)]
 mod manual;
-mod metadata_connection;
-mod panics;
-mod process_end;
-mod role;
-mod root_key;
-mod s3_endpoint;
-mod server_folder;
-mod shutdown_signal;
-mod size;
-mod stdout;
-mod traces;
-mod typed_secret;
 
 use anyhow::Result;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use command::client::label_names::is_unknown_label;
-use command::client::server_names::{UnknownServer, named, want_server_names};
+use cli::client::label_names::is_unknown_label;
+use cli::client::server_names::{UnknownServer, named, want_server_names};
+use host::process_end::Exit;
 use mimalloc::MiMalloc;
-use process_end::Exit;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -81,95 +54,95 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Run a whole cluster in one process, with its data in one folder
-    Dev(dev::Options),
+    Dev(server::dev::Options),
     /// Make a new cluster, with its first metadata server
-    Init(command::init::Options),
+    Init(setup_commands::servers::init::Options),
     /// Make a server that joins a cluster with a token
-    Join(command::join::Options),
+    Join(setup_commands::servers::join::Options),
     /// Make a cluster from a file that describes it, and apply what has changed in the file
-    Deploy(command::deploy::Options),
+    Deploy(deployer::Options),
     /// Restart the servers one after the other, for a new version
-    Upgrade(command::upgrade::Options),
+    Upgrade(deployer::upgrade::Options),
     /// Back up and restore the metadata; show, add and remove its servers, or run one
-    Metadata(command::metadata::Options),
+    Metadata(recovery_commands::metadata::Options),
     /// Run a storage server, which serves the disks of one machine
-    Storage(role::storage::Options),
+    Storage(server::role::storage::Options),
     /// Run a gateway, which serves S3
-    Gateway(role::gateway::Options),
+    Gateway(server::role::gateway::Options),
     /// Make, list and withdraw the tokens that servers join with
-    Token(command::token::Options),
+    Token(setup_commands::servers::token::Options),
     /// List, name, remove, admit and revoke servers
-    Server(command::server::Options),
+    Server(cluster_commands::servers::server::Options),
     /// Show and change the settings that are equal on all metadata servers, such as the audit
-    Settings(command::settings::Options),
+    Settings(cluster_commands::servers::settings::Options),
     /// Make the certificate of a server, an operator or a monitor
-    Certificate(command::certificate::Options),
+    Certificate(setup_commands::keys::certificate::Options),
     /// Verify the audit trail, and show who has read or changed what
-    Audit(command::audit::Options),
+    Audit(bucket_commands::audit::Options),
     /// List operators and monitors, and revoke their certificates
-    Operator(command::operator::Options),
+    Operator(setup_commands::keys::operator::Options),
     /// Allocate ids for servers that join a `strongroom dev` cluster
-    Node(command::group::NodeOptions),
+    Node(setup_commands::servers::group::NodeOptions),
     /// Lay out the placement groups of a new cluster
-    Group(command::group::Options),
+    Group(setup_commands::servers::group::Options),
     /// Show whether all data is safe, and the state of disks and metadata servers
-    Status(command::status::Options),
+    Status(cluster_commands::state::status::Options),
     /// Show what has failed, what the cluster has done, and what operators have changed
-    Events(command::events::Options),
+    Events(cluster_commands::state::events::Options),
     /// Show the cluster in a browser on this machine
     Console(console::Options),
     /// Show the metrics of a server, as Prometheus reads them
-    Metrics(command::metrics::Options),
+    Metrics(cluster_commands::state::metrics::Options),
     /// Show which users, buckets and jobs use the cluster now
-    Top(command::top::Options),
+    Top(cluster_commands::shares::top::Options),
     /// Set and list weights and ceilings of tenants, users and roles
-    Share(command::share::Options),
+    Share(cluster_commands::shares::share::Options),
     /// List, replace, drain and remove disks
-    Disk(command::disk::Options),
+    Disk(cluster_commands::disks::disk::Options),
     /// Move data from full disks to emptier ones, such as new ones
-    Rebalance(command::rebalance::Options),
+    Rebalance(cluster_commands::disks::rebalance::Options),
     /// Show the progress of healing, moves and repairs; pause or limit them
-    Repair(command::repair::Options),
+    Repair(cluster_commands::disks::repair::Options),
     /// Give stored objects another coding, such as 8+3 in place of 4+2
-    Recode(command::recode::Options),
+    Recode(cluster_commands::disks::recode::Options),
     /// Keep a server, a rack or the cluster from being healed while it is away on purpose
-    Maintenance(command::maintenance::Options),
+    Maintenance(cluster_commands::servers::maintenance::Options),
     /// Compare what the disks hold with what the metadata says they should
-    Check(command::check::Options),
+    Check(cluster_commands::disks::check::Options),
     /// Read and verify every shard, or show the progress
-    Scrub(command::scrub::Options),
+    Scrub(cluster_commands::disks::scrub::Options),
     /// Show the usage of buckets, set quotas, and replace keys
-    Bucket(command::bucket::Options),
+    Bucket(bucket_commands::bucket::Options),
     /// Show which cryptography this program uses
-    Crypto(command::crypto::Options),
+    Crypto(setup_commands::keys::crypto::Options),
     /// Destroy deleted data permanently; takes two operators
-    Destroy(command::destroy::Options),
+    Destroy(bucket_commands::destroy::Options),
     /// Show whether the metadata could be restored; make and confirm the keys that are kept for it
-    Recovery(command::recovery::Options),
+    Recovery(recovery_commands::recovery::Options),
     /// List the objects that cannot be read, and give up those whose data is lost
-    Unreadable(command::unreadable::Options),
+    Unreadable(recovery_commands::unreadable::Options),
     /// Show or change who keeps the root key of a metadata server: a file, a vault, an HSM, a program or people
-    RootKey(command::root_key::Options),
+    RootKey(setup_commands::keys::root_key::Options),
     /// Give a metadata server that starts your share of its root key
-    Unseal(command::root_key::UnsealOptions),
+    Unseal(setup_commands::keys::root_key::UnsealOptions),
     /// Collect state and logs for outside support, without secrets
-    Support(command::support::Options),
+    Support(cluster_commands::state::support::Options),
     /// Import, freeze, compare, export and replicate data sets; with an access key, as S3 clients have it
-    Dataset(command::dataset::Options),
+    Dataset(dataset::Options),
     /// Introduce other sites, and approve what leaves for them
-    Site(command::site::Options),
+    Site(bucket_commands::site::Options),
     /// Show the usage of tenants, and set quotas
-    Tenant(command::tenant::Options),
+    Tenant(access_commands::tenant::Options),
     /// Add, list and remove users
-    User(command::user::Options),
+    User(access_commands::user::Options),
     /// Find stored policy statements that never apply, or whose effect changes with the upgrade
-    Policy(command::policy::Options),
+    Policy(access_commands::policy::Options),
     /// Add, approve, list, rotate, disable and remove access keys
-    Key(command::key::Options),
+    Key(access_commands::key::Options),
     /// Add, list, disable and remove the keys that clients name to encrypt objects (SSE-KMS)
-    KmsKey(command::kms_key::Options),
+    KmsKey(access_commands::kms_key::Options),
     /// Load, list and explain the names of labels
-    Label(command::label::Options),
+    Label(access_commands::label::Options),
 }
 
 impl Command {
@@ -212,11 +185,11 @@ fn main() -> ExitCode {
         eprintln!("strongroom: {}", named(&format!("{error:#}")));
         match is_unknown_label(&error) || error.is::<UnknownServer>() {
             true => Exit::WrongArguments,
-            false if error.is::<command::NeedsAttention>() => Exit::NeedsAttention,
+            false if error.is::<cli::NeedsAttention>() => Exit::NeedsAttention,
             false => Exit::Failed,
         }
     });
-    process_end::after_main(exit)
+    host::process_end::after_main(exit)
 }
 
 /// The definitions of all commands.
@@ -234,53 +207,53 @@ fn parse(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error
 }
 
 fn run(command: Command) -> Result<Exit> {
-    command::crypto::require_fips()?;
+    setup_commands::keys::crypto::require_fips()?;
     let result = match command {
-        Command::Dev(options) => dev::run(options),
-        Command::Init(options) => command::init::run(options),
-        Command::Join(options) => command::join::run(options),
-        Command::Deploy(options) => command::deploy::run(options),
-        Command::Upgrade(options) => command::upgrade::run(options),
-        Command::Metadata(options) => command::metadata::run(options),
-        Command::Token(options) => command::token::run(options),
-        Command::Server(options) => return command::server::run(options),
-        Command::Settings(options) => command::settings::run(options),
-        Command::Storage(options) => role::storage::run(options),
-        Command::Gateway(options) => role::gateway::run(options),
-        Command::Certificate(options) => command::certificate::run(options),
-        Command::Audit(options) => command::audit::run(options),
-        Command::Operator(options) => command::operator::run(options),
-        Command::Node(options) => command::group::run_node(options),
-        Command::Group(options) => command::group::run(options),
-        Command::Status(options) => return command::status::run(options),
-        Command::Events(options) => command::events::run(&options),
+        Command::Dev(options) => server::dev::run(options),
+        Command::Init(options) => setup_commands::servers::init::run(options),
+        Command::Join(options) => setup_commands::servers::join::run(options),
+        Command::Deploy(options) => deployer::run(options),
+        Command::Upgrade(options) => deployer::upgrade::run(options),
+        Command::Metadata(options) => recovery_commands::metadata::run(options),
+        Command::Token(options) => setup_commands::servers::token::run(options),
+        Command::Server(options) => return cluster_commands::servers::server::run(options),
+        Command::Settings(options) => cluster_commands::servers::settings::run(options),
+        Command::Storage(options) => server::role::storage::run(options),
+        Command::Gateway(options) => server::role::gateway::run(options),
+        Command::Certificate(options) => setup_commands::keys::certificate::run(options),
+        Command::Audit(options) => bucket_commands::audit::run(options),
+        Command::Operator(options) => setup_commands::keys::operator::run(options),
+        Command::Node(options) => setup_commands::servers::group::run_node(options),
+        Command::Group(options) => setup_commands::servers::group::run(options),
+        Command::Status(options) => return cluster_commands::state::status::run(options),
+        Command::Events(options) => cluster_commands::state::events::run(&options),
         Command::Console(options) => console::run(&options),
-        Command::Metrics(options) => command::metrics::run(&options),
-        Command::Top(options) => command::top::run(&options),
-        Command::Share(options) => command::share::run(options),
-        Command::Disk(options) => command::disk::run(options),
-        Command::Rebalance(options) => command::rebalance::run(options),
-        Command::Recode(options) => command::recode::run(options),
-        Command::Repair(options) => command::repair::run(options),
-        Command::Maintenance(options) => command::maintenance::run(options),
-        Command::Check(options) => command::check::run(options),
-        Command::Scrub(options) => command::scrub::run(options),
-        Command::Bucket(options) => command::bucket::run(options),
-        Command::Crypto(options) => command::crypto::run(&options),
-        Command::Destroy(options) => command::destroy::run(options),
-        Command::Recovery(options) => command::recovery::run(options),
-        Command::Unreadable(options) => command::unreadable::run(options),
-        Command::RootKey(options) => command::root_key::run(options),
-        Command::Unseal(options) => command::root_key::unseal(&options),
-        Command::Support(options) => command::support::run(options),
-        Command::Dataset(options) => command::dataset::run(options),
-        Command::Site(options) => command::site::run(options),
-        Command::Tenant(options) => command::tenant::run(options),
-        Command::User(options) => command::user::run(options),
-        Command::Policy(options) => return command::policy::run(options),
-        Command::Key(options) => command::key::run(options),
-        Command::KmsKey(options) => command::kms_key::run(options),
-        Command::Label(options) => command::label::run(options),
+        Command::Metrics(options) => cluster_commands::state::metrics::run(&options),
+        Command::Top(options) => cluster_commands::shares::top::run(&options),
+        Command::Share(options) => cluster_commands::shares::share::run(options),
+        Command::Disk(options) => cluster_commands::disks::disk::run(options),
+        Command::Rebalance(options) => cluster_commands::disks::rebalance::run(options),
+        Command::Recode(options) => cluster_commands::disks::recode::run(options),
+        Command::Repair(options) => cluster_commands::disks::repair::run(options),
+        Command::Maintenance(options) => cluster_commands::servers::maintenance::run(options),
+        Command::Check(options) => cluster_commands::disks::check::run(options),
+        Command::Scrub(options) => cluster_commands::disks::scrub::run(options),
+        Command::Bucket(options) => bucket_commands::bucket::run(options),
+        Command::Crypto(options) => setup_commands::keys::crypto::run(&options),
+        Command::Destroy(options) => bucket_commands::destroy::run(options),
+        Command::Recovery(options) => recovery_commands::recovery::run(options),
+        Command::Unreadable(options) => recovery_commands::unreadable::run(options),
+        Command::RootKey(options) => setup_commands::keys::root_key::run(options),
+        Command::Unseal(options) => setup_commands::keys::root_key::unseal(&options),
+        Command::Support(options) => cluster_commands::state::support::run(options),
+        Command::Dataset(options) => dataset::run(options),
+        Command::Site(options) => bucket_commands::site::run(options),
+        Command::Tenant(options) => access_commands::tenant::run(options),
+        Command::User(options) => access_commands::user::run(options),
+        Command::Policy(options) => return access_commands::policy::run(options),
+        Command::Key(options) => access_commands::key::run(options),
+        Command::KmsKey(options) => access_commands::kms_key::run(options),
+        Command::Label(options) => access_commands::label::run(options),
     };
     result.map(|()| Exit::Done)
 }
@@ -293,5 +266,24 @@ mod tests {
     #[test]
     fn commands_are_well_formed() {
         program().debug_assert();
+    }
+
+    /// No crate of the program prints with the standard library's `eprintln!`, which escapes nothing.
+    /// Method: each `lib.rs` must take the macro of `host`.
+    #[test]
+    fn every_crate_escapes_its_messages() {
+        let top = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+        for folder in [top, &top.join("commands")] {
+            for entry in folder.read_dir().unwrap() {
+                let file = entry.unwrap().path().join("src/lib.rs");
+                if file.exists() && !file.starts_with(top.join("host")) {
+                    let source = std::fs::read_to_string(&file).unwrap();
+                    assert!(
+                        source.contains("#[macro_use]\nextern crate host;"),
+                        "{file:?}"
+                    );
+                }
+            }
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! `cargo xtask console`: the console in a headless Chromium, beside a small cluster with a process for each role.
 //!
 //! ```text
-//! strongroom/src/console/web/   what is tested, and linted with Biome
+//! strongroom/console/src/web/   what is tested, and linted with Biome
 //! tests/console/                the tests, in Python with Playwright
 //! target/console/               programs, and the screenshots of the last run
 //! ```
@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use strongroom_tests::Joined;
 
-const FILES: &str = "strongroom/src/console/web";
+const FILES: &str = "strongroom/console/src/web";
 const TESTS: &str = "tests/console";
 
 /// Builds the program, lints, and runs the tests.

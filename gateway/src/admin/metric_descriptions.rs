@@ -438,10 +438,11 @@ mod tests {
             "client",
             "rpc",
             "gateway",
-            "strongroom",
         ] {
             names_in(&workspace.join(part).join("src"), &mut names);
         }
+        // All crates of the program.
+        names_in(&workspace.join("strongroom"), &mut names);
         let described: BTreeSet<String> = DESCRIPTIONS
             .iter()
             .map(|(name, _)| (*name).to_owned())

@@ -1,0 +1,99 @@
+//! The buckets in which copies of what `strongroom destroy begin` deletes stay readable.
+
+use anyhow::{Context, Result};
+use cli::client::cluster::Cluster;
+use client::RemoteMetadata;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use types::wire::Destructions;
+use types::wire::copies::{CopyHolder, UNKNOWN_COPIES};
+use types::wire::destruction::DestructionTarget;
+use types::wire::metadata::MetadataError;
+
+/// The copies of each target, outside of the buckets that are deleted as well.
+pub(super) struct FoundCopies {
+    holders: Vec<(DestructionTarget, BTreeSet<CopyHolder>)>,
+    /// Which other copies there may be.
+    unknown: &'static str,
+}
+
+/// Searches for the copies of these targets.
+pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<FoundCopies> {
+    cluster.ask(async |servers: &RemoteMetadata| {
+        let mut found = FoundCopies {
+            holders: Vec::new(),
+            unknown: UNKNOWN_COPIES,
+        };
+        for target in targets {
+            let mut holders = match find_one(servers, target).await {
+                Err(MetadataError::NoSuchCall) => {
+                    found.unknown =
+                        "any: the metadata servers are of a build that does not record copies";
+                    BTreeSet::new()
+                }
+                holders => holders.with_context(|| format!("searching for copies of {target}"))?,
+            };
+            holders.retain(|holder| !targets.iter().any(|other| other.is_bucket(holder.id)));
+            // Copies of a record are targets themselves.
+            holders.retain(|holder| {
+                !target.is_record()
+                    || !targets
+                        .iter()
+                        .any(|other| other.is_record() && other.bucket() == holder.id)
+            });
+            found.holders.push((target.clone(), holders));
+        }
+        Ok(found)
+    })
+}
+
+async fn find_one(
+    servers: &RemoteMetadata,
+    target: &DestructionTarget,
+) -> Result<BTreeSet<CopyHolder>, MetadataError> {
+    let (mut holders, mut from) = (BTreeSet::new(), None);
+    loop {
+        let page = servers.find_copies(target.clone(), from).await?;
+        holders.extend(page.buckets);
+        from = page.next;
+        if from.is_none() {
+            return Ok(holders);
+        }
+    }
+}
+
+impl FoundCopies {
+    /// Adds the copies to the plans of the same targets.
+    pub(super) fn add_to(&self, plans: &mut Value) {
+        let plans = plans.as_array_mut().into_iter().flatten();
+        for (plan, (_, holders)) in plans.zip(&self.holders) {
+            plan["copies"] = json!(holders);
+            plan["unknown_copies"] = self.unknown.into();
+        }
+    }
+
+    pub(super) fn to_text(&self) -> String {
+        let mut lines = Vec::new();
+        for (target, holders) in self
+            .holders
+            .iter()
+            .filter(|(_, holders)| !holders.is_empty())
+        {
+            lines.push(format!(
+                "copies of {target} stay readable in {}",
+                buckets_text(holders)
+            ));
+        }
+        lines.push(format!("copies that cannot be known: {}", self.unknown));
+        lines.join("\n")
+    }
+}
+
+/// `buckets fork#17, third#18`.
+pub(super) fn buckets_text<'h>(holders: impl IntoIterator<Item = &'h CopyHolder>) -> String {
+    let names: Vec<String> = holders.into_iter().map(CopyHolder::to_string).collect();
+    match &names[..] {
+        [one] => format!("bucket {one}"),
+        _ => format!("buckets {}", names.join(", ")),
+    }
+}

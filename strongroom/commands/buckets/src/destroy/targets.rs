@@ -1,0 +1,507 @@
+//! What `strongroom destroy begin` deletes first. It is found by name, and counted before anybody is asked.
+
+use super::versions::{ChosenVersions, parse_version};
+use anyhow::{Context, Result, bail, ensure};
+use cli::client::buckets::all_buckets;
+use cli::client::cluster::Cluster;
+use cli::client::label_names::LabelArg;
+use cli::output::display::{date, size, table};
+use client::RemoteMetadata;
+use host::duration::exact_duration;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::str::FromStr;
+use types::server_names::shell_word as quoted;
+use types::wire::Destructions;
+use types::wire::MetadataService;
+use types::wire::destruction::{DeletionPlan, DestructionTarget, MAX_TARGETS};
+use types::wire::metadata::Bucket;
+use types::wire::records::MAX_RECORD_VERSIONS;
+use types::{BucketId, BucketName, ObjectKey, VersionId};
+
+#[derive(clap::Args)]
+pub(super) struct Selection {
+    /// Delete this object first, with all its versions. May be repeated, like the next two
+    #[arg(long, value_name = "BUCKET/KEY")]
+    object: Vec<ObjectArg>,
+    /// Delete this data set version first
+    #[arg(long, value_name = "BUCKET--vN")]
+    dataset: Vec<BucketArg>,
+    /// Delete this bucket first, with everything in it and its data set versions. If several buckets have the name:
+    /// NAME#ID, as `bucket ls` shows it
+    #[arg(long, value_name = "BUCKET")]
+    bucket: Vec<BucketArg>,
+    /// Delete all buckets with exactly this label first
+    #[arg(long, value_name = "LABEL")]
+    label: Option<LabelArg>,
+    /// Erase the versions that this object has now, and their copies; data set versions stay. May be repeated
+    #[arg(long, value_name = "BUCKET/KEY")]
+    erase: Vec<ObjectArg>,
+    /// The same for one member of a tar. May be repeated
+    #[arg(long, num_args = 2, value_names = ["BUCKET/KEY", "MEMBER"])]
+    erase_member: Vec<String>,
+    /// Erase only these object versions, as --dry-run and `dataset where` list them. May be repeated
+    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = parse_version)]
+    object_version: Vec<VersionId>,
+}
+
+/// `corpus`, or `corpus#17` if several buckets are called that.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct BucketArg {
+    name: BucketName,
+    id: Option<BucketId>,
+}
+
+/// `corpus/train/1.tar`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ObjectArg {
+    bucket: BucketArg,
+    key: ObjectKey,
+}
+
+impl FromStr for BucketArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let (name, id) = match text.split_once('#') {
+            Some((name, id)) => (name, Some(id.parse()?)),
+            None => (text, None),
+        };
+        let name = BucketName::try_from(name.to_owned())?;
+        Ok(Self { name, id })
+    }
+}
+
+impl FromStr for ObjectArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let text = text.strip_prefix("s3://").unwrap_or(text);
+        let (bucket, key) = text
+            .split_once('/')
+            .context("an object is written BUCKET/KEY")?;
+        Ok(Self {
+            bucket: bucket.parse()?,
+            key: ObjectKey::try_from(key.to_owned())?,
+        })
+    }
+}
+
+impl ObjectArg {
+    pub(super) fn record(
+        &self,
+        buckets: &[Bucket],
+        member: Option<String>,
+    ) -> Result<DestructionTarget> {
+        let (bucket, name) = self.bucket.find(
+            buckets
+                .iter()
+                .map(|bucket| (bucket.id, bucket.name.clone())),
+        )?;
+        Ok(DestructionTarget::Record {
+            bucket,
+            name,
+            key: self.key.clone(),
+            member,
+            versions: Vec::new(),
+        })
+    }
+}
+
+impl BucketArg {
+    /// The one that is meant, of all with their ids and names.
+    fn find(
+        &self,
+        all: impl Iterator<Item = (BucketId, BucketName)>,
+    ) -> Result<(BucketId, BucketName)> {
+        let is_meant = |id: BucketId, name: &BucketName| {
+            *name == self.name && self.id.is_none_or(|wanted| wanted == id)
+        };
+        let found: Vec<_> = all.filter(|(id, name)| is_meant(*id, name)).collect();
+        match &found[..] {
+            [one] => Ok(one.clone()),
+            [] => bail!("there is no bucket {}", self.name),
+            several => {
+                let several = several
+                    .iter()
+                    .map(|(id, name)| format!("{name}#{}", id.number()));
+                bail!(
+                    "several buckets have this name: {}; `strongroom bucket ls` shows their labels",
+                    several.collect::<Vec<_>>().join(", ")
+                )
+            }
+        }
+    }
+}
+
+impl Selection {
+    fn is_empty(&self) -> bool {
+        let lists = [
+            self.dataset.is_empty(),
+            self.bucket.is_empty(),
+            self.erase.is_empty(),
+            self.erase_member.is_empty(),
+            self.object_version.is_empty(),
+        ];
+        self.object.is_empty() && self.label.is_none() && lists == [true; 5]
+    }
+
+    /// Finds everything that is named, in the order in which it is deleted.
+    pub(super) fn find(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<(Vec<DestructionTarget>, ChosenVersions)> {
+        if self.is_empty() {
+            return Ok(Default::default());
+        }
+        let buckets = cluster.ask(all_buckets)?;
+        let named = || {
+            buckets
+                .iter()
+                .map(|bucket| (bucket.id, bucket.name.clone()))
+        };
+        let mut whole: Vec<(BucketId, BucketName)> = Vec::new();
+        for bucket in &self.bucket {
+            whole.push(bucket.find(named())?);
+        }
+        if let Some(label) = &self.label {
+            let wanted =
+                cluster.ask(async |servers: &RemoteMetadata| label.resolve_at(servers).await)?;
+            let covered = buckets.iter().filter(|bucket| bucket.label == wanted);
+            let before = whole.len();
+            whole.extend(covered.map(|bucket| (bucket.id, bucket.name.clone())));
+            ensure!(
+                whole.len() > before,
+                "no bucket has exactly the label {label}; `strongroom bucket ls` shows the labels"
+            );
+        }
+        let mut found = Vec::new();
+        for version in &self.dataset {
+            let sources = buckets.iter().filter(|bucket| is_of(&version.name, bucket));
+            let (mut versions, mut go_anyway) = (Vec::new(), Vec::new());
+            for bucket in sources {
+                let its = cluster.ask(async |servers: &RemoteMetadata| {
+                    Ok(servers.datasets(bucket.id).await?)
+                })?;
+                if whole.iter().any(|(id, _)| *id == bucket.id) {
+                    go_anyway.extend(its.iter().map(|one| one.id));
+                }
+                versions.extend(its);
+            }
+            let (id, name) = version.find(versions.into_iter().map(|one| (one.id, one.name)))?;
+            if !go_anyway.contains(&id) {
+                found.push(DestructionTarget::Dataset { id, name });
+            }
+        }
+        for object in &self.object {
+            let (bucket, name) = object.bucket.find(named())?;
+            let key = object.key.clone();
+            if whole.iter().all(|(id, _)| *id != bucket) {
+                found.push(DestructionTarget::Object { bucket, name, key });
+            }
+        }
+        let (records, chosen) = self.records(cluster, &buckets)?;
+        found.extend(records);
+        let whole = whole.into_iter();
+        found.extend(whole.map(|(id, name)| DestructionTarget::Bucket { id, name }));
+        found.sort();
+        found.dedup();
+        ensure!(
+            found.len() <= MAX_TARGETS,
+            "{} buckets and objects are named; one destruction takes at most {MAX_TARGETS}, so split them up",
+            found.len()
+        );
+        Ok((found, chosen))
+    }
+
+    fn records(
+        &self,
+        cluster: &Cluster,
+        buckets: &[Bucket],
+    ) -> Result<(Vec<DestructionTarget>, ChosenVersions)> {
+        let members = self.erase_member.chunks(2);
+        let members = members.map(|pair| {
+            pair[0]
+                .parse::<ObjectArg>()?
+                .record(buckets, pair.get(1).cloned())
+        });
+        let objects = self.erase.iter().map(|object| object.record(buckets, None));
+        let (mut records, mut chosen) = (Vec::new(), ChosenVersions::default());
+        for record in objects.chain(members) {
+            let record = record?;
+            records.push(cluster.ask(async |servers: &RemoteMetadata| {
+                chosen
+                    .choose(servers, buckets, record, &self.object_version)
+                    .await
+            })?);
+        }
+        let all: Vec<_> = records
+            .iter()
+            .flat_map(DestructionTarget::versions)
+            .collect();
+        if let Some(id) = self.object_version.iter().find(|id| !all.contains(id)) {
+            bail!(
+                "no object of --erase or --erase-member has the version {id}; it may have been deleted or erased"
+            );
+        }
+        ensure!(
+            all.len() <= MAX_RECORD_VERSIONS,
+            "the records have {} object versions; one destruction takes at most {MAX_RECORD_VERSIONS}, so split them up",
+            all.len()
+        );
+        Ok((records, chosen))
+    }
+}
+
+/// Whether a name is that of a data set version of a bucket.
+fn is_of(version: &BucketName, bucket: &Bucket) -> bool {
+    let number = version.version_number();
+    number
+        .and_then(|number| bucket.name.of_version(number))
+        .as_ref()
+        == Some(version)
+}
+
+/// What would be deleted first.
+pub(super) struct DeletionPlans(pub(super) Vec<(DestructionTarget, DeletionPlan)>);
+
+/// Counts what would be deleted after the waiting time.
+pub(super) fn count(
+    cluster: &Cluster,
+    targets: &[DestructionTarget],
+    after_ms: u64,
+) -> Result<DeletionPlans> {
+    if targets.is_empty() {
+        return Ok(DeletionPlans(Vec::new()));
+    }
+    let counted = cluster.ask(async |servers: &RemoteMetadata| {
+        let mut counted = Vec::new();
+        for target in targets {
+            let plan = count_one(servers, target, after_ms).await;
+            let plan = plan.with_context(|| format!("counting what {target} has"))?;
+            counted.push((target.clone(), plan));
+        }
+        Ok(counted)
+    })?;
+    Ok(DeletionPlans(counted))
+}
+
+async fn count_one(
+    servers: &RemoteMetadata,
+    target: &DestructionTarget,
+    after_ms: u64,
+) -> Result<DeletionPlan> {
+    let mut all = DeletionPlan::default();
+    loop {
+        let from = all.next.take();
+        all.add(
+            servers
+                .plan_deletion(target.clone(), after_ms, from)
+                .await?,
+        );
+        if all.next.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+impl DeletionPlans {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let plans = self.0.iter().map(|(target, plan)| {
+            let mut value = json!(plan);
+            value["target"] = json!(target);
+            value["text"] = target.to_string().into();
+            value
+        });
+        plans.collect()
+    }
+
+    /// In the order of deletion.
+    pub(super) fn to_text(&self) -> String {
+        let heading = ["DELETED FIRST", "VERSIONS", "BYTES", "COPIED", "LOCKED"];
+        let mut rows = vec![heading.map(str::to_owned).to_vec()];
+        for (target, plan) in &self.0 {
+            if let DestructionTarget::Bucket { .. } = target {
+                let versions = plan.datasets.iter();
+                rows.extend(versions.map(|name| vec![format!("data set version {name}")]));
+            }
+            rows.push(vec![
+                target.to_string(),
+                plan.versions.to_string(),
+                size(plan.bytes),
+                plan.shared.to_string(),
+                locked_text(plan),
+            ]);
+        }
+        table(&rows)
+    }
+
+    /// What operators have to know before they approve, beside what they have named.
+    pub(super) fn warnings(&self, named: &[DestructionTarget]) -> Vec<String> {
+        let mut all = Vec::new();
+        for (target, plan) in &self.0 {
+            if plan.locked > 0 && !named.contains(target) {
+                all.push(format!("the copy in {target} is locked: {}. It stays, and the receipt calls it outstanding", locked_text(plan)));
+            }
+            if plan.past_states > 0 {
+                all.push(format!(
+                    "earlier states of the mirror that end with {target}: {}",
+                    plan.past_states
+                ));
+            }
+        }
+        all
+    }
+
+    /// Fails if something that is named would not be deleted, or would stay readable. A locked copy stops nothing, or
+    /// anybody who may copy a record could prevent its erasure.
+    pub(super) fn check(&self, named: &[DestructionTarget]) -> Result<()> {
+        let is_named = |wanted: &BucketName| {
+            self.0.iter().any(|(target, _)| {
+                matches!(target, DestructionTarget::Dataset { name, .. } if name == wanted)
+            })
+        };
+        for (target, plan) in self.0.iter().filter(|(it, _)| named.contains(it)) {
+            if let Some(key) = &plan.locked_key {
+                let (locked, key) = (locked_text(plan), key.as_str().escape_debug());
+                bail!("{target} has locked versions: {locked}. The first is {key}");
+            }
+            if let DestructionTarget::Object { .. } = target
+                && let Some(name) = plan.datasets.iter().find(|name| !is_named(name))
+            {
+                bail!(
+                    "{target} would stay readable in the data set version {name}: name that, too, with --dataset, or keep it with --erase"
+                );
+            }
+            if let DestructionTarget::Object { .. } = target {
+                let is_somewhere = plan.versions > 0 || !plan.datasets.is_empty();
+                ensure!(is_somewhere, "there is no {target}");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// `3 until 2027-01-31 00:00 UTC`.
+fn locked_text(plan: &DeletionPlan) -> String {
+    match (plan.locked, plan.locked_until) {
+        (0, _) => String::new(),
+        (locked, Some(until)) => format!("{locked} until {}", date(until)),
+        (locked, None) => format!("{locked}, some until a legal hold ends"),
+    }
+}
+
+/// The command that both operators run.
+pub fn begin_command(after_ms: u64, targets: &[DestructionTarget]) -> String {
+    let after = exact_duration(after_ms);
+    let mut command = format!("strongroom destroy begin --reason TEXT --after {after}");
+    for target in targets {
+        let exact = |name: &BucketName, id: &BucketId| format!("{name}#{}", id.number());
+        let (flag, value) = match target {
+            DestructionTarget::Dataset { id, name } => ("dataset", exact(name, id)),
+            DestructionTarget::Object { bucket, name, key } => (
+                "object",
+                format!("{}/{}", exact(name, bucket), key.as_str()),
+            ),
+            DestructionTarget::Record {
+                bucket,
+                name,
+                key,
+                member,
+                ..
+            } => (
+                if member.is_some() {
+                    "erase-member"
+                } else {
+                    "erase"
+                },
+                format!("{}/{}", exact(name, bucket), key.as_str()),
+            ),
+            DestructionTarget::Bucket { id, name } => ("bucket", exact(name, id)),
+        };
+        command += &format!(" --{flag} {}", shell_word(&value));
+        if let DestructionTarget::Record {
+            member: Some(member),
+            ..
+        } = target
+        {
+            command += &format!(" {}", shell_word(member));
+        }
+    }
+    let versions: BTreeSet<_> = targets
+        .iter()
+        .flat_map(DestructionTarget::versions)
+        .collect();
+    let mut versions: Vec<_> = versions.into_iter().map(VersionId::to_string).collect();
+    // Nobody knows which content a key alone has meant, so the operators have to choose.
+    versions.extend(
+        targets
+            .iter()
+            .any(DestructionTarget::is_inexact)
+            .then(|| "VERSION".to_owned()),
+    );
+    if !versions.is_empty() {
+        command += &format!(" --object-version {}", versions.join(","));
+    }
+    command
+}
+
+/// A word for a shell that does nothing to the terminal.
+fn shell_word(text: &str) -> String {
+    if !text.contains(host::terminal::is_steering) {
+        return quoted(text);
+    }
+    let escaped = text.chars().map(|letter| match letter {
+        '\\' | '\'' => format!("\\{letter}"),
+        _ if host::terminal::is_steering(letter) => {
+            let mut bytes = [0; 4];
+            let bytes = letter.encode_utf8(&mut bytes).bytes();
+            bytes.map(|byte| format!("\\x{byte:02x}")).collect()
+        }
+        _ => letter.to_string(),
+    });
+    format!("$'{}'", escaped.collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Names are read as they are shown, and what does not name a bucket or an object is refused.
+    #[test]
+    fn names_are_read() {
+        let plain: BucketArg = "corpus".parse().unwrap();
+        assert_eq!((plain.name.as_str(), plain.id), ("corpus", None));
+        let exact: ObjectArg = "corpus#17/a#b/c".parse().unwrap();
+        assert_eq!(exact.bucket.id, Some(BucketId::new(17)));
+        assert_eq!(exact.key.as_str(), "a#b/c");
+        for bad in ["corpus", "corpus/", "/a", "corpus#x/a", "Corpus/a"] {
+            assert!(bad.parse::<ObjectArg>().is_err(), "{bad}");
+        }
+    }
+
+    /// The other operator can paste the command, whatever a key contains.
+    #[test]
+    fn commands_are_quoted() {
+        let name = BucketName::try_from("corpus".to_owned()).unwrap();
+        let target = |key: &str| DestructionTarget::Object {
+            bucket: BucketId::new(7),
+            name: name.clone(),
+            key: ObjectKey::try_from(key.to_owned()).unwrap(),
+        };
+        let begin = "strongroom destroy begin --reason TEXT --after 3d --object ";
+        for (key, word) in [
+            ("a b", "'corpus#7/a b'"),
+            ("a\u{202e}", r"$'corpus#7/a\xe2\x80\xae'"),
+            ("$(id)'", r"'corpus#7/$(id)'\'''"),
+            ("a\u{1b}[2J'", r"$'corpus#7/a\x1b[2J\''"),
+        ] {
+            let command = begin_command(3 * 24 * 3_600_000, &[target(key)]);
+            assert_eq!(command, format!("{begin}{word}"));
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! Whether a cluster is whole: all its servers answer, every disk with slots serves, and nothing waits to be repaired.
+
+use anyhow::{Context, Result, bail};
+use cli::client::cluster::Cluster;
+use cli::client::server_names::server_cell;
+use client::RemoteMetadata;
+use cluster_status::checkup;
+use cluster_status::status::{ClusterStatus, disk_state_text};
+use cluster_status::verdict::Verdict;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+use types::DiskId;
+use types::wire::AdminService;
+use types::wire::admin::MetadataMember;
+use types::wire::metadata::MetadataError;
+use types::wire::shard_store::{DiskReport, DiskState};
+
+/// Between two looks.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// For the list of gateways: longer than an election.
+const GATEWAYS_TIMEOUT: Duration = Duration::from_secs(15);
+/// A metadata server that has not answered the leader for so long is away.
+const SILENT_MS: u64 = 5_000;
+/// A metadata server that lacks more entries of the log has not caught up.
+const MAX_BEHIND: u64 = 1_000;
+
+/// Waits until the cluster is whole. Fails with the reason if that takes too long.
+pub fn wait(cluster: &Cluster, timeout: Duration) -> Result<()> {
+    wait_while(timeout, || doubt(cluster))
+}
+
+/// Waits until the servers answer, and these disks serve and are compared with the metadata. Data may still be missing.
+pub fn wait_until_serving(
+    cluster: &Cluster,
+    disks: &BTreeSet<DiskId>,
+    timeout: Duration,
+) -> Result<()> {
+    let judge = |status: &ClusterStatus| {
+        let expected = status.disks.iter().filter(|it| disks.contains(&it.disk));
+        doubt_of_disks(expected).or_else(|| {
+            status
+                .health
+                .is_none()
+                .then(|| "the status is not known".to_owned())
+        })
+    };
+    wait_while(timeout, || {
+        look(cluster, &judge).unwrap_or_else(|error| Some(format!("{error:#}")))
+    })
+}
+
+fn wait_while(timeout: Duration, doubt: impl Fn() -> Option<String>) -> Result<()> {
+    let began = Instant::now();
+    loop {
+        match doubt() {
+            None => return Ok(()),
+            Some(doubt) if began.elapsed() > timeout => {
+                bail!(
+                    "the cluster is not whole after {} s: {doubt}",
+                    timeout.as_secs()
+                )
+            }
+            Some(_) => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+}
+
+/// Why the cluster is not whole, if it is not.
+pub fn doubt(cluster: &Cluster) -> Option<String> {
+    let found = DisksWithSlots::ask(cluster)
+        .and_then(|used| look(cluster, &|status| doubt_of_status(status, &used)));
+    found.unwrap_or_else(|error| Some(format!("{error:#}")))
+}
+
+fn look(
+    cluster: &Cluster,
+    judge: &dyn Fn(&ClusterStatus) -> Option<String>,
+) -> Result<Option<String>> {
+    let members: Vec<MetadataMember> = cluster.ask(async |servers: &RemoteMetadata| {
+        let members = servers.members().await;
+        members.context("asking the metadata servers")
+    })?;
+    if let Some(doubt) = doubt_of_members(&members) {
+        return Ok(Some(doubt));
+    }
+    for server in cluster.gateways(GATEWAYS_TIMEOUT)? {
+        let ready = server.text("/readyz");
+        ready.with_context(|| format!("asking whether {} is ready", server.address))?;
+        // Each gateway must reach every disk.
+        if let Some(doubt) = judge(&server.get("/status")?) {
+            return Ok(Some(doubt));
+        }
+    }
+    Ok(judge(&cluster.status()?))
+}
+
+/// No data depends on any other disk, whatever its state is. That includes one that was just removed, and that a gateway
+/// still lists. `None`: the leader runs an earlier build, so every disk counts.
+pub struct DisksWithSlots(Option<BTreeSet<DiskId>>);
+
+impl DisksWithSlots {
+    pub fn ask(cluster: &Cluster) -> Result<Self> {
+        cluster.ask(
+            async |servers: &RemoteMetadata| match servers.slots().await {
+                Err(MetadataError::NoSuchCall) => Ok(Self(None)),
+                slots => {
+                    let disks = slots.context("asking for the slots of the disks")?.disks;
+                    let used = disks.iter().filter(|it| it.slots > 0);
+                    Ok(Self(Some(used.map(|it| it.disk).collect())))
+                }
+            },
+        )
+    }
+
+    pub fn includes(&self, disk: DiskId) -> bool {
+        self.0.as_ref().is_none_or(|used| used.contains(&disk))
+    }
+}
+
+fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
+    if !members.iter().any(|member| member.leader) {
+        return Some("the metadata servers have no leader".to_owned());
+    }
+    members.iter().find_map(|member| {
+        let why = match member.silent_ms {
+            None => "has not answered yet".to_owned(),
+            Some(silent) if silent > SILENT_MS => {
+                format!("has not answered for {} s", silent / 1000)
+            }
+            Some(_) if member.behind > MAX_BEHIND => format!("is {} entries behind", member.behind),
+            Some(_) if !member.voter && !member.reader => "does not vote yet".to_owned(),
+            Some(_) if member.full => "has an almost full disk".to_owned(),
+            Some(_) => return None,
+        };
+        Some(format!(
+            "metadata server {} {why}",
+            server_cell(member.node)
+        ))
+    })
+}
+
+fn doubt_of_disks<'a>(mut disks: impl Iterator<Item = &'a DiskReport>) -> Option<String> {
+    let disk = disks.find(|disk| disk.state != DiskState::Serving || disk.uncompared)?;
+    let (state, why) = disk_state_text(disk);
+    let doubt = format!("{} is {state}", disk.disk);
+    Some(if why.is_empty() {
+        doubt
+    } else {
+        format!("{doubt}: {why}")
+    })
+}
+
+fn doubt_of_status(status: &ClusterStatus, used: &DisksWithSlots) -> Option<String> {
+    // A silent server is waited for until the leader has given up its disks: it may just be starting.
+    let healing = status.health.iter().flat_map(|health| &health.healing);
+    let given_up: Vec<DiskId> = healing.flat_map(|it| &it.away).map(|it| it.disk).collect();
+    let silent = Verdict::of(status).servers_away;
+    let is_awaited = |disk: &DiskId| {
+        !given_up.contains(disk) && silent.iter().any(|server| server.disks.contains(disk))
+    };
+    let disks = status
+        .disks
+        .iter()
+        .filter(|it| used.includes(it.disk) || is_awaited(&it.disk));
+    if let Some(doubt) = doubt_of_disks(disks) {
+        return Some(doubt);
+    }
+    if let Some(refused) = &status.refused {
+        return Some(format!("uploads are refused: {refused}"));
+    }
+    let health = status.health.as_ref();
+    let missing: u64 = health.map_or(0, |health| {
+        health.repairs.iter().map(|one| one.shards).sum()
+    });
+    if missing > 0 {
+        return Some(format!("{missing} shards wait for repair"));
+    }
+    if !status.is_readable() {
+        return Some("some data cannot be read".to_owned());
+    }
+    if let Some(stopped) = status
+        .metadata
+        .iter()
+        .find_map(|server| server.stopped.as_ref())
+    {
+        return Some(format!("a metadata server has stopped: {stopped}"));
+    }
+    let fault = checkup::findings(status)
+        .into_iter()
+        .find(|finding| finding.is_fault);
+    fault.map(|it| format!("{} {}", it.topic, it.text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::NodeId;
+
+    /// A dead disk holds nothing up once other disks have its slots.
+    #[test]
+    fn a_healed_disk_is_not_doubted() {
+        use cluster_status::status::samples::{lose, sound};
+        let mut status = sound();
+        lose(&mut status, 0, "it is empty", 0);
+        let disk = status.disks[0].disk;
+        let others = status.disks[1..].iter().map(|it| it.disk).collect();
+        assert_eq!(
+            doubt_of_status(&status, &DisksWithSlots(Some(others))),
+            None
+        );
+        for used in [Some([disk].into()), None] {
+            assert_eq!(
+                doubt_of_status(&status, &DisksWithSlots(used)).unwrap(),
+                "disk1 is absent: it is empty"
+            );
+        }
+    }
+
+    /// A metadata server that is away, behind or waiting for its vote is a reason to wait.
+    #[test]
+    fn metadata_servers_are_doubted() {
+        let well = |node| MetadataMember {
+            node: NodeId::new(node),
+            address: "a:9011".into(),
+            voter: true,
+            reader: false,
+            leader: node == 1,
+            behind: 3,
+            silent_ms: Some(20),
+            full: false,
+            clock_ahead_ms: 0,
+            row_cache: None,
+            troubles: Vec::new(),
+        };
+        let reader = MetadataMember {
+            voter: false,
+            reader: true,
+            ..well(3)
+        };
+        assert_eq!(doubt_of_members(&[well(1), well(2), reader]), None);
+        assert!(doubt_of_members(&[well(2)]).unwrap().contains("no leader"));
+        type Change = fn(&mut MetadataMember);
+        let changes: [(Change, &str); 4] = [
+            (
+                |member| member.silent_ms = Some(9_000),
+                "has not answered for 9 s",
+            ),
+            (|member| member.silent_ms = None, "has not answered yet"),
+            (|member| member.behind = 5_000, "is 5000 entries behind"),
+            (|member| member.voter = false, "does not vote yet"),
+        ];
+        for (change, expected) in changes {
+            let mut unwell = well(2);
+            change(&mut unwell);
+            let doubt = doubt_of_members(&[well(1), unwell]).unwrap();
+            assert_eq!(doubt, format!("metadata server 2 {expected}"));
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! `strongroom metadata restore`: makes a new metadata server from a backup, for when all metadata servers are lost or
+//! hold wrong data.
+//!
+//! The cluster keeps its id, its authority and its keys. This server is its only metadata server; others join with
+//! tokens. Nothing is deleted from any disk until an operator allows it.
+
+use super::restore_report;
+use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
+use crate::backup::source::{BackupSource, OpenedBackup};
+use anyhow::{Context, Result, ensure};
+use ca::Authority;
+use disk::EngineChoice;
+use host::config_file::read_config;
+use host::date::now;
+use host::files::{self, FileAccess};
+use host::stdout::write_line;
+use metadata::raft::Restore;
+use metadata::server_secrets::ServerSecrets;
+use metadata::{ArchivedGroupTable, RestoredServer};
+use root_key::write_server_secrets;
+use seal::StorageKey;
+use server::role::shared_settings::SharedSettings;
+use setup_commands::servers::first_server::{self, FirstServer};
+use std::fs;
+use std::path::{Path, PathBuf};
+use types::ClusterId;
+use types::wire::admin::ServerRole;
+
+#[derive(clap::Args)]
+#[command(mut_group("kept", |group| group.required(true)))]
+pub(crate) struct Options {
+    /// A backup's folder or s3://BUCKET/PREFIX/NAME; or the place of several backups, of which the newest is taken
+    #[arg(long, value_name = "PLACE")]
+    backup: PathBuf,
+    #[command(flatten)]
+    kept: KeptKeysArgs,
+    /// The `groups-*.table` files from the folders of all storage servers that can be reached: which disk has what
+    #[arg(long, value_name = "FILE", num_args = 1.., required_unless_present = "no_group_table")]
+    group_table: Vec<PathBuf>,
+    /// Restore without these files: data that has moved to other disks since the backup may not be found
+    #[arg(long, conflicts_with = "group_table")]
+    no_group_table: bool,
+    /// If these files do not say who has access, admit everybody who had access at the time of the backup, even if it
+    /// was withdrawn since [default: admit nobody]
+    #[arg(long)]
+    let_all_in: bool,
+    #[command(flatten)]
+    first: first_server::Options,
+}
+
+pub(crate) fn run(options: &Options) -> Result<()> {
+    host::runtime::block_on(restore(options))
+}
+
+async fn restore(options: &Options) -> Result<()> {
+    let home = options.first.home()?;
+    let provider = seal::provider::default();
+    let kept = options.kept.read_required().await?;
+    let source = BackupSource::find(&options.backup).await?;
+    source.ensure_unambiguous()?;
+    let about = *source.about();
+    let tables = options.group_table.iter();
+    let tables = tables.map(|file| read_group_table(file, about.cluster));
+    let tables = tables.collect::<Result<_>>()?;
+    let backup = source
+        .open(source.keys(&kept).await?, home.folder())
+        .await?;
+    let (settings, keys) = (settings(&kept, &backup)?, &backup.keys);
+    let authority = Authority::with_key(&keys.ca, keys.authority.expose())?;
+    files::make_folder(&home.log())?;
+    let storage = StorageKey::random();
+    let restore = Restore {
+        backup: &backup.folder,
+        rings: &keys.rings,
+        provider,
+        storage: storage.clone(),
+        store: &home.row_store(),
+        log: disk::open(&home.log(), EngineChoice::Auto).context("opening the log's folder")?,
+        address: options.first.address().to_string(),
+        wall: now()?,
+        noted: tables,
+        access_as_backed_up: options.let_all_in,
+        recovery_key: keys.recovery_key.clone(),
+    };
+    let RestoredServer { node, access } = restore.run().await.context("restoring the metadata")?;
+    let first = FirstServer {
+        options: &options.first,
+        home: &home,
+        authority: &authority,
+        ca: &keys.ca,
+        cluster: about.cluster,
+        node,
+    };
+    first.write_server_certificate()?;
+    write_server_secrets(
+        &home,
+        &first.identity(),
+        ServerSecrets {
+            storage,
+            rings: keys.rings.clone(),
+            authority: Some(keys.authority.clone()),
+        },
+    )?;
+    files::write(&home.begun_marker(), b"", FileAccess::Public)?;
+    let is_audited = access.audit || settings.keys.audit == Some(true);
+    first.write_operator_files(settings.install(&home)?)?;
+    write_line(&format!("backup   {}", source.address()))?;
+    write_line(&format!("server   {}", node.get()))?;
+    write_line(&format!("name     {node}"))?;
+    for line in restore_report::lines(&access, is_audited) {
+        write_line(&line)?;
+    }
+    write_line(
+        "keys     under a new root key in root.key; to keep that outside: strongroom root-key",
+    )?;
+    write_line(&format!(
+        "then     on each storage server and gateway: strongroom metadata point --config FILE {}={}, and restart it. \
+         Check that all is well; only then: strongroom metadata release",
+        node.number(),
+        options.first.address()
+    ))
+}
+
+/// The settings of the restored server: those in the kept `metadata.toml`, and for the rest those in the backup.
+pub fn settings(kept: &KeptKeys, backup: &OpenedBackup) -> Result<SharedSettings> {
+    let in_backup = backup
+        .settings
+        .as_ref()
+        .map(|text| SharedSettings::parse(text));
+    let mut settings = in_backup.transpose()?.unwrap_or_default();
+    if let KeptKeys::KeyFiles { folder, .. } = kept {
+        let file = folder.config(ServerRole::Metadata);
+        if file.exists() || backup.settings.is_none() {
+            settings = SharedSettings::of_server(&read_config(Some(&file))?).or(settings);
+        }
+    }
+    let keys = &settings.keys;
+    ensure!(
+        keys.profile.is_some()
+            && keys
+                .abandoned_after_seconds
+                .and(keys.reclaim_after_seconds)
+                .is_some(),
+        "profile, abandoned_after_seconds or reclaim_after_seconds is set neither in the backup nor in a kept metadata.toml"
+    );
+    Ok(settings)
+}
+
+/// Reads the group table in a file. It must be of this cluster.
+fn read_group_table(file: &Path, cluster: ClusterId) -> Result<ArchivedGroupTable> {
+    let read = || -> Result<ArchivedGroupTable> {
+        let stored = fs::read(file)?;
+        // On a data disk, the table is padded to whole blocks.
+        let table = storage_node::kept_file::content(&stored).unwrap_or(&stored);
+        let archived = ArchivedGroupTable::decode(table)?;
+        let of = archived.cluster;
+        ensure!(
+            of == cluster,
+            "it is of cluster {of}, but the backup is of {cluster}"
+        );
+        Ok(archived)
+    };
+    read().with_context(|| format!("reading the group table in {}", file.display()))
+}

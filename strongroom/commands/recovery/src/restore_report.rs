@@ -1,0 +1,116 @@
+//! What `strongroom metadata restore` prints about what stays closed. `deploy restore` repeats these lines.
+
+use host::date::date;
+use metadata::{
+    AccessSource, BucketChange, ClosedBecause, RestoredAccess, RestoredBucket, UnknownChanges,
+};
+
+/// The line that is printed if nobody has access.
+pub const NOBODY: &str = "access   nobody";
+/// The first words of the lines.
+pub const HEADINGS: [&str; 5] = ["access", "audit", "bucket", "closed", "repeat"];
+
+/// The lines for a restore. `is_audited`: whether the restored server has the audit on.
+pub(crate) fn lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
+    let mut lines = vec![access_line(access.source)];
+    lines.push(format!(
+        "audit    {}",
+        if is_audited { "on" } else { "off" }
+    ));
+    if is_audited {
+        let gap = "audit    the records of the old metadata servers are not restored; `audit verify` names that gap";
+        lines.push(gap.to_owned());
+    }
+    lines.extend(access.buckets.iter().map(bucket_line));
+    let closed = access.buckets.iter().filter(|one| !one.closed.is_empty());
+    if let count @ 1.. = closed.count() {
+        lines.push(format!(
+            "closed   buckets that are open to their owners alone: {count}. Repeat what was changed in each, then: \
+             strongroom bucket release NAME"
+        ));
+    }
+    let unknown = match access.unknown {
+        UnknownChanges::None => return lines,
+        UnknownChanges::OfObjects => {
+            "the backup is from before feature level 8, when changes of objects' access control lists, tags and locks \
+             were not recorded: repeat those, before clients return"
+        }
+        UnknownChanges::OfAllButAccounts => {
+            "labels, settings of buckets, objects' access control lists, tags and locks, named keys, operators and the \
+             audit are as in the backup: repeat what was closed since, before clients return"
+        }
+        UnknownChanges::All => {
+            "labels, policies, locks and the audit are as in the backup: repeat what was closed since, before you admit \
+             anybody"
+        }
+    };
+    lines.push(format!("repeat   {unknown}"));
+    lines
+}
+
+/// Who has access now, and what the operator has to do about it.
+fn access_line(source: AccessSource) -> String {
+    match source {
+        AccessSource::Noted(at) => format!(
+            "access   as it was at {}: servers, users and access keys that were removed or disabled by then stay so. Users \
+             whose policies have changed since the backup have their keys disabled, and such roles are closed: key ls",
+            date(at)
+        ),
+        AccessSource::Backup => {
+            "access   as in the backup: servers, users and keys that were removed since have access again; remove them with \
+             strongroom server revoke, key rm"
+                .to_owned()
+        }
+        AccessSource::Nowhere => format!(
+            "{NOBODY}: the storage servers have no record of it that these keys open. If a destruction began or a metadata \
+             server was removed after this backup, restore it again with the newest backup beside it. Otherwise, once this \
+             server runs, admit servers and keys: strongroom server ls, server admit SERVER …; key ls, key enable KEY. Named keys are disabled, too, and other \
+             operators need new certificates"
+        ),
+    }
+}
+
+fn bucket_line(bucket: &RestoredBucket) -> String {
+    let renamed = bucket.renamed_from.iter();
+    let mut parts: Vec<_> = renamed.map(|name| format!("was {name}")).collect();
+    parts.extend(
+        bucket
+            .changes
+            .iter()
+            .map(|one| change_text(*one).to_owned()),
+    );
+    if !bucket.closed.is_empty() {
+        let reasons: Vec<_> = bucket.closed.iter().map(|why| reason_text(*why)).collect();
+        let reasons = reasons.join(", and ");
+        parts.push(format!("OPEN TO ITS OWNER ALONE: {reasons}"));
+    }
+    let (name, id) = (&bucket.name, bucket.id.number());
+    format!("bucket   {name} (id {id}): {}", parts.join("; "))
+}
+
+fn change_text(change: BucketChange) -> &'static str {
+    match change {
+        BucketChange::LabelRaised => "its label stays raised",
+        BucketChange::LabelNotLowered => "its label is not lowered again",
+        BucketChange::Settings => "its settings follow the changes since the backup",
+        BucketChange::LifecycleRemoved => "it has no lifecycle rules, since they were changed",
+        BucketChange::Locks => "its later locks hold",
+    }
+}
+
+fn reason_text(reason: ClosedBecause) -> &'static str {
+    match reason {
+        ClosedBecause::NothingKnown => "nothing is known about the time after the backup",
+        ClosedBecause::NotReleased => "an earlier restore has closed it",
+        ClosedBecause::Deleted => "it was deleted",
+        ClosedBecause::DatasetDeleted => "a data set version was deleted",
+        ClosedBecause::ObjectAccess => "access control lists or tags of objects were changed",
+        ClosedBecause::SharedAfterRemoval => {
+            "objects were deleted or replaced before it was shared differently"
+        }
+        ClosedBecause::SettingLost => "a setting that was changed is lost",
+        ClosedBecause::LocksLost => "locks that were changed are lost",
+        ClosedBecause::NoCommonLabel => "no label covers both its earlier and its last one",
+        ClosedBecause::Renamed => "another bucket has its name, so it has lost its policy",
+    }
+}

@@ -1,0 +1,6 @@
+//! Commands for certificates, root keys and the cryptography in use.
+
+pub mod certificate;
+pub mod crypto;
+pub mod operator;
+pub mod root_key;

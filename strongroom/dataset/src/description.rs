@@ -1,0 +1,178 @@
+//! What a version says about itself: naming it with a card and a source, and showing them.
+
+use super::Version;
+use super::location::Location;
+use anyhow::{Context, Result, ensure};
+use cli::client::s3_client::S3Client;
+use cli::output::display::printable;
+use cli::output::json_text::write_json;
+use gateway::decode_text;
+use host::stdout::write_line;
+use reqwest::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use types::wire::metadata::{DatasetDescription, MAX_CARD_BYTES, ParentDataset};
+
+pub(super) const EARLIER_BUILD: &str =
+    "the gateway runs an earlier build, which knows no imports and no cards";
+
+#[derive(clap::Args)]
+pub(super) struct CardOption {
+    /// A file about licence, origin and purpose, in Markdown or Croissant; it is frozen with the version
+    #[arg(long, value_name = "FILE")]
+    pub(super) card: Option<PathBuf>,
+}
+
+/// As the gateway describes a version.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Description {
+    pub(super) name: String,
+    pub(super) identity: String,
+    created: String,
+    parent: Option<ParentDataset>,
+    source: Option<String>,
+    pub(super) card: Option<String>,
+}
+
+impl CardOption {
+    pub(super) fn read(&self) -> Result<Option<String>> {
+        let read = |path: &Path| {
+            read_card(path).with_context(|| format!("reading the card {}", path.display()))
+        };
+        self.card.as_deref().map(read).transpose()
+    }
+}
+
+impl Description {
+    pub(super) fn get(client: &S3Client, bucket: &str, version: &str) -> Result<Self> {
+        let answer = client.request(
+            &Method::GET,
+            bucket,
+            &[("dataset", version), ("description", "")],
+        );
+        let answer = answer.with_context(|| format!("asking about {version} of {bucket}"))?;
+        serde_json::from_slice(&answer).context(EARLIER_BUILD)
+    }
+
+    pub(super) fn print(self, as_json: bool) -> Result<()> {
+        if as_json {
+            return write_json(&self);
+        }
+        let Self {
+            name,
+            identity,
+            created,
+            parent,
+            source,
+            card,
+        } = self;
+        let rest = text(&DatasetDescription {
+            card,
+            source,
+            parent,
+        });
+        write_line(&format!(
+            "{name}, made {created}\nidentity  {identity}{rest}"
+        ))
+    }
+}
+
+/// Lines for people, each after a line break.
+pub(super) fn text(description: &DatasetDescription) -> String {
+    let mut lines = Vec::new();
+    lines.extend(
+        description
+            .parent
+            .iter()
+            .map(|it| format!("parent    {} (identity {})", it.name, it.identity)),
+    );
+    lines.extend(
+        description
+            .source
+            .iter()
+            .map(|source| format!("source    {source}")),
+    );
+    if let Some(card) = &description.card {
+        lines.push(String::new());
+        lines.extend(card.lines().map(|line| line.replace('\t', "    ")));
+    }
+    lines
+        .iter()
+        .map(|line| format!("\n{}", printable(line)))
+        .collect()
+}
+
+pub(super) fn name(
+    client: &S3Client,
+    of: &Location,
+    version: &str,
+    card: Option<String>,
+    source: Option<String>,
+) -> Result<Version> {
+    let query = [("dataset", version), ("prefix", &of.prefix)];
+    let mut request = client.prepare(Method::PUT, &of.bucket).query(&query);
+    let context = || format!("naming {version} of {}", of.bucket);
+    if card.is_some() || source.is_some() {
+        // An earlier gateway would ignore the body, and name the version without it.
+        let probe = [("digests", ""), ("prefix", &of.prefix), ("max-keys", "1")];
+        let probe = client
+            .request(&Method::GET, &of.bucket, &probe)
+            .with_context(context)?;
+        ensure!(probe.starts_with(b"{"), EARLIER_BUILD);
+        request = request.body(json!({ "card": card, "source": source }).to_string());
+    }
+    Ok(serde_json::from_slice(
+        &request.send().with_context(context)?.body,
+    )?)
+}
+
+/// The read-only bucket of a version, with the same prefix.
+pub(super) fn location_of(of: &Location, number: u32) -> Location {
+    Location {
+        bucket: format!("{}--v{number}", of.bucket),
+        prefix: of.prefix.clone(),
+    }
+}
+
+pub(super) fn exists(client: &S3Client, of: &Location, number: u32) -> Result<bool> {
+    let version = location_of(of, number);
+    ensure!(
+        version.bucket.len() <= 63,
+        "{} would be longer than 63 characters",
+        version.bucket
+    );
+    version.exists(client)
+}
+
+/// The text is the same however an editor has saved it.
+fn read_card(path: &Path) -> Result<String> {
+    let too_long = || format!("it is longer than {} KiB", MAX_CARD_BYTES >> 10);
+    // UTF-16 and CRLF take up to four bytes for one.
+    let (mut bytes, most) = (Vec::new(), 4 * MAX_CARD_BYTES + 2);
+    File::open(path)?
+        .take(most as u64 + 1)
+        .read_to_end(&mut bytes)?;
+    ensure!(bytes.len() <= most, too_long());
+    let card = decode_text(&bytes)?
+        .replace("\r\n", "\n")
+        .replace('\r', "\n");
+    ensure!(card.len() <= MAX_CARD_BYTES, too_long());
+    ensure!(!card.trim().is_empty(), "it is empty");
+    ensure!(!card.contains('\0'), "it is no text; save it as UTF-8");
+    let is_json = |extension: &str| ["json", "jsonld"].contains(&extension.to_lowercase().as_str());
+    if path
+        .extension()
+        .and_then(|it| it.to_str())
+        .is_some_and(is_json)
+    {
+        let croissant: Value = serde_json::from_str(&card).context("it is not JSON")?;
+        ensure!(
+            croissant.get("@context").is_some(),
+            "it is no Croissant: \"@context\" is missing"
+        );
+    }
+    Ok(card)
+}

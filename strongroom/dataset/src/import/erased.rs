@@ -1,0 +1,193 @@
+//! Keeps an import from bringing an erased record back in silence.
+//!
+//! A note of erasure has the record's key, length and ETag, and nothing else is kept for this. So a file is recognised
+//! only if its ETag can be computed again: an MD5, or that of parts with a usual length.
+
+use super::parts::PartUpload;
+use super::target::Target;
+use crate::source::{Source, SourceFile};
+use anyhow::{Context, Result};
+use cli::client::s3_client::refusal;
+use reqwest::Method;
+use seal::md5::Md5;
+use serde::Deserialize;
+use std::collections::{BTreeSet, HashMap};
+use types::attributes::ChecksumAlgorithm::Sha256;
+use types::size::MIB;
+
+/// The lengths of parts that S3 clients choose, in MiB.
+const USUAL_PARTS: [u64; 8] = [5, 8, 15, 16, 32, 50, 64, 100];
+
+/// What the bucket remembers about one key.
+#[derive(Deserialize)]
+pub(super) struct ErasedKey {
+    key: String,
+    erased_by: Option<u64>,
+    notes: Vec<Note>,
+}
+
+#[derive(Deserialize)]
+struct Note {
+    bytes: u64,
+    destruction: u64,
+    /// Those of the object when it had the record.
+    etags: Vec<String>,
+    /// That of the shard without its members.
+    rewritten_etag: Option<String>,
+}
+
+/// What a file is. The numbers are those of destructions.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Other,
+    Erased(u64),
+    Unknown(u64),
+}
+
+/// Those of some files whose keys have had an erased record, by their names.
+pub(super) fn erased_keys<'n>(
+    target: &Target<'_>,
+    names: impl Iterator<Item = &'n str>,
+) -> Result<HashMap<String, ErasedKey>> {
+    let location = &target.location;
+    let keys: Vec<_> = names
+        .map(|name| format!("{}{name}", location.prefix))
+        .collect();
+    if !target.exists() {
+        return Ok(HashMap::new());
+    }
+    let request = target.client.prepare(Method::POST, &location.bucket);
+    let request = request.query(&[("erased", ""), ("prefix", &location.prefix)]);
+    let found: Vec<ErasedKey> = match request.body(serde_json::to_vec(&keys)?).persistent().send() {
+        // The gateway runs an earlier build.
+        Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 412) => Vec::new(),
+        answer => serde_json::from_slice(&answer.context("asking for erased records")?.body)?,
+    };
+    let named = |it: ErasedKey| Some((it.key.strip_prefix(&location.prefix)?.to_owned(), it));
+    Ok(found.into_iter().filter_map(named).collect())
+}
+
+impl ErasedKey {
+    /// Reads the file. Also returns its SHA-256.
+    pub(super) fn judge(&self, source: &Source, file: &SourceFile) -> Result<(Verdict, String)> {
+        let mut etags = Etags::new(file.length, self.notes.iter().flat_map(|note| &note.etags));
+        let mut reader = source.reader(file, &[], &[Sha256]);
+        while let Some(piece) = reader.next(8 * MIB)? {
+            etags.update(&piece.bytes);
+        }
+        let sha256 = hex::encode(&reader.finish()?.of(Sha256).value);
+        let etags = etags.finish();
+        // Another store's ETag may have been carried over.
+        let has_etag = |etag: &String| {
+            etags.contains(etag) || source.bucket().is_some() && file.revision.contains(etag)
+        };
+        Ok((self.verdict(file.length, has_etag), sha256))
+    }
+
+    fn verdict(&self, length: u64, has_etag: impl Fn(&String) -> bool) -> Verdict {
+        let notes = || self.notes.iter().filter(|note| note.bytes == length);
+        if let Some(note) = notes().find(|note| note.etags.iter().any(&has_etag)) {
+            return Verdict::Erased(note.destruction);
+        }
+        let is_rewritten = notes().any(|note| note.rewritten_etag.as_ref().is_some_and(&has_etag));
+        let without_note = self
+            .erased_by
+            .filter(|by| self.notes.iter().all(|note| note.destruction < *by));
+        let unknown = notes().map(|note| note.destruction).max().or(without_note);
+        unknown
+            .filter(|_| !is_rewritten)
+            .map_or(Verdict::Other, Verdict::Unknown)
+    }
+}
+
+/// The ETags that a file would have: in one piece, and in as many parts as a note has.
+struct Etags {
+    whole: Md5,
+    offset: u64,
+    /// For each length of parts: the present part, and the digests of those before.
+    in_parts: Vec<(u64, Md5, Md5)>,
+}
+
+impl Etags {
+    fn new<'e>(length: u64, noted: impl Iterator<Item = &'e String>) -> Self {
+        let counts: Vec<u64> = noted
+            .filter_map(|etag| etag.split_once('-')?.1.parse().ok())
+            .collect();
+        let lengths = USUAL_PARTS
+            .map(|it| it * MIB)
+            .into_iter()
+            .chain([PartUpload::part_bytes(length.max(1))]);
+        let lengths: BTreeSet<u64> = lengths
+            .filter(|part| counts.contains(&length.div_ceil(*part)))
+            .collect();
+        Self {
+            whole: Md5::new(),
+            offset: 0,
+            in_parts: lengths
+                .into_iter()
+                .map(|it| (it, Md5::new(), Md5::new()))
+                .collect(),
+        }
+    }
+
+    /// Each piece but the last is a whole number of MiB.
+    fn update(&mut self, piece: &[u8]) {
+        self.whole.update(piece);
+        for bytes in piece.chunks(1 << 20) {
+            self.offset += bytes.len() as u64;
+            for (length, part, all) in &mut self.in_parts {
+                part.update(bytes);
+                if self.offset.is_multiple_of(*length) {
+                    all.update(&std::mem::take(part).finalize());
+                }
+            }
+        }
+    }
+
+    fn finish(self) -> Vec<String> {
+        let offset = self.offset;
+        let of_parts = |(length, part, mut all): (u64, Md5, Md5)| {
+            if !offset.is_multiple_of(length) {
+                all.update(&part.finalize());
+            }
+            format!(
+                "{}-{}",
+                hex::encode(all.finalize()),
+                offset.div_ceil(length)
+            )
+        };
+        let whole = hex::encode(self.whole.finalize());
+        self.in_parts
+            .into_iter()
+            .map(of_parts)
+            .chain([whole])
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_erased_only_with_the_length_and_an_etag_of_a_note() {
+        let shard = Note {
+            bytes: 10,
+            destruction: 3,
+            etags: vec!["first".to_owned()],
+            rewritten_etag: Some("clean".to_owned()),
+        };
+        let mut key = ErasedKey {
+            key: String::new(),
+            erased_by: Some(3),
+            notes: vec![shard],
+        };
+        let verdict = |key: &ErasedKey, length, etag: &str| key.verdict(length, |it| it == etag);
+        assert_eq!(verdict(&key, 10, "first"), Verdict::Erased(3));
+        assert_eq!(verdict(&key, 10, "clean"), Verdict::Other);
+        assert_eq!(verdict(&key, 10, "other"), Verdict::Unknown(3));
+        assert_eq!(verdict(&key, 11, "first"), Verdict::Other);
+        key.notes.clear();
+        assert_eq!(verdict(&key, 11, "first"), Verdict::Unknown(3));
+    }
+}

@@ -1,0 +1,456 @@
+//! `strongroom dataset import`.
+//!
+//! ```text
+//! round.rs      scans the source, matches it with the list and the bucket, and has the workers take each file
+//! transfer.rs   one file, or a batch of small ones: read, verify, compare, send
+//! parts.rs      a large file, also after an interruption
+//! target.rs     the requests to the cluster
+//! carry_over/   old versions, locks and settings of another store
+//! ```
+//!
+//! An import keeps no state of its own. The bucket's digests say what has arrived, so any later run, on any machine, goes
+//! on from there. What always holds:
+//!
+//! - A file that differs from its listed checksum never becomes an object.
+//! - Nothing is deleted, and no version stays named, unless every file was found right.
+//! - An object is not deleted if the source may have its file where the scan could not look.
+
+mod carry_over;
+mod erased;
+mod parts;
+mod round;
+mod target;
+mod transfer;
+
+use super::Version;
+use super::checksum_list::ChecksumList;
+use super::description::{self, CardOption};
+use super::findings::{Findings, Kind};
+use super::location::Location;
+use super::pace;
+use super::source::{Source, SourceOptions};
+use super::transfer::from_media::{self, MediaOptions};
+use super::workers::run_all;
+use anyhow::{Context, Result, bail, ensure};
+use carry_over::CarryOver;
+use cli::arguments::quota;
+use cli::client::s3_client::{S3Client, refusal};
+use cli::output::display::{printable, size};
+use cli::output::json_text::write_json;
+use host::stdout::write_line;
+use reqwest::Method;
+use round::{Import, Round};
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Arc;
+use target::Target;
+use transfer::Totals;
+use types::wire::usage::LimitChange;
+
+/// A source that changes during a round gets another one, up to this many.
+const MAX_ROUNDS: u32 = 3;
+
+#[derive(clap::Args)]
+#[group(id = "import")]
+pub(super) struct Options {
+    /// A folder, a bucket such as s3://delivery/2026/, or a medium from `dataset export`
+    source: String,
+    /// The bucket or prefix, such as s3://corpus or s3://corpus/train/; a missing bucket is made
+    target: Location,
+    /// The supplier's checksums: from sha256sum, md5sum, hashdeep, certutil, PowerShell or a spreadsheet. A BagIt bag brings its own
+    #[arg(long, value_name = "FILE")]
+    checksums: Option<PathBuf>,
+    /// Name this version, such as v1, if everything matches
+    #[arg(long, value_name = "VERSION")]
+    tag: Option<String>,
+    #[command(flatten)]
+    card: CardOption,
+    /// Delete the objects that the source does not have, if everything else matches
+    #[arg(long)]
+    delete: bool,
+    /// Bring along a bucket's ETags, dates, old versions, locks and settings. Needs `strongroom bucket carry-over`
+    #[arg(long, conflicts_with = "checksums")]
+    carry_over: bool,
+    /// Also copy what two operators have erased from the bucket; otherwise it is named and left out
+    #[arg(long)]
+    bring_back_erased: bool,
+    /// Read and compare everything, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// The most bytes to send a second, such as 50MiB; what is read from another store counts separately
+    #[arg(long, value_name = "RATE", value_parser = quota::bytes)]
+    bandwidth: Option<LimitChange>,
+    #[command(flatten)]
+    reading: SourceOptions,
+    #[command(flatten)]
+    media: MediaOptions,
+}
+
+/// The version to name.
+struct Tag {
+    text: String,
+    number: u32,
+    card: Option<String>,
+    /// An earlier run has named it. It is compared with the source, and nothing is changed.
+    exists: bool,
+}
+
+pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result<()> {
+    if let Some(media) = options.media.open(&options.source)? {
+        let has_others = options.checksums.is_some()
+            || options.tag.is_some()
+            || options.card.card.is_some()
+            || options.carry_over
+            || options.delete;
+        ensure!(
+            !has_others,
+            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --carry-over and --delete"
+        );
+        ensure!(
+            !options.dry_run,
+            "`strongroom dataset check` reads media without importing them"
+        );
+        return from_media::import(
+            client,
+            (media, &options.media),
+            &options.target,
+            (pace::rate(options.bandwidth)?, options.bring_back_erased),
+            as_json,
+        );
+    }
+    let location = options.target.clone().into_folder();
+    let source = Arc::new(Source::open(&options.source, &options.reading)?);
+    ensure!(
+        !source
+            .bucket()
+            .is_some_and(|bucket| bucket.overlaps(client, &location)),
+        "{location} overlaps the source; name another bucket or prefix"
+    );
+    // A store that moves with all its history is copied as it is. Only a version makes a claim about a bag.
+    let list = match options.carry_over && options.tag.is_none() {
+        true => None,
+        false => ChecksumList::find(options.checksums.as_deref(), &source)?,
+    };
+    let tag = Tag::of(client, options, &location)?;
+    let named_before = tag.as_ref().filter(|tag| tag.exists);
+    let compared = named_before.map_or(location.clone(), |tag| {
+        description::location_of(&location, tag.number)
+    });
+    let mut target = Target::open(client, compared, pace::rate(options.bandwidth)?)?;
+    target.carries_over = options.carry_over;
+    target.brings_back = options.bring_back_erased;
+    let import = Import {
+        source: &source,
+        list: list.as_ref(),
+        target,
+        is_dry: options.dry_run || named_before.is_some(),
+        jobs: options.reading.jobs.into(),
+    };
+    let carry_over = options
+        .carry_over
+        .then(|| CarryOver::begin(&import, named_before.is_some()))
+        .transpose()?;
+    let (round, findings) = until_unchanged(&import, carry_over.as_ref())?;
+    let mut left_behind = source
+        .bucket()
+        .map_or_else(Vec::new, |bucket| bucket.left_behind(options.carry_over));
+    left_behind.extend(
+        carry_over
+            .map(CarryOver::finish)
+            .transpose()?
+            .unwrap_or_default(),
+    );
+    settle_leftovers(
+        &import,
+        &round,
+        &findings,
+        options.delete && named_before.is_none(),
+        tag.is_some(),
+    )?;
+    let mut named = Ok(None);
+    if let Some(tag) = tag
+        .as_ref()
+        .filter(|_| !import.is_dry && findings.problems() == 0)
+    {
+        named = tag.name(client, &import, &round, &findings);
+    }
+    let problems = findings.problems();
+    findings.print(as_json)?;
+    print_summary(
+        &import,
+        &round,
+        problems,
+        &left_behind,
+        named.as_ref().ok().and_then(Option::as_ref),
+        as_json,
+    )?;
+    named?;
+    match &tag {
+        Some(Tag {
+            text, exists: true, ..
+        }) if problems + round.totals.changes() > 0 => {
+            bail!(
+                "{} has a version {text} already, which differs from the source; name another one",
+                location.bucket
+            )
+        }
+        Some(Tag {
+            text, exists: true, ..
+        }) if !as_json => write_line(&format!(
+            "{text} was named before, and is equal to the source"
+        )),
+        Some(Tag { text, .. }) if problems > 0 => bail!(
+            "{text} was not named; problems: {problems}. Resolve them, and run the import again"
+        ),
+        _ if problems > 0 => bail!(
+            "the import is not complete; problems: {problems}. Resolve them, and run it again"
+        ),
+        _ => Ok(()),
+    }
+}
+
+impl Tag {
+    /// Refuses what could not be named, before anything is sent.
+    fn of(client: &S3Client, options: &Options, location: &Location) -> Result<Option<Self>> {
+        let card = options.card.read()?;
+        let Some(text) = &options.tag else {
+            ensure!(card.is_none(), "a card belongs to a version; add --tag");
+            return Ok(None);
+        };
+        let number = cli::arguments::names::parse_number(text)?;
+        let exists = description::exists(client, location, number)?;
+        if exists && card.is_some() {
+            match description::Description::get(client, &location.bucket, text) {
+                Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 403) => {
+                    eprintln!("{text} exists; its card is not compared, since you may not read it");
+                }
+                frozen => ensure!(
+                    frozen?.card == card,
+                    "{} has a version {text} already, without this card",
+                    location.bucket
+                ),
+            }
+        }
+        Ok(Some(Self {
+            text: text.clone(),
+            number,
+            card,
+            exists,
+        }))
+    }
+
+    /// Somebody else may write to the bucket. So it is compared with the source again before the version is named, and
+    /// the version after that. `None`: they differ.
+    fn name(
+        &self,
+        client: &S3Client,
+        import: &Import<'_>,
+        round: &Round,
+        findings: &Findings,
+    ) -> Result<Option<Version>> {
+        ensure!(
+            round.files > 0,
+            "the source has no files, so {} was not named",
+            self.text
+        );
+        let location = &import.target.location;
+        round.compare_with(&import.target, findings)?;
+        if findings.problems() > 0 {
+            return Ok(None);
+        }
+        let mut source = format!("an import of {}", import.source.describe());
+        if let Some(list) = import.list {
+            source += &format!(", verified against {}", list.describe());
+        }
+        if round.totals.erased_files > 0 {
+            source += &format!(", without erased records: {}", round.totals.erased_files);
+        }
+        let named = description::name(
+            client,
+            location,
+            &self.text,
+            self.card.clone(),
+            Some(source),
+        )?;
+        let version = Target::open(
+            client,
+            description::location_of(location, self.number),
+            None,
+        )?;
+        let compared = round.compare_with(&version, findings);
+        compared.with_context(|| {
+            format!(
+                "{} is named, and not verified; run the import again",
+                self.text
+            )
+        })?;
+        if findings.problems() > 0 {
+            let removed = client.request(
+                &Method::DELETE,
+                &location.bucket,
+                &[("dataset", &self.text)],
+            );
+            removed.with_context(|| {
+                format!(
+                    "{} differs from the source; remove it with: strongroom dataset rm",
+                    self.text
+                )
+            })?;
+            return Ok(None);
+        }
+        Ok(Some(named))
+    }
+}
+
+/// Runs rounds until one finds the source as it was before that round.
+fn until_unchanged(
+    import: &Import<'_>,
+    carry_over: Option<&CarryOver<'_>>,
+) -> Result<(Round, Findings)> {
+    let (mut rounds, mut before) = (1, Totals::default());
+    loop {
+        let findings = Findings::new()?;
+        let history = carry_over
+            .map(|it| it.copy_history(&findings))
+            .transpose()?
+            .unwrap_or_default();
+        let mut round = import.run_round(&findings)?;
+        let totals = &mut round.totals;
+        // The round finds the current versions that were just sent.
+        totals.unchanged_files = totals
+            .unchanged_files
+            .saturating_sub(history.sent_files.saturating_sub(history.old_versions));
+        for earlier in [&before, &history] {
+            totals.sent_files += earlier.sent_files;
+            totals.sent_bytes += earlier.sent_bytes;
+            totals.old_versions += earlier.old_versions;
+        }
+        let mut is_unchanged = import.source.digest()? == round.source_digest;
+        if let Some(list) = import.list {
+            list.report(&findings)?;
+            is_unchanged &= list.is_current(round.source_digest);
+        }
+        if is_unchanged {
+            return Ok((round, findings));
+        }
+        if rounds == MAX_ROUNDS || import.is_dry {
+            findings.add(
+                Kind::Changed,
+                ".",
+                "the source has changed while it was read; stop what writes to it",
+            )?;
+            return Ok((round, findings));
+        }
+        eprintln!("the source has changed meanwhile; comparing it again");
+        (rounds, before) = (rounds + 1, round.totals);
+    }
+}
+
+/// Deletes or reports the objects that the source does not have. Without a version to name, they may stay.
+fn settle_leftovers(
+    import: &Import<'_>,
+    round: &Round,
+    findings: &Findings,
+    deletes: bool,
+    is_tagged: bool,
+) -> Result<()> {
+    if !deletes && !is_tagged {
+        return Ok(());
+    }
+    // An empty folder may be a disk that is not mounted.
+    let is_safe = findings.problems() == 0 && round.files > 0;
+    run_all(round.leftovers()?, import.jobs, |(name, unknown)| {
+        if let Some(why) = unknown {
+            return findings.add(Kind::OnlyInBucket, &name, why);
+        }
+        match (deletes, is_safe) {
+            (true, true) if import.is_dry => {
+                findings.add(Kind::ToDelete, &name, "the source does not have it")
+            }
+            (true, true) => {
+                import
+                    .target
+                    .delete(&name)
+                    .with_context(|| format!("deleting {name:?}"))?;
+                findings.add(Kind::Deleted, &name, "the source does not have it")
+            }
+            (true, false) => findings.add(
+                Kind::OnlyInBucket,
+                &name,
+                "it is not deleted while the source is empty or has problems",
+            ),
+            (false, _) => findings.add(
+                Kind::OnlyInBucket,
+                &name,
+                "the source does not have it; see --delete",
+            ),
+        }
+    })
+}
+
+fn print_summary(
+    import: &Import<'_>,
+    round: &Round,
+    problems: u64,
+    left_behind: &[String],
+    named: Option<&Version>,
+    as_json: bool,
+) -> Result<()> {
+    let totals = &round.totals;
+    if as_json {
+        return write_json(&json!({
+            "files": round.files,
+            "bytes": round.bytes,
+            "sent_files": totals.sent_files,
+            "sent_bytes": totals.sent_bytes,
+            "old_versions": totals.old_versions,
+            "replaced_files": totals.replaced_files,
+            "unchanged_files": totals.unchanged_files,
+            "retagged_files": totals.retagged_files,
+            "erased_files": totals.erased_files,
+            "only_in_bucket": round.leftover_count,
+            "problems": problems,
+            "dry_run": import.is_dry,
+            "left_behind": left_behind,
+            "named": named.map(|version| &version.name),
+            "identity": named.and_then(|version| version.identity.as_ref()),
+        }));
+    }
+    let files = if round.files == 1 { "file" } else { "files" };
+    let sent = if import.is_dry { "to send" } else { "sent" };
+    let (bytes, sent_bytes) = (size(round.bytes), size(totals.sent_bytes));
+    let mut text = format!(
+        "{} {files}, {bytes}: {} {sent} ({sent_bytes}), {} unchanged",
+        round.files, totals.sent_files, totals.unchanged_files
+    );
+    for (count, what) in [
+        (totals.old_versions, "of the sent are old versions"),
+        (totals.replaced_files, "in place of other objects"),
+        (totals.retagged_files, "with other tags"),
+        (round.leftover_count, "only in the bucket"),
+    ] {
+        if count > 0 {
+            text += &format!(", {count} {what}");
+        }
+    }
+    for what in left_behind {
+        text += &format!("\nleft behind: {}", printable(what));
+    }
+    match import.list {
+        Some(list) if problems == 0 => {
+            text += &format!("\n{} {}", list.scope(), printable(&list.describe()))
+        }
+        None if import.source.folder().is_some() => {
+            text += "\nthere is no list of checksums, so nothing shows that the folder is complete"
+        }
+        _ => {}
+    }
+    if let Some(version) = named {
+        text += &format!(
+            "\nthe version is the read-only bucket {}, identity {}",
+            version.name,
+            version.identity.as_deref().unwrap_or_default()
+        );
+    }
+    write_line(&text)
+}

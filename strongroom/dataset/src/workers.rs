@@ -1,0 +1,56 @@
+//! Runs jobs on several threads, and shows their progress.
+
+use anyhow::Result;
+use cli::output::progress::{ProgressStep, Unit, follow_progress};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
+
+/// Takes jobs only as fast as they are done. After an error no job is begun, and an error is returned.
+pub(super) fn run_all<J>(
+    jobs: impl Iterator<Item = Result<J>> + Send,
+    threads: usize,
+    run: impl Fn(J) -> Result<()> + Sync,
+) -> Result<()> {
+    let (jobs, has_failed) = (Mutex::new(jobs), AtomicBool::new(false));
+    let next = || (!has_failed.load(Relaxed)).then(|| lock(&jobs).next())?;
+    let work = || {
+        let done = std::iter::from_fn(next).try_for_each(|job| run(job?));
+        has_failed.fetch_or(done.is_err(), Relaxed);
+        done
+    };
+    thread::scope(|scope| {
+        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
+        threads.into_iter().try_for_each(join)
+    })
+}
+
+/// Shows how many of `all` bytes are `done` while `work` runs.
+pub(super) fn with_progress(
+    done: &AtomicU64,
+    all: u64,
+    work: impl FnOnce() -> Result<()> + Send,
+) -> Result<()> {
+    thread::scope(|scope| {
+        let work = scope.spawn(work);
+        follow_progress(Unit::Bytes, || {
+            Ok(ProgressStep {
+                done: done.load(Relaxed).min(all),
+                all,
+                a_second: None,
+                outcome: work.is_finished().then_some(()),
+            })
+        })?;
+        join(work)
+    })
+}
+
+pub(super) fn join<T>(thread: thread::ScopedJoinHandle<'_, T>) -> T {
+    thread
+        .join()
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+pub(super) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,247 @@
+//! `strongroom deploy`: makes a cluster from a file that describes it, and later applies what has changed in the file.
+//!
+//! ```text
+//! file --description--> what is wanted ---.
+//!                                         plan --> steps --> printed, or done by perform
+//! cluster --state-----> what there is ----'
+//! ```
+//!
+//! `replication/` adds the services that carry buckets to other sites.
+//! `take_back` replaces the servers of reinstalled machines. `restore` brings the cluster of a file back after its
+//! metadata servers were lost. `upgrade` is `strongroom upgrade`, which restarts the servers of a file in turn.
+
+// For its `eprintln!`, which escapes what could steer a terminal.
+#[macro_use]
+extern crate host;
+
+mod classes;
+mod data_disks;
+mod description;
+mod disk_folders;
+mod layout_check;
+mod names;
+mod perform;
+mod plan;
+mod remote;
+mod replication;
+mod restore;
+mod settings;
+mod state;
+mod steps;
+mod take_back;
+mod targets;
+mod toml_reader;
+pub mod upgrade;
+
+use anyhow::{Context, Result};
+use cli::client::cluster::Cluster;
+use cli::output::json_text::write_json;
+use cluster_commands::state::health;
+use description::ClusterDescription;
+use host::stdout::write_line;
+use replication::Replication;
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use toml_reader::Mistake;
+use types::wire::recovery::KeyFilesState;
+
+#[derive(clap::Args)]
+pub struct Options {
+    #[command(subcommand)]
+    action: Action,
+    #[command(flatten)]
+    target: Cluster,
+}
+
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Check the file alone, and show every mistake with its line
+    Check {
+        /// The file that describes the cluster, in TOML
+        file: PathBuf,
+    },
+    /// Show what to run where, so that the cluster becomes as the file says
+    Plan {
+        /// The file that describes the cluster, in TOML
+        file: PathBuf,
+    },
+    /// Do what `plan` shows, over SSH
+    Apply {
+        /// The file that describes the cluster, in TOML
+        file: PathBuf,
+        /// Minutes after which a cluster that is not whole counts as failed
+        #[arg(long, value_name = "MINUTES", default_value_t = 10)]
+        minutes: u64,
+        /// Restart and remove servers even if they may not stop, as `server may-stop` says
+        #[arg(long)]
+        force: bool,
+    },
+    /// Print the servers' addresses as a file of targets for Prometheus
+    Targets {
+        /// The file that describes the cluster, in TOML
+        file: PathBuf,
+    },
+    /// Restore the metadata from the data disks, a surviving server or a backup, over SSH, after all metadata servers were lost or stopped
+    Restore(Box<restore::Options>),
+}
+
+pub fn run(options: Options) -> Result<()> {
+    let target = &options.target;
+    match options.action {
+        Action::Check { file } => {
+            let mut wanted = read_with_files(&file)?;
+            let missing = wanted
+                .replications
+                .iter()
+                .filter_map(Replication::note_on_missing_files);
+            wanted.warnings.extend(missing);
+            if target.json {
+                return write_json(&json!({ "warnings": wanted.warnings }));
+            }
+            warn(&wanted.warnings);
+            let count = wanted.machines.len();
+            write_line(&format!(
+                "{} describes {count} servers, without a mistake",
+                file.display()
+            ))
+        }
+        Action::Plan { file } => {
+            let (wanted, plan) = make_plan(&file, target)?;
+            let warnings = recovery_warnings(target, plan.replaces_ring_key)?;
+            if target.json {
+                let steps = plan.steps.iter();
+                let steps: Vec<_> = steps.map(|step| step.to_string()).collect();
+                return write_json(
+                    &json!({ "steps": steps, "notes": plan.notes, "warnings": warnings }),
+                );
+            }
+            warn(&warnings);
+            warn(&wanted.warnings);
+            warn(&plan.notes);
+            for step in &plan.steps {
+                write_line(&step.to_string())?;
+            }
+            if plan.steps.is_empty() {
+                write_line(match plan.notes.is_empty() {
+                    true => "the cluster is as the file says",
+                    false => "there is nothing to do now",
+                })?;
+            }
+            Ok(())
+        }
+        Action::Apply {
+            file,
+            minutes,
+            force,
+        } => {
+            let (wanted, mut plan) = make_plan(&file, target)?;
+            plan.steps.retain_mut(|step| match &mut step.action {
+                steps::Action::MayStop { patience, .. } => {
+                    *patience = Duration::from_secs(60 * minutes);
+                    !force
+                }
+                _ => true,
+            });
+            warn(&wanted.warnings);
+            perform::perform(&plan.steps, target, "apply the file again")?;
+            health::wait(target, Duration::from_secs(60 * minutes))?;
+            warn(&plan.notes);
+            let warnings = recovery_warnings(target, false)?;
+            warn(&warnings);
+            match target.json {
+                true => write_json(
+                    &json!({ "steps": plan.steps.len(), "notes": plan.notes, "warnings": warnings }),
+                ),
+                false => write_line("the cluster is whole"),
+            }
+        }
+        Action::Targets { file } => match target.json {
+            true => write_json(&targets::as_json(&read(&file)?)),
+            false => write_line(&targets::as_yaml(&read(&file)?)),
+        },
+        Action::Restore(options) => restore::run(&read(&options.file)?, &options, target),
+    }
+}
+
+/// What would keep the cluster from being restored: now, or after its ring key is replaced.
+fn recovery_warnings(target: &Cluster, replaces_ring_key: bool) -> Result<Vec<String>> {
+    if !target.file().exists() {
+        return Ok(Vec::new());
+    }
+    let status = target.ask(recovery_commands::recovery::ask_status)?;
+    let warnings = status.iter().flat_map(cluster_status::recovery::warnings);
+    let mut warnings: Vec<String> = warnings.map(|warning| warning.to_string()).collect();
+    if replaces_ring_key
+        && status.is_none_or(|status| status.keys.key_files != KeyFilesState::NotNeeded)
+    {
+        warnings.push(
+            "A metadata server leaves, so the key files that are kept for a restore will open no later backup. Copy and \
+             confirm them again afterwards, or keep a recovery key instead: strongroom recovery new-key --out FILE"
+                .to_owned(),
+        );
+    }
+    Ok(warnings)
+}
+
+fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan::Plan)> {
+    let wanted = read_with_files(file)?;
+    let mut state = state::read(target, &wanted).context("asking the cluster what there is")?;
+    let shut_out = match &mut state {
+        Some(state) => take_back::shut_out_lost_servers(&wanted, state, target.cluster_id()?)?,
+        None => Vec::new(),
+    };
+    let mut plan = plan::plan(&wanted, state.as_ref());
+    plan.steps.splice(..0, shut_out);
+    if let Some(state) = &state {
+        let disks = layout_check::FutureDisks::new(&wanted, state);
+        disks.check_drains()?;
+        let (step, notes) = disks.plan_profile()?;
+        plan.steps.extend(step);
+        plan.notes.extend(notes);
+        plan.notes.extend(disks.spinning_note());
+    }
+    let known = state.as_ref().map(|_| target.server_names()).transpose()?;
+    names::add_steps(
+        &mut plan,
+        &wanted,
+        state.as_ref(),
+        &known.unwrap_or_default(),
+    );
+    replication::plan::add_steps(&mut plan, &wanted, target)?;
+    Ok((wanted, plan))
+}
+
+/// Reads a file. All its mistakes are in the error.
+pub(crate) fn read(file: &Path) -> Result<ClusterDescription> {
+    let text = host::files::read_text(file)?;
+    let folder = file.parent().unwrap_or(Path::new("."));
+    ClusterDescription::parse(&text, folder).map_err(|mistakes| refusal(file, &mistakes))
+}
+
+/// The same, and checks the files that its replications name.
+fn read_with_files(file: &Path) -> Result<ClusterDescription> {
+    let wanted = read(file)?;
+    let mistakes = wanted
+        .replications
+        .iter()
+        .flat_map(Replication::mistakes_in_files);
+    let mut mistakes: Vec<Mistake> = mistakes.collect();
+    mistakes.sort();
+    match mistakes.is_empty() {
+        true => Ok(wanted),
+        false => Err(refusal(file, &mistakes)),
+    }
+}
+
+fn refusal(file: &Path, mistakes: &[Mistake]) -> anyhow::Error {
+    let lines = mistakes.iter().map(|mistake| format!("\n  {mistake}"));
+    let (count, file) = (mistakes.len(), file.display());
+    anyhow::anyhow!("{file} has {count} mistakes:{}", lines.collect::<String>())
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        eprintln!("note: {warning}");
+    }
+}

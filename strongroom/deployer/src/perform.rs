@@ -1,0 +1,205 @@
+//! Does the steps of a plan, by the same commands as an operator does them by hand.
+
+use super::replication::keys;
+use super::steps::{Action, Input, NUMBER, Step};
+use anyhow::{Context, Result, bail, ensure};
+use cli::client::cluster::Cluster;
+use client::RemoteMetadata;
+use cluster_commands::servers::may_stop::{self, InMaintenance};
+use host::connection_file::ConnectionFile;
+use host::files::{self, FileAccess};
+use host::stdout::write_line;
+use std::fs;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use types::HostAddress;
+use types::wire::AdminService;
+use zeroize::Zeroizing;
+
+/// How long the first metadata server may take to start.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+/// Between two questions whether it has started.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Does all steps. Stops at the first that fails; what was done is not in the next plan. `again` says
+/// how to go on then.
+pub(super) fn perform(steps: &[Step], target: &Cluster, again: &str) -> Result<()> {
+    let mut joined = None;
+    for (index, step) in steps.iter().enumerate() {
+        write_line(&format!("{}/{} {}", index + 1, steps.len(), step.about))?;
+        let done = do_step(&step.action, target, &mut joined);
+        done.with_context(|| format!("{}; correct it, then {again}", step.about))?;
+    }
+    Ok(())
+}
+
+/// `joined` is the number of the last server that has joined.
+pub(super) fn do_step(
+    action: &Action,
+    target: &Cluster,
+    joined: &mut Option<String>,
+) -> Result<()> {
+    match action {
+        Action::Here(arguments) => {
+            let number = joined.as_deref().unwrap_or(NUMBER);
+            let arguments = arguments.iter().map(|argument| match argument.as_str() {
+                NUMBER => number,
+                other => other,
+            });
+            run_here(&arguments.collect::<Vec<_>>(), target).map(drop)
+        }
+        Action::There {
+            shell,
+            command,
+            input,
+            ..
+        } => {
+            let printed = match input {
+                Input::Token(role) => {
+                    let role = ca::Role::from(*role).to_string();
+                    run_there(
+                        shell,
+                        command,
+                        &run_here(&["token", "create", "--role", &role], target)?,
+                    )?
+                }
+                input => run_with_input(shell, command, input)?,
+            };
+            let printed = String::from_utf8_lossy(&printed);
+            if let Some(line) = printed.lines().find(|line| line.starts_with("joined ")) {
+                *joined = line.split_whitespace().next_back().map(str::to_owned);
+            }
+            Ok(())
+        }
+        Action::FetchOperator {
+            shell,
+            print,
+            admin,
+            ..
+        } => fetch_operator(shell, print, admin, target),
+        Action::MayStop { node, patience } => {
+            may_stop::insist(target, &[*node], InMaintenance::Running, *patience)
+        }
+        Action::SetAdmin(gateways) => {
+            let profile = ConnectionFile {
+                admin: gateways.clone(),
+                ..target.connection_file()?
+            };
+            profile.write(target.file())
+        }
+    }
+}
+
+/// Runs a command line on a machine, with an input for which the cluster is not needed.
+pub(super) fn run_with_input(
+    shell: &str,
+    command: &str,
+    input: &Input,
+) -> Result<Zeroizing<Vec<u8>>> {
+    let input = match input {
+        Input::Nothing => Zeroizing::new(Vec::new()),
+        Input::File(file) => {
+            let read = fs::read(file);
+            Zeroizing::new(read.with_context(|| format!("reading {}", file.display()))?)
+        }
+        Input::Text(file) => Zeroizing::new(files::read_text(file)?.into_bytes()),
+        Input::Keys { key, target_key } => keys::credentials(key, target_key)?,
+        Input::Token(_) => bail!("only the cluster makes a token"),
+    };
+    run_there(shell, command, &input)
+}
+
+/// Runs a command of this program, and returns what it prints.
+fn run_here(arguments: &[&str], target: &Cluster) -> Result<Zeroizing<Vec<u8>>> {
+    let program = std::env::current_exe().context("finding this program")?;
+    let mut command = Command::new(program);
+    command.args(arguments).arg("--cluster").arg(target.file());
+    let command = command.stdin(Stdio::null()).stderr(Stdio::inherit());
+    let output = command.output().context("running this program")?;
+    let printed = Zeroizing::new(output.stdout);
+    ensure!(
+        output.status.success(),
+        "strongroom {} failed: {}",
+        arguments.join(" "),
+        output.status
+    );
+    Ok(printed)
+}
+
+/// Runs a command line on a machine: the last argument of `shell`. Its errors are shown as they come.
+pub(crate) fn run_there(
+    shell: &str,
+    command: &str,
+    mut input: &[u8],
+) -> Result<Zeroizing<Vec<u8>>> {
+    stream_there(shell, command, &mut input)
+}
+
+/// The same with an input of any length. The command reads all of it before it prints much.
+pub(super) fn stream_there(
+    shell: &str,
+    command: &str,
+    input: &mut dyn Read,
+) -> Result<Zeroizing<Vec<u8>>> {
+    let mut words = shell.split_whitespace();
+    let program = words.next().context("commands.shell is empty")?;
+    let mut process = Command::new(program)
+        .args(words)
+        .arg(command)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::inherit())
+        .spawn()
+        .with_context(|| format!("running {program}"))?;
+    let mut stdin = process.stdin.take().context("it has no standard input")?;
+    let sent = io::copy(input, &mut stdin);
+    drop(stdin);
+    let output = process.wait_with_output()?;
+    ensure!(
+        output.status.success(),
+        "{shell} {command:?} failed: {}",
+        output.status
+    );
+    match sent {
+        // A command that reads nothing may have closed its input.
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(error).context("sending its input")
+        }
+        _ => Ok(Zeroizing::new(output.stdout)),
+    }
+}
+
+fn fetch_operator(shell: &str, print: &str, admin: &HostAddress, target: &Cluster) -> Result<()> {
+    let profile = std::path::absolute(target.file())?;
+    let folder = profile.parent().unwrap_or(Path::new("/"));
+    files::make_folder(folder)?;
+    let fetch = |name: &str, access| -> Result<PathBuf> {
+        let text = run_there(shell, &format!("{print}{name}"), &[])?;
+        let file = folder.join(name);
+        files::write(&file, &text, access)?;
+        Ok(file)
+    };
+    let theirs = run_there(shell, &format!("{print}profile.toml"), &[])?;
+    let theirs: ConnectionFile =
+        toml::from_slice(&theirs).context("reading the server's profile.toml")?;
+    let found = ConnectionFile {
+        ca: fetch("ca.pem", FileAccess::Public)?,
+        operator: fetch("operator.pem", FileAccess::Private)?,
+        admin: vec![admin.clone()],
+        metadata: theirs.metadata,
+    };
+    found.write(&profile)?;
+    let began = Instant::now();
+    loop {
+        let asked = target.ask(async |servers: &RemoteMetadata| Ok(servers.members().await?));
+        match asked {
+            Ok(_) => return Ok(()),
+            Err(error) if began.elapsed() > START_TIMEOUT => {
+                return Err(error.context("waiting for the first metadata server"));
+            }
+            Err(_) => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+}

@@ -1,0 +1,416 @@
+//! `strongroom deploy restore`: brings the cluster of a file back, from its data disks, from a surviving metadata server,
+//! or from a backup.
+//!
+//! ```text
+//! check    no old metadata server runs; the kept keys open the state; the storage servers are of its cluster
+//! restore  old metadata servers are set aside; the first machine gets the state, and makes a server from it
+//! point    storage servers and gateways get that server into their configuration, and restart
+//! rejoin   the other metadata servers join, and new servers take the place of those on reinstalled machines
+//! ```
+//!
+//! Nothing changes before the checks have passed, and nothing is deleted. If the restored server already runs, the command
+//! goes on at `point`.
+
+mod first_server;
+mod newest_state;
+mod outcome;
+
+use super::data_disks::DataDisks;
+use super::description::ClusterDescription;
+use super::remote::{Server, on_each, reach};
+use super::{perform, plan, state, take_back, warn};
+use anyhow::{Context, Result, bail, ensure};
+use cli::client::cluster::Cluster;
+use client::RemoteMetadata;
+use first_server::{Transfer, make_first, set_aside, start_first};
+use host::date::date;
+use host::files;
+use host::runtime::block_on;
+use host::stdout::write_line;
+use metadata::{AccessList, ArchivedGroupTable, OpenAccessListError};
+use newest_state::{CopyOptions, Remains};
+use recovery_commands::backup::kept_keys::{KeptKeys, KeptKeysArgs};
+use recovery_commands::backup::shard_check::ShardCheck;
+use recovery_commands::backup::source::{BackupSource, OpenedBackup};
+use recovery_commands::backup::survivor::Survivor;
+use recovery_commands::rehearse;
+use seal::access_list::AccessListError;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use storage_node::kept_file;
+use tempfile::TempDir;
+use types::ClusterId;
+use types::wire::AdminService;
+use types::wire::admin::ServerRole::{self, Gateway, Metadata, Storage};
+
+const AGAIN: &str = "run the same command again";
+
+#[derive(clap::Args)]
+#[command(mut_group("kept", |group| group.required(true)))]
+pub(super) struct Options {
+    /// The file that describes the cluster, in TOML
+    pub(super) file: PathBuf,
+    /// A backup's folder or s3://BUCKET/PREFIX/NAME; the place of several backups, of which the newest is taken; or the
+    /// folder of a surviving metadata server [default: the copy on the data disks]
+    #[arg(long, value_name = "PLACE")]
+    backup: Option<PathBuf>,
+    #[command(flatten)]
+    kept: KeptKeysArgs,
+    #[command(flatten)]
+    copy: CopyOptions,
+    /// If the storage servers have not noted who has access, admit everybody who had access at the time of the backup,
+    /// even if it was withdrawn since [default: admit nobody]
+    #[arg(long)]
+    let_all_in: bool,
+    /// Change nothing: show which state would be restored, and which objects could not be read
+    #[arg(long)]
+    dry_run: bool,
+    /// Minutes after which a cluster that does not serve counts as failed
+    #[arg(long, value_name = "MINUTES", default_value_t = 10)]
+    minutes: u64,
+}
+
+/// Where the state comes from.
+enum Origin {
+    Backup(BackupSource),
+    /// The data disks, and the folder of a surviving server if there is one.
+    Remains(Option<PathBuf>),
+}
+
+/// The servers of the file on the machines that can be reached.
+struct Reached<'a> {
+    servers: Vec<Server<'a>>,
+    /// Those that still have their folder.
+    installed: Vec<Server<'a>>,
+}
+
+fn of_role<'a>(servers: &[Server<'a>], role: ServerRole) -> Vec<Server<'a>> {
+    let servers = servers.iter().copied();
+    servers.filter(|server| server.role == role).collect()
+}
+
+pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Cluster) -> Result<()> {
+    ensure!(
+        !target.json,
+        "this command reports its steps as text, and has no --json"
+    );
+    let origin = match options.backup.as_deref().map(|at| (at, Survivor::find(at))) {
+        Some((at, None)) => Origin::Backup(block_on(BackupSource::find(at))?),
+        other => Origin::Remains(other.and_then(|(_, survivor)| survivor)),
+    };
+    let (servers, unreached) = reach(wanted);
+    for machine in &unreached {
+        eprintln!("note: {machine} cannot be reached, and is left out");
+    }
+    let installed = on_each(&servers, |it| Ok(it.is_installed()?.then_some(it)))?;
+    let installed = installed.into_iter().flatten().collect();
+    let reached = Reached { servers, installed };
+    let disks = DataDisks::find(&of_role(&reached.servers, Storage))?;
+    let (disks, has_access) = match is_restored(wanted, &origin, target)? {
+        true => (disks.of_cluster(target.cluster_id()?), true),
+        false => restore_first(&origin, &reached, disks, options, target)?,
+    };
+    if options.dry_run {
+        return write_line("nothing was changed");
+    }
+
+    let known = target.connection_file()?.metadata.into_iter();
+    let known: Vec<String> = known
+        .map(|(id, address)| format!("{id}={address}"))
+        .collect();
+    for role in [Storage, Gateway] {
+        on_each(&of_role(&reached.installed, role), |server| {
+            point(server, &known.join(","))
+        })?;
+    }
+    rejoin(wanted, &reached, target)?;
+    ensure!(
+        has_access,
+        "the metadata is restored, but nobody has access: admit servers and keys as shown above, then {AGAIN}"
+    );
+    ensure!(
+        unreached.is_empty(),
+        "the metadata is restored, without {}: once they can be reached, {AGAIN}",
+        unreached.join(", ")
+    );
+    let found = disks.0.iter().map(|found| found.stamp.disk).collect();
+    outcome::await_and_report(target, &found, Duration::from_secs(60 * options.minutes))?;
+    warn(&super::recovery_warnings(target, false)?);
+    Ok(())
+}
+
+/// Makes the first metadata server, or only rehearses it in a dry run. Returns the disks of the cluster, and whether
+/// anybody has access.
+fn restore_first<'a>(
+    origin: &Origin,
+    reached: &Reached<'a>,
+    disks: DataDisks<'a>,
+    options: &Options,
+    target: &Cluster,
+) -> Result<(DataDisks<'a>, bool)> {
+    let (metadata, storage) = (
+        of_role(&reached.servers, Metadata),
+        of_role(&reached.servers, Storage),
+    );
+    let first = metadata
+        .iter()
+        .find(|server| !server.machine.leaving && !server.machine.metadata_reader)
+        .context("no machine for a metadata server with a vote can be reached")?;
+    ensure!(!storage.is_empty(), "no storage server can be reached");
+    if let Origin::Backup(source) = origin {
+        source.ensure_unambiguous()?;
+    }
+    let kept = block_on(options.kept.read_required())?;
+    let survivor = match origin {
+        Origin::Remains(Some(folder)) => Some(block_on(Survivor::open(folder))?),
+        _ => None,
+    };
+    let cluster = match (origin, &survivor) {
+        (Origin::Backup(source), _) => source.about().cluster,
+        (_, Some(survivor)) => survivor.cluster(),
+        _ => disks
+            .cluster()
+            .context("no folder of the file has a data disk")?,
+    };
+    let disks = disks.of_cluster(cluster);
+    let installed = of_role(&reached.installed, Storage);
+    let mut tables = group_tables(&installed, &disks, cluster)?;
+    if let Some(chosen) = options.copy.incarnation {
+        // A restore that went back in time lacked later users and buckets. Its access list would remove them again.
+        for table in tables
+            .iter_mut()
+            .filter(|it| it.table.incarnation() > chosen)
+        {
+            table.access = None;
+        }
+        eprintln!(
+            "note: repeat whatever you have closed or removed since the restore that you undo"
+        );
+    }
+    let folder = operator_folder(target)?;
+    let backup = match origin {
+        Origin::Backup(source) => {
+            if disks.with_copies().iter().any(|it| !it.files.is_empty()) {
+                eprintln!(
+                    "note: the data disks have a copy of the metadata, which may be newer. To restore that, leave out --backup"
+                );
+            }
+            open_backup(source, &kept, &installed, &folder)?
+        }
+        Origin::Remains(_) => {
+            let remains = Remains {
+                cluster,
+                disks: &disks,
+                tables: &tables,
+                survivor: survivor.as_ref(),
+                kept: &kept,
+                authority: kept_authority(options, target, survivor.as_ref(), &kept)?,
+                options: &options.copy,
+            };
+            let backup = block_on(remains.newest_state(&folder))?;
+            ensure_same_authority(&installed, &backup.keys.ca)?;
+            backup
+        }
+    };
+    if survivor.is_none() {
+        for server in of_role(&reached.installed, Metadata) {
+            eprintln!(
+                "note: {} still has a metadata server in {}. To take its state if that is newer, name a copy of that \
+                 folder with --backup",
+                server.machine.name,
+                server.data()
+            );
+        }
+    }
+    write_line(&format!("first    {}", first.machine.name))?;
+    if options.dry_run {
+        let scratch = TempDir::with_prefix_in("dry-run-", &folder);
+        let scratch = scratch.with_context(|| format!("writing in {}", folder.display()))?;
+        let store = block_on(rehearse::restore_into(&backup, tables, scratch.path()))?;
+        let check = ShardCheck::of(&store, disks.inventories(&storage)?)?;
+        write_line(&check.text("shards   "))?;
+        return Ok((disks, true));
+    }
+    let transfer = Transfer::of(&backup, &kept, &tables)?;
+    on_each(&metadata, set_aside)?;
+
+    let is_newest = matches!(origin, Origin::Remains(_))
+        && !options.copy.accept_older
+        && !has_later_ring_key(&tables, &backup);
+    let has_access = make_first(*first, transfer, options.let_all_in, is_newest)?;
+    start_first(*first, target, &folder)?;
+    let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?))?;
+    ensure!(
+        held.is_some_and(|held| held.entry == backup.about.entry),
+        "{} has restored an earlier state, because it runs an earlier build: stop its metadata server, install this \
+         build, and {AGAIN}",
+        first.machine.name
+    );
+    Ok((disks, has_access))
+}
+
+/// Whether storage servers have noted who has access under a ring key from after this state.
+fn has_later_ring_key(tables: &[ArchivedGroupTable], backup: &OpenedBackup) -> bool {
+    let (provider, rings) = (seal::provider::default(), &backup.keys.rings);
+    let newest = rings.iter().map(seal::RingKey::version).max();
+    let mut lists = tables.iter().filter_map(|table| table.access.as_ref());
+    lists.any(|sealed| match AccessList::open(&*provider, rings, sealed) {
+        Err(OpenAccessListError::Sealed(AccessListError::NoRingKey(ring))) => Some(ring) > newest,
+        _ => false,
+    })
+}
+
+fn open_backup(
+    source: &BackupSource,
+    kept: &KeptKeys,
+    storage: &[Server<'_>],
+    scratch: &Path,
+) -> Result<OpenedBackup> {
+    let keys = block_on(source.keys(kept))?;
+    ensure_same_authority(storage, &keys.ca)?;
+    let written = source.written().map(|at| format!(", written {}", date(at)));
+    write_line(&format!(
+        "backup   {}{}",
+        source.address(),
+        written.unwrap_or_default()
+    ))?;
+    block_on(source.open(keys, scratch))
+}
+
+/// The fingerprint of the authority, from what the operator has and nobody at the disks can have changed.
+fn kept_authority(
+    options: &Options,
+    target: &Cluster,
+    survivor: Option<&Survivor>,
+    kept: &KeptKeys,
+) -> Result<Option<String>> {
+    let ca = match (kept, survivor) {
+        _ if options.copy.authority.is_some() => return Ok(options.copy.authority.clone()),
+        _ if target.file().exists() => target.connection_file()?.ca,
+        (KeptKeys::KeyFiles { folder, .. }, _) => folder.ca(),
+        (_, Some(survivor)) => survivor.ca(),
+        _ => return Ok(None),
+    };
+    Ok(Some(ca::fingerprint(&files::read_certificate(&ca)?)))
+}
+
+/// Joins the other metadata servers, and new servers for those that are lost.
+fn rejoin(wanted: &ClusterDescription, reached: &Reached<'_>, target: &Cluster) -> Result<()> {
+    let mut state = state::read(target, wanted)?.context("the operator's profile is gone")?;
+    // A machine that could not be reached before still has its old server.
+    let mut old = of_role(&reached.installed, Metadata);
+    old.retain(|server| state.find(server.machine, Metadata).is_none());
+    on_each(&old, set_aside)?;
+    let shut_out = take_back::shut_out_lost_servers(wanted, &mut state, target.cluster_id()?)?;
+    let mut joining = reached.servers.clone();
+    joining.retain(|server| {
+        let is_same = |it: &Server<'_>| (it.machine, it.role) == (server.machine, server.role);
+        let is_new = !reached.installed.iter().any(is_same);
+        let adopts = server.role == Storage && state.adoptable.contains_key(&server.machine.name);
+        !server.machine.leaving && (server.role == Metadata || is_new || adopts)
+    });
+    let mut plan = plan::rejoin(wanted, &state, &joining);
+    plan.steps.splice(..0, shut_out);
+    super::names::add_steps(&mut plan, wanted, Some(&state), &target.server_names()?);
+    perform::perform(&plan.steps, target, AGAIN)?;
+    warn(&plan.notes);
+    Ok(())
+}
+
+/// Whether an earlier run has restored this state. Fails if any other metadata server runs.
+fn is_restored(wanted: &ClusterDescription, origin: &Origin, target: &Cluster) -> Result<bool> {
+    let servers = wanted.with_role(Metadata).map(|machine| Server {
+        commands: &wanted.commands,
+        machine,
+        role: Metadata,
+    });
+    let running = servers.filter(Server::listens);
+    let running: Vec<&str> = running.map(|it| it.machine.name.as_str()).collect();
+    if running.is_empty() {
+        return Ok(false);
+    }
+    let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?));
+    match (held.ok().flatten(), origin) {
+        (Some(held), Origin::Backup(source)) if !source.may_mean(held.entry) => {}
+        (Some(held), _) => {
+            write_line(&format!(
+                "a restored metadata server runs, with the state of entry {}: the restore goes on from there. To \
+                 restore another state, stop all metadata servers first",
+                held.entry
+            ))?;
+            return Ok(true);
+        }
+        (None, _) => {}
+    }
+    bail!(
+        "a metadata server runs on {}. A restore gives up everything that was written after the backup; if you want \
+         that, stop all metadata servers, then {AGAIN}",
+        running.join(", ")
+    )
+}
+
+fn ensure_same_authority(storage: &[Server<'_>], ca: &str) -> Result<()> {
+    let check = |server: Server<'_>| {
+        let theirs = server.as_user(&["cat", &format!("{}/ca.pem", server.data())])?;
+        ensure!(
+            (String::from_utf8_lossy(&theirs).split_whitespace()).eq(ca.split_whitespace()),
+            "it is of another cluster than the backup"
+        );
+        Ok(())
+    };
+    on_each(storage, check).map(drop)
+}
+
+/// What the storage servers have noted, in their folders and on their disks.
+fn group_tables(
+    storage: &[Server<'_>],
+    disks: &DataDisks<'_>,
+    cluster: ClusterId,
+) -> Result<Vec<ArchivedGroupTable>> {
+    let in_folders = on_each(storage, |server| {
+        let data = server.data();
+        let names = server.as_user(&["ls", &data])?;
+        let names = String::from_utf8_lossy(&names);
+        let names = names.lines().filter(|it| kept_file::is_group_table(it));
+        let read = |name| {
+            Ok(server
+                .as_user(&["cat", &format!("{data}/{name}")])?
+                .to_vec())
+        };
+        names.map(read).collect::<Result<Vec<_>>>()
+    })?;
+    let files = in_folders.into_iter().flatten().chain(disks.group_tables());
+    let mut tables = Vec::new();
+    for file in files.collect::<BTreeSet<Vec<u8>>>() {
+        match ArchivedGroupTable::decode(&file) {
+            Ok(table) => tables.extend((table.cluster == cluster).then_some(table)),
+            Err(error) => eprintln!("note: a group table is left out: {error}"),
+        }
+    }
+    if tables.is_empty() {
+        eprintln!(
+            "note: no storage server has a group table: data that has moved since the backup may not be found"
+        );
+    }
+    Ok(tables)
+}
+
+/// The folder of the operator's profile.
+fn operator_folder(target: &Cluster) -> Result<PathBuf> {
+    let profile = std::path::absolute(target.file())?;
+    let folder = profile.parent().unwrap_or(Path::new("/"));
+    files::make_folder(folder)?;
+    Ok(folder.to_owned())
+}
+
+fn point(server: Server<'_>, metadata: &str) -> Result<()> {
+    let role = ca::Role::from(server.role);
+    let config = format!("{}/{role}.toml", server.data());
+    server.program(&["metadata", "point", "--config", &config, metadata], &[])?;
+    server.service(&server.commands.restart)?;
+    write_line(&format!(
+        "{}: the {role} server has restarted with the restored metadata",
+        server.machine.name
+    ))
+}

@@ -1,0 +1,263 @@
+//! Asks a running cluster what there is, to compare it with a file.
+
+use super::description::{ClusterDescription, Machine, ports};
+use anyhow::{Context, Result};
+use cli::client::cluster::Cluster;
+use client::RemoteMetadata;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{DigitallySignedStruct, SignatureScheme};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_rustls::TlsConnector;
+use types::cluster_settings::SettingsReport;
+use types::profile::DiskClass;
+use types::wire::admin::ServerRole;
+use types::wire::metadata::MetadataError;
+use types::wire::shard_store::DiskState;
+use types::wire::{AdminService, Approvals};
+use types::{DiskId, HostAddress, NodeId, Profile};
+
+/// How long a gateway may take to show its certificate.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A cluster as it is.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ClusterState {
+    pub(super) servers: Vec<KnownServer>,
+    /// The metadata servers that are members.
+    pub(super) members: BTreeSet<NodeId>,
+    /// Those of `members` that only answer reads.
+    pub(super) readers: BTreeSet<NodeId>,
+    pub(super) disks: Vec<KnownDisk>,
+    /// Those of `disks` that were admitted as spinning.
+    pub(super) spinning: BTreeSet<DiskId>,
+    /// Of the disks that serve.
+    pub(super) space: BTreeMap<DiskId, DiskSpace>,
+    /// The profiles that have groups.
+    pub(super) profiles: Vec<Profile>,
+    /// The profile that the status shows. `None` if no server tells it.
+    pub(super) profile: Option<Profile>,
+    /// `None`: there is no cluster yet.
+    pub(super) settings: Option<SettingsReport>,
+    /// The admin addresses in the operator's profile.
+    pub(super) admin: Vec<HostAddress>,
+    /// Machines whose gateway shows another certificate than the file names.
+    pub(super) other_certificates: BTreeSet<String>,
+    /// Machines whose gateway does not answer.
+    pub(super) silent_gateways: BTreeSet<String>,
+    /// The disks of revoked servers, by the machine in which they were found.
+    pub(super) adoptable: BTreeMap<String, Vec<DiskId>>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct KnownServer {
+    pub(super) node: NodeId,
+    pub(super) role: ServerRole,
+    pub(super) address: Option<String>,
+    pub(super) rack: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct KnownDisk {
+    pub(super) disk: DiskId,
+    pub(super) node: NodeId,
+    /// None while its server does not answer.
+    pub(super) folder: Option<String>,
+    pub(super) slots: u64,
+    pub(super) draining: bool,
+}
+
+/// In bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DiskSpace {
+    pub(super) used: u64,
+    pub(super) free: u64,
+}
+
+impl ClusterState {
+    pub(super) fn class_of(&self, disk: DiskId) -> DiskClass {
+        match self.spinning.contains(&disk) {
+            true => DiskClass::Spinning,
+            false => DiskClass::Flash,
+        }
+    }
+
+    pub(super) fn has_groups(&self, class: DiskClass) -> bool {
+        let mut used = self.disks.iter().filter(|disk| disk.slots > 0);
+        self.profiles.iter().any(|profile| profile.class() == class)
+            || used.any(|disk| self.class_of(disk.disk) == class)
+    }
+
+    /// The server that a machine runs in a role. Gateways that joined by hand have no recorded address; the operator's
+    /// profile names them.
+    pub(super) fn find(&self, machine: &Machine, role: ServerRole) -> Option<&KnownServer> {
+        let address = machine.recorded(role);
+        let mut of_role = self.servers.iter().filter(|server| server.role == role);
+        let found = of_role.clone().find(|server| {
+            let recorded = server.address.as_deref().and_then(|text| text.parse().ok());
+            recorded.is_some_and(|recorded: HostAddress| recorded == address)
+        });
+        found.or_else(|| {
+            let in_profile = role == ServerRole::Gateway && self.admin.contains(&address);
+            of_role.find(|server| in_profile && server.address.is_none())
+        })
+    }
+}
+
+/// The cluster of the operator's profile. `None`: there is no profile, and so no cluster yet.
+pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Option<ClusterState>> {
+    if !target.file().exists() {
+        return Ok(None);
+    }
+    let (servers, members, slots, settings) = target.ask(async |servers: &RemoteMetadata| {
+        let all = AdminService::servers(servers).await;
+        let all = all.context("asking for the servers")?;
+        let members = servers.members().await;
+        let members = members.context("asking for the metadata servers")?;
+        let slots = AdminService::slots(servers).await;
+        let slots = slots.context("asking for the disks")?;
+        let settings = match servers.cluster_settings().await {
+            Err(MetadataError::NoSuchCall) => super::settings::empty_report(0),
+            report => report.context("asking for the settings")?,
+        };
+        Ok((all, members, slots, settings))
+    })?;
+    let status = target.status().ok();
+    let reports = || status.iter().flat_map(|status| &status.disks);
+    let folders = reports().filter_map(|disk| Some((disk.disk, disk.folder.clone()?)));
+    let folders: BTreeMap<DiskId, String> = folders.collect();
+    let serving = reports().filter(|disk| disk.state == DiskState::Serving);
+    let space = serving.map(|disk| {
+        let (used, free) = (disk.used.get(), disk.free.get());
+        (disk.disk, DiskSpace { used, free })
+    });
+    let answered = status.as_ref().filter(|status| status.health.is_some());
+    let profile = answered.map(|status| status.profile);
+    let has_groups = slots.disks.iter().any(|disk| disk.slots > 0);
+    let classes = status.iter().flat_map(|status| &status.classes);
+    let spinning = classes.filter(|of| of.class == DiskClass::Spinning);
+    let readers = members.iter().filter(|member| member.reader);
+    let mut state = ClusterState {
+        spinning: spinning.flat_map(|of| &of.disks).copied().collect(),
+        members: members.iter().map(|member| member.node).collect(),
+        readers: readers.map(|member| member.node).collect(),
+        admin: target.connection_file()?.admin,
+        settings: Some(settings),
+        space: space.collect(),
+        profile,
+        // Servers of earlier builds do not name their profiles.
+        profiles: match slots.profiles.is_empty() && has_groups {
+            true => Vec::from_iter(profile),
+            false => slots.profiles,
+        },
+        ..ClusterState::default()
+    };
+    for server in servers.into_iter().filter(|server| !server.removed) {
+        state.servers.extend(server.role.map(|role| KnownServer {
+            node: server.node,
+            role,
+            address: server.address,
+            rack: server.rack,
+        }));
+    }
+    for disk in slots.disks {
+        state.disks.push(KnownDisk {
+            disk: disk.disk,
+            node: disk.node,
+            folder: folders.get(&disk.disk).cloned(),
+            slots: disk.slots,
+            draining: disk.draining,
+        });
+    }
+    for machine in wanted.with_role(ServerRole::Gateway) {
+        if state.find(machine, ServerRole::Gateway).is_some() {
+            look_at_gateway(machine, &mut state)?;
+        }
+    }
+    Ok(Some(state))
+}
+
+fn look_at_gateway(machine: &Machine, state: &mut ClusterState) -> Result<()> {
+    let address = machine.at(ports(ServerRole::Gateway).listen);
+    let Ok(shown) = host::runtime::block_on(shown_certificate(&address)) else {
+        state.silent_gateways.insert(machine.name.clone());
+        return Ok(());
+    };
+    if let Some(files) = &machine.s3_certificate
+        && files.chain()?.first() != Some(&shown)
+    {
+        state.other_certificates.insert(machine.name.clone());
+    }
+    Ok(())
+}
+
+/// The certificate that a server shows, whoever has signed it. Nothing is sent to the server.
+async fn shown_certificate(address: &HostAddress) -> Result<CertificateDer<'static>> {
+    let config = ca::provider::client_builder();
+    let provider = Arc::clone(config.crypto_provider());
+    let config = config
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)))
+        .with_no_client_auth();
+    let name = ServerName::try_from(address.host())?;
+    let greeted = async {
+        let socket = rpc::connect_tcp(address, "the file").await?;
+        TlsConnector::from(Arc::new(config))
+            .connect(name, socket)
+            .await
+    };
+    let stream = tokio::time::timeout(GREETING_TIMEOUT, greeted).await??;
+    let shown = stream
+        .get_ref()
+        .1
+        .peer_certificates()
+        .and_then(<[_]>::first);
+    Ok(shown
+        .context("it shows no certificate")?
+        .clone()
+        .into_owned())
+}
+
+/// Accepts every certificate, since it is only compared.
+#[derive(Debug)]
+struct AnyCertificate(Arc<CryptoProvider>);
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let known = &self.0.signature_verification_algorithms;
+        rustls::crypto::verify_tls12_signature(message, certificate, signature, known)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let known = &self.0.signature_verification_algorithms;
+        rustls::crypto::verify_tls13_signature(message, certificate, signature, known)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.signature_verification_algorithms.supported_schemes()
+    }
+}

@@ -1,0 +1,120 @@
+//! One step of a plan, and how it is printed for an operator who does it by hand.
+
+use super::replication::keys::{SOURCE_PROFILE, TARGET_PROFILE};
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+pub(crate) use types::server_names::shell_word as quoted;
+use types::wire::admin::ServerRole;
+use types::{HostAddress, NodeId};
+
+/// Stands in a command for the number that `join` has printed.
+pub(super) const NUMBER: &str = "NUMBER";
+
+/// A step, and what it does in words.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Step {
+    pub(super) about: String,
+    pub(super) action: Action,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    /// A command on a machine.
+    There {
+        machine: String,
+        shell: String,
+        command: String,
+        input: Input,
+    },
+    /// A command of this program, where the operator works.
+    Here(Vec<String>),
+    /// Copies the first operator's files from the first metadata server.
+    FetchOperator {
+        machine: String,
+        shell: String,
+        /// The command that prints a file of this folder, without the file's name.
+        print: String,
+        admin: HostAddress,
+    },
+    /// Waits, for so long at most, until a server may stop.
+    MayStop { node: NodeId, patience: Duration },
+    /// Writes the admin addresses into the operator's profile.
+    SetAdmin(Vec<HostAddress>),
+}
+
+/// What a command reads from its standard input.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Input {
+    Nothing,
+    /// A new token.
+    Token(ServerRole),
+    File(PathBuf),
+    /// A file as UTF-8, however it was saved.
+    Text(PathBuf),
+    /// The access keys in two files, as the credentials of a replication.
+    Keys {
+        key: PathBuf,
+        target_key: PathBuf,
+    },
+}
+
+/// As an operator does the step by hand.
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "# {}", self.about)?;
+        match &self.action {
+            Action::Here(arguments) => {
+                let words: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();
+                write!(f, "here: strongroom {}", words.join(" "))
+            }
+            Action::There {
+                machine,
+                command,
+                input,
+                ..
+            } => match input {
+                Input::Nothing => write!(f, "{machine}: {command}"),
+                Input::File(file) | Input::Text(file) => write!(
+                    f,
+                    "{machine}: {command} <{}",
+                    quoted(&file.display().to_string())
+                ),
+                Input::Keys { key, target_key } => {
+                    let (key, target_key) = (key.display(), target_key.display());
+                    writeln!(
+                        f,
+                        "here: write a private file `credentials`, with the key of {key} as the profile [{SOURCE_PROFILE}] and that of {target_key} as [{TARGET_PROFILE}]"
+                    )?;
+                    write!(f, "{machine}: {command} <credentials")
+                }
+                Input::Token(role) => {
+                    let role = ca::Role::from(*role);
+                    writeln!(f, "here: strongroom token create --role {role} --out token")?;
+                    write!(f, "{machine}: {command} <token")
+                }
+            },
+            Action::FetchOperator { machine, print, .. } => {
+                for file in ["ca.pem", "operator.pem", "profile.toml"] {
+                    writeln!(f, "{machine}: {print}{file}")?;
+                }
+                write!(
+                    f,
+                    "here: save these files, and let `ca` and `operator` in profile.toml name them"
+                )
+            }
+            Action::MayStop { node, .. } => {
+                write!(f, "here: strongroom server may-stop {}", node.number())
+            }
+            Action::SetAdmin(gateways) => {
+                let gateways: Vec<String> =
+                    gateways.iter().map(|one| format!("\"{one}\"")).collect();
+                write!(
+                    f,
+                    "here: in profile.toml, set admin = [{}]",
+                    gateways.join(", ")
+                )
+            }
+        }
+    }
+}

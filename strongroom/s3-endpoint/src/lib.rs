@@ -1,0 +1,349 @@
+//! The program's one S3 client: signed requests to an endpoint, for commands, backups and the audit.
+//!
+//! ```text
+//! aws_config.rs          the variables and files of the AWS clients, read by the AWS SDK
+//! store_settings.rs      the address, the region and the authorities that they name for a store
+//! credential_source.rs   where they say that credentials come from
+//! credential_cache.rs    gets credentials, and renews them
+//! credential_process.rs  credentials that a program prints
+//! sts.rs                 credentials of a role
+//! signature.rs           Signature Version 4
+//! response.rs            refusals and documents, as text that is safe to print
+//! ```
+//!
+//! No address is built in, so only configured addresses are contacted: never AWS's own S3 or STS, and never a cloud's
+//! metadata service. No redirect is followed. A proxy only ever gets a tunnel to an https endpoint, so it reads no request.
+
+// For its `eprintln!`, which escapes what could steer a terminal.
+#[allow(unused_imports, reason = "no later message may miss it")]
+#[macro_use]
+extern crate host;
+
+mod aws_config;
+mod credential_cache;
+mod credential_process;
+mod credential_source;
+mod response;
+mod signature;
+mod store_settings;
+mod sts;
+
+pub use credential_cache::CredentialError;
+pub use response::S3Answer;
+pub use response::S3Refusal;
+pub use response::element;
+pub use response::parse_document;
+
+use anyhow::{Context, Result, ensure};
+use aws_config::{AwsConfig, Variables};
+use bytes::Bytes;
+use credential_cache::CredentialCache;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::{Body, Certificate, Client, Method, NoProxy, Proxy, Request, Response, Url};
+use signature::{AwsCredentials, Signable};
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+use store_settings::StoreSettings;
+use sts::Sts;
+use types::wire::accounts::Credential;
+
+/// Longest wait for a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest wait for an answer. Copies of large objects can take minutes.
+pub const TIMEOUT: Duration = Duration::from_secs(600);
+/// Names the proxy for copies of backups.
+const BACKUP_PROXY: &str = "STRONGROOM_BACKUP_PROXY";
+/// The first of these that is set names the proxy of a user.
+const USER_PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"];
+
+/// What is encoded in a path, as in the text that is signed.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+/// An endpoint, and who asks it.
+pub struct S3Endpoint {
+    endpoint: Url,
+    region: String,
+    credentials: CredentialCache,
+    sts: Sts,
+    http: Client,
+}
+
+/// Another S3 store, which has its own key and trusts other authorities. Its profile says what is `None` here.
+pub struct ForeignStore<'a> {
+    /// If the profile has none either: the user's usual endpoint.
+    pub endpoint: Option<&'a Url>,
+    pub profile: &'a str,
+    pub region: Option<&'a str>,
+    /// If the profile has none either: those of the system.
+    pub ca: Option<&'a Path>,
+}
+
+impl S3Endpoint {
+    /// The endpoint that the environment describes, for a server's copies of backups and audit trails.
+    pub fn from_environment() -> Result<Self> {
+        let variables = Variables::of_process();
+        let config = AwsConfig::read(&variables, None);
+        let settings = StoreSettings::usual(&config)?;
+        let proxy = variables.get(BACKUP_PROXY).map(Proxy::https).transpose();
+        let proxy =
+            proxy.with_context(|| format!("{BACKUP_PROXY} is not like http://HOST:PORT"))?;
+        ensure!(
+            proxy.is_none() || settings.endpoint.scheme() == "https",
+            "{BACKUP_PROXY} is set, and the proxy could read all requests to {}; use an https endpoint",
+            settings.endpoint
+        );
+        Self::new(settings, CredentialCache::configured(&config)?, proxy)
+    }
+
+    /// The same for a user's command, which reaches an https endpoint as the user's other S3 clients do.
+    pub fn of_user() -> Result<Self> {
+        let variables = Variables::of_process();
+        let config = AwsConfig::read(&variables, None);
+        Self::new(
+            StoreSettings::usual(&config)?,
+            CredentialCache::configured(&config)?,
+            user_proxy(&variables),
+        )
+    }
+
+    /// Whether the user has named an endpoint, be it valid or not.
+    pub fn is_configured() -> bool {
+        let config = AwsConfig::read(&Variables::of_process(), None);
+        config.endpoint("S3").is_some()
+    }
+
+    /// The store that a user imports from or replicates to. The variables with the user's usual key are not used for it.
+    pub fn of_foreign(store: &ForeignStore<'_>) -> Result<Self> {
+        let variables = Variables::of_process();
+        let config = AwsConfig::read(&variables, Some(store.profile));
+        let credentials = CredentialCache::configured(&config)?;
+        let settings = StoreSettings::foreign(store, &config)?;
+        Self::new(settings, credentials, user_proxy(&variables))
+    }
+
+    /// A gateway of this cluster, asked with one of its access keys. `ca` is the file with the cluster's authority.
+    pub fn of_cluster(gateway: Url, ca: &Path, key: &Credential) -> Result<Self> {
+        let settings = StoreSettings::of_cluster(gateway, ca, &Variables::of_process());
+        let key = AwsCredentials::new(&key.key.id, key.secret.expose(), None);
+        Self::new(settings, CredentialCache::fixed(key), None)
+    }
+
+    /// An endpoint that checks no signatures. For tests, also those of other crates.
+    #[doc(hidden)]
+    pub fn of_test(address: std::net::SocketAddr) -> Self {
+        let url = format!("http://{address}");
+        let config = AwsConfig::of_texts(&[("AWS_ENDPOINT_URL", &url)], None, "", "");
+        let key = CredentialCache::fixed(AwsCredentials::new("A", "s", None));
+        Self::new(StoreSettings::usual(&config).unwrap(), key, None).unwrap()
+    }
+
+    fn new(
+        settings: StoreSettings,
+        credentials: CredentialCache,
+        proxy: Option<Proxy>,
+    ) -> Result<Self> {
+        let mut http = gateway::direct_client()
+            .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(CONNECT_TIMEOUT);
+        if let Some(proxy) = proxy {
+            http = http.proxy(proxy);
+        }
+        let mut roots = Vec::new();
+        for (name, path) in &settings.authorities {
+            let read = || -> Result<_> { Ok(Certificate::from_pem_bundle(&fs::read(path)?)?) };
+            roots.extend(read().with_context(|| format!("reading {name}, {}", path.display()))?);
+        }
+        if !settings.authorities.is_empty() {
+            http = http.tls_certs_only(roots);
+        }
+        let http = http.build()?;
+        Ok(Self {
+            sts: Sts::new(http.clone(), settings.sts, settings.region.clone()),
+            endpoint: settings.endpoint,
+            region: settings.region,
+            credentials,
+            http,
+        })
+    }
+
+    /// Its address, without a user or a password.
+    pub fn address(&self) -> String {
+        self.endpoint.origin().ascii_serialization()
+    }
+
+    /// Sends a request about a bucket, or about `BUCKET/KEY`, and returns the answer.
+    pub async fn send(
+        &self,
+        method: &Method,
+        path: &str,
+        query: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<S3Answer> {
+        self.send_with(method, path, query, &[], body).await
+    }
+
+    /// The same with further headers, whose names are in lower case.
+    pub async fn send_with(
+        &self,
+        method: &Method,
+        path: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<S3Answer> {
+        let response = self.open(method, path, query, headers, (body.into(), TIMEOUT));
+        self.read(response.await?, None).await
+    }
+
+    /// Reads a response. A body of more than `limit` bytes is cut off somewhere after the limit.
+    pub async fn read(&self, response: Response, limit: Option<usize>) -> Result<S3Answer> {
+        let answer = S3Answer::read(response, limit).await;
+        answer.with_context(|| self.silence())
+    }
+
+    /// Returns a successful response before its body is read. Request and response may take `time` together.
+    ///
+    /// If the endpoint refuses the credentials and there are newer ones, the request is sent once more. A stream cannot
+    /// be sent again, so its refusal is [transient](S3Refusal::is_transient), and the caller repeats it.
+    pub async fn open(
+        &self,
+        method: &Method,
+        path: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+        (body, time): (Body, Duration),
+    ) -> Result<Response> {
+        ensure!(is_addressable(path), "a URL cannot name {path:?}");
+        let path = format!("/{path}");
+        let signable = Signable {
+            service: "s3",
+            region: &self.region,
+            path: &path,
+            query,
+            headers,
+            body_sha256: None,
+        };
+        let request = self.http.request(method.clone(), self.url(&path, query));
+        let request = request.body(body).timeout(time).build()?;
+        let second = request.try_clone();
+        let credentials = self.credentials.get(&self.sts).await?;
+        let mut refusal = match self.exchange(request, &signable, &credentials).await? {
+            Ok(response) => return Ok(response),
+            Err(refusal) => refusal,
+        };
+        if refusal.may_concern_credentials()
+            && let Some(renewed) = self.credentials.renew(&self.sts, &credentials).await?
+        {
+            match second {
+                Some(request) => return Ok(self.exchange(request, &signable, &renewed).await??),
+                None => refusal.has_new_credentials = true,
+            }
+        }
+        Err(refusal.into())
+    }
+
+    fn url(&self, path: &str, query: &[(&str, &str)]) -> Url {
+        let mut url = self.endpoint.clone();
+        url.set_path(&utf8_percent_encode(path, ENCODED).to_string());
+        url.query_pairs_mut().clear().extend_pairs(query);
+        // A form has a plus for a space. In a signed query it is a plus.
+        let encoded = url.query().unwrap_or_default().replace('+', "%20");
+        url.set_query(Some(&encoded));
+        url
+    }
+
+    async fn exchange(
+        &self,
+        mut request: Request,
+        signable: &Signable<'_>,
+        credentials: &AwsCredentials,
+    ) -> Result<Result<Response, S3Refusal>> {
+        signable.sign(&mut request, credentials)?;
+        let response = self.http.execute(request).await;
+        let response = response.with_context(|| self.silence())?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(Ok(response));
+        }
+        ensure!(
+            !status.is_redirection(),
+            "{} answered {status}, and redirects are not followed; name the endpoint that has the bucket",
+            self.endpoint
+        );
+        let refusal = S3Refusal::read(response).await;
+        refusal.map(Err).with_context(|| self.silence())
+    }
+
+    fn silence(&self) -> String {
+        format!("asking {}; is a gateway there?", self.endpoint)
+    }
+}
+
+/// Whether a URL can have this path. URLs resolve `.` and `..`, so a request would be about another object.
+pub fn is_addressable(path: &str) -> bool {
+    !path.split('/').any(|part| part == "." || part == "..")
+}
+
+fn user_proxy(variables: &Variables) -> Option<Proxy> {
+    let url = USER_PROXIES.iter().find_map(|name| variables.get(name))?;
+    Some(Proxy::https(url).ok()?.no_proxy(NoProxy::from_env()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::http::{HeaderMap, StatusCode};
+
+    /// A stream that is refused for its credentials may be repeated if there are new ones, and only then.
+    /// Method: an endpoint that accepts one key, and a credentials file that gets this key after the first refusal.
+    #[tokio::test]
+    async fn a_refused_stream_is_worth_repeating_with_new_credentials() {
+        let answer = async |headers: HeaderMap, _body: Bytes| match headers["authorization"]
+            .to_str()
+            .unwrap()
+            .contains("=NEW/")
+        {
+            true => (StatusCode::OK, ""),
+            false => (StatusCode::BAD_REQUEST, "<Code>ExpiredToken</Code>"),
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let write = |key| {
+            fs::write(
+                &file,
+                format!("[default]\naws_access_key_id={key}\naws_secret_access_key=s"),
+            )
+        };
+        write("OLD").unwrap();
+        let variables = [
+            ("AWS_ENDPOINT_URL", url.as_str()),
+            ("AWS_CONFIG_FILE", "/dev/null"),
+            ("AWS_SHARED_CREDENTIALS_FILE", file.path().to_str().unwrap()),
+        ];
+        let config = AwsConfig::of_texts(&variables, None, "", "");
+        let config = AwsConfig::read(&config.variables, None);
+        let credentials = CredentialCache::configured(&config).unwrap();
+        let endpoint =
+            S3Endpoint::new(StoreSettings::usual(&config).unwrap(), credentials, None).unwrap();
+        let is_transient = async |key_meanwhile| {
+            let body = Body::wrap(http_body_util::Full::new(Bytes::from("pack")));
+            endpoint.credentials.get(&endpoint.sts).await.unwrap();
+            write(key_meanwhile).unwrap();
+            let sent = endpoint.open(&Method::PUT, "bucket", &[], &[], (body, TIMEOUT));
+            let error = sent.await.err()?;
+            Some(error.downcast::<S3Refusal>().unwrap().is_transient())
+        };
+        assert_eq!(is_transient("OLD").await, Some(false));
+        // If the file's regular check comes first, there is no refusal.
+        assert_ne!(is_transient("NEW").await, Some(false));
+        assert_eq!(is_transient("NEW").await, None);
+    }
+}

@@ -1,0 +1,229 @@
+//! Backups of the metadata by schedule: the settings `backup_hours` and `backup_keep`.
+//!
+//! ```text
+//! a backup is due, and this server leads --> write one --> remove the oldest ones
+//! ```
+//!
+//! Every server looks at its own folder, so a new leader soon has a backup, too. Backups that an operator has made count
+//! for the age, and are never removed.
+
+use super::{SCHEDULED, interval, kept_backups};
+use anyhow::{Context, Result, bail};
+use host::background_task::BackgroundTask;
+use host::date::now;
+use metadata::Registrar;
+use metadata::raft::stored_backups;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use std::{fs, io};
+use time::OffsetDateTime;
+use tokio::time::Instant;
+use types::cluster_settings::Setting;
+use types::wire::AdminService;
+use types::wire::admin::BackupProgress;
+use types::wire::metadata::WallTime;
+use types::wire::recovery::RecoveryStatus;
+
+/// Between two looks whether a backup is due.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// After a backup that failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(600);
+/// How long a backup waits for a folder that is away.
+const WAIT_FOR_FOLDER: Duration = Duration::from_secs(300);
+
+pub(crate) struct BackupSchedule {
+    pub(crate) folder: PathBuf,
+}
+
+impl BackupSchedule {
+    /// Starts to follow the schedule.
+    pub(crate) fn start(self, registrar: &Arc<Registrar>) -> BackgroundTask {
+        let registrar = Arc::downgrade(registrar);
+        BackgroundTask::spawn("backups", async move {
+            let mut away_since = None;
+            loop {
+                tokio::time::sleep(interval(CHECK_INTERVAL)).await;
+                let Err(error) = self.follow(&registrar, &mut away_since).await else {
+                    continue;
+                };
+                let error = format!("{error:#}");
+                tracing::error!(
+                    error,
+                    "the scheduled backup failed, and will be tried again"
+                );
+                if let Some(registrar) = registrar.upgrade() {
+                    registrar.record_backup_failure(Some(error));
+                }
+                tokio::time::sleep(interval(RETRY_INTERVAL)).await;
+            }
+        })
+    }
+
+    async fn follow(&self, weak: &Weak<Registrar>, away_since: &mut Option<Instant>) -> Result<()> {
+        let Some(registrar) = weak.upgrade() else {
+            return Ok(());
+        };
+        // Without a leader there is no answer, and nobody to write a backup.
+        let status = registrar.look_at_backups().await;
+        let hours = registrar
+            .server()
+            .known_settings()
+            .number(Setting::BACKUP_HOURS);
+        let (Ok(status), Some(hours)) = (status, hours) else {
+            return Ok(());
+        };
+        // A backup in a bare mount point would be hidden once the share is back.
+        let is_away = status.backups.unlisted.is_some();
+        *away_since = is_away.then(|| away_since.unwrap_or_else(Instant::now));
+        if away_since.is_some_and(|since| since.elapsed() < interval(WAIT_FOR_FOLDER)) {
+            return Ok(());
+        }
+        let every = Duration::from_secs(hours * 3600);
+        if !registrar.leads() || !is_due(&status, every, now()?) {
+            return Ok(());
+        }
+        write(&registrar, &name_at(OffsetDateTime::now_utc())).await?;
+        let Some(keep) = kept_at_removal(weak).await else {
+            return Ok(());
+        };
+        let removed = remove_oldest(&self.folder, keep);
+        removed.with_context(|| format!("removing old backups in {}", self.folder.display()))
+    }
+}
+
+/// How many backups are kept, if older ones may go now. None go without a quorum, since the setting may have changed,
+/// or while deletions are held, since the restore may have to be repeated with another backup.
+pub(super) async fn kept_at_removal(registrar: &Weak<Registrar>) -> Option<usize> {
+    let registrar = registrar.upgrade()?;
+    let keep = kept_backups(registrar.server().current_settings().await.ok()?);
+    (!registrar.may_hold_deletions()).then_some(keep)
+}
+
+fn is_due(status: &RecoveryStatus, every: Duration, now: WallTime) -> bool {
+    let (Some(newest), kept) = (&status.backups.newest, &status.keys) else {
+        return true;
+    };
+    // A backup from the future would put off the next one for ever.
+    let age = now
+        .0
+        .checked_sub(newest.written.0)
+        .map(Duration::from_millis);
+    // The recovery key has to reach the ring key in use: storage servers note under it who has access.
+    let lacks_keys = kept.recovery_key.is_some()
+        && (newest.recovery_key, newest.ring) != (kept.recovery_key, kept.ring);
+    lacks_keys || age.is_none_or(|age| age >= every)
+}
+
+/// `scheduled-2026-01-31-020007`. The order of names is that of their times.
+fn name_at(now: OffsetDateTime) -> String {
+    let (date, hour, minute, second) = (now.date(), now.hour(), now.minute(), now.second());
+    format!("{SCHEDULED}{date}-{hour:02}{minute:02}{second:02}")
+}
+
+async fn write(registrar: &Registrar, name: &str) -> Result<()> {
+    let by = registrar.begin_scheduled_backup(name.to_owned())?;
+    loop {
+        match registrar.backed_up(by, name.to_owned()).await? {
+            BackupProgress::Writing { .. } => {}
+            BackupProgress::Written(_) => return Ok(()),
+            BackupProgress::Failed(why) => bail!("{why}"),
+        }
+    }
+}
+
+/// Removes scheduled backups but for the newest ones.
+fn remove_oldest(folder: &Path, keep: usize) -> io::Result<()> {
+    let names = stored_backups(folder)?
+        .into_iter()
+        .map(|backup| backup.name);
+    let scheduled = names.filter(|name| name.starts_with(SCHEDULED));
+    let mut backups: Vec<PathBuf> = scheduled.map(|name| folder.join(name)).collect();
+    backups.sort();
+    let surplus = backups.len().saturating_sub(keep);
+    for backup in &backups[..surplus] {
+        fs::remove_dir_all(backup)?;
+        tracing::info!(backup = %backup.display(), "an old scheduled backup was removed");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use time::macros::datetime;
+    use types::NodeId;
+    use types::wire::recovery::{
+        BackupSummary, KeptKeys, KeyFilesState, RecoveryKeyId, ServerBackups,
+    };
+
+    /// A backup is due by its age, and at once if the recovery key does not reach the ring key in use.
+    #[test]
+    fn a_backup_is_due_by_age_or_by_its_keys() {
+        let (key, other) = (Some(RecoveryKeyId([1; 8])), Some(RecoveryKeyId([2; 8])));
+        for (written, sealed, (recovery_key, ring), due) in [
+            (9_001, (key, 1), (key, 1), false),
+            (9_000, (key, 1), (key, 1), true),
+            (10_001, (key, 1), (key, 1), true),
+            (9_001, (None, 1), (key, 1), true),
+            (9_001, (other, 1), (key, 1), true),
+            (9_001, (key, 1), (key, 2), true),
+            (9_001, (None, 1), (None, 2), false),
+        ] {
+            let newest = BackupSummary {
+                name: "monday".to_owned(),
+                written: WallTime(written),
+                ring: sealed.1,
+                recovery_key: sealed.0,
+            };
+            let key_files = KeyFilesState::NotNeeded;
+            let status = RecoveryStatus {
+                deletions_held: false,
+                owner_only_buckets: 0,
+                disk_copy: None,
+                keys: KeptKeys {
+                    recovery_key,
+                    key_files,
+                    ring,
+                },
+                backups: ServerBackups {
+                    server: NodeId::new(1),
+                    newest: Some(newest),
+                    failure: None,
+                    copies: None,
+                    unlisted: None,
+                },
+            };
+            let found = is_due(&status, Duration::from_secs(1), WallTime(10_000));
+            assert_eq!(found, due, "{status:?}");
+        }
+    }
+
+    /// The oldest scheduled backups go. Unfinished ones and those of operators stay.
+    #[test]
+    fn the_newest_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let about = "strongroom metadata backup, format 1\n\
+                     cluster 000102030405060708090a0b0c0d0e0f\nring 1\nentry 7\n";
+        let times = [
+            datetime!(2026-12-24 09:00 UTC),
+            datetime!(2026-01-31 23:59:59 UTC),
+            datetime!(2026-12-24 10:00 UTC),
+        ];
+        let scheduled = times.map(name_at);
+        let names = ["monday", "scheduled-unfinished"];
+        for name in scheduled.iter().map(String::as_str).chain(names) {
+            fs::create_dir(folder.path().join(name)).unwrap();
+            if name != names[1] {
+                fs::write(folder.path().join(name).join("about"), about).unwrap();
+            }
+        }
+        remove_oldest(folder.path(), 2).unwrap();
+        let left = |name: &str| folder.path().join(name).exists();
+        assert_eq!(
+            scheduled.each_ref().map(|name| left(name)),
+            [true, false, true]
+        );
+        assert_eq!(names.map(left), [true, true]);
+    }
+}

@@ -1,0 +1,217 @@
+//! Whether the metadata could be restored, in words. The status, `deploy` and the console all say the same.
+
+use host::date::{date, exact_date};
+use serde::Serialize;
+use std::fmt;
+use types::wire::disk_copy::{CURRENT_WITHIN_MS, DiskCopyStatus};
+use types::wire::recovery::{KeptKeys, KeyFilesState, RecoveryStatus};
+
+/// What is wrong with key files that are out of date.
+pub const OUTDATED_KEY_FILES: &str = "the key files that are kept for a restore were out of date";
+
+/// Something that needs an operator, such as what would make a restore fail.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct RecoveryWarning {
+    /// What is wrong.
+    pub(crate) title: String,
+    /// Why, and what to do. The command follows it.
+    pub detail: String,
+    pub command: Option<&'static str>,
+}
+
+impl fmt::Display for RecoveryWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}. {}", self.title, self.detail)?;
+        self.command
+            .map_or(Ok(()), |command| write!(f, " {command}"))
+    }
+}
+
+fn warning(title: &str, detail: &str, command: Option<&'static str>) -> RecoveryWarning {
+    let (title, detail) = (title.to_owned(), detail.to_owned());
+    RecoveryWarning {
+        title,
+        detail,
+        command,
+    }
+}
+
+/// Everything that needs an operator, the worst first.
+pub fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
+    let RecoveryStatus { keys, backups, .. } = status;
+    let mut warnings = Vec::from_iter(outdated_key_files(status));
+    warnings.extend(
+        status
+            .disk_copy
+            .as_ref()
+            .and_then(|copy| disk_copy_warning(copy, keys)),
+    );
+    if let Some(why) = &backups.unlisted {
+        warnings.push(warning("The leader cannot list its backups", why, None));
+    }
+    if let Some(why) = &backups.failure {
+        warnings.push(warning("The last scheduled backup has failed", why, None));
+    }
+    if let Some(why) = backups
+        .copies
+        .as_ref()
+        .and_then(|copies| copies.failure.as_ref())
+    {
+        warnings.push(warning("Copying backups off site fails", why, None));
+    }
+    let newest = backups
+        .newest
+        .as_ref()
+        .and_then(|newest| newest.recovery_key);
+    if let Some(key) = keys.recovery_key.filter(|key| newest != Some(*key)) {
+        warnings.push(warning(
+            &format!("The leader has no backup for recovery key {key} yet"),
+            "With backup_hours, it writes one within a minute. Otherwise:",
+            Some("strongroom metadata backup NAME"),
+        ));
+    }
+    if keys.key_files == KeyFilesState::Unconfirmed {
+        warnings.push(warning(
+            "No keys are confirmed as kept for a restore",
+            "Without them, no backup opens. Make a recovery key, or confirm the key files that you keep:",
+            Some("strongroom recovery new-key --out FILE"),
+        ));
+    }
+    if let count @ 1.. = status.owner_only_buckets {
+        warnings.push(warning(
+            &format!("Buckets that are open to their owners alone since the restore: {count}"),
+            "`strongroom bucket ls` names them. Repeat what was changed in each after the backup, then:",
+            Some("strongroom bucket release NAME"),
+        ));
+    }
+    if status.deletions_held {
+        warnings.push(warning(
+            "Nothing is deleted since the metadata was restored",
+            "When you have checked that it was the right backup:",
+            Some("strongroom metadata release"),
+        ));
+    }
+    warnings
+}
+
+fn disk_copy_warning(copy: &DiskCopyStatus, keys: &KeptKeys) -> Option<RecoveryWarning> {
+    let DiskCopyStatus::On(progress) = copy else {
+        return None;
+    };
+    if progress.behind_ms > CURRENT_WITHIN_MS {
+        let why = progress
+            .obstacle
+            .as_deref()
+            .unwrap_or("it is being written");
+        let detail = format!("A restore from the disks would lose that much. Cause: {why}");
+        let title = format!(
+            "The metadata's copy on the disks is {} s behind",
+            progress.behind_ms / 1000
+        );
+        return Some(warning(&title, &detail, None));
+    }
+    let old = progress
+        .recovery_key
+        .filter(|key| Some(*key) != keys.recovery_key)?;
+    let title = format!("The metadata's copy on the disks still needs recovery key {old}");
+    Some(warning(
+        &title,
+        "Keep that key until this warning has gone.",
+        None,
+    ))
+}
+
+fn disk_copy_text(copy: &DiskCopyStatus, keys: &KeptKeys) -> String {
+    const TURN_ON: &str = "strongroom settings set metadata_on_disks true";
+    const NEW_KEY: &str = "strongroom recovery new-key --out FILE";
+    let progress = match (copy, keys.recovery_key) {
+        (DiskCopyStatus::On(progress), _) => progress,
+        (DiskCopyStatus::Off, Some(_)) => {
+            return format!("no copy of the metadata; to keep one: {TURN_ON}");
+        }
+        (DiskCopyStatus::Off, None) => {
+            return format!("no copy of the metadata; to keep one: {NEW_KEY}, and {TURN_ON}");
+        }
+        (DiskCopyStatus::NoRecoveryKey, _) => {
+            return format!("no copy of the metadata until there is a recovery key: {NEW_KEY}");
+        }
+    };
+    let state = match progress.complete_at {
+        Some(_) if progress.is_current() => "current".to_owned(),
+        Some(at) => format!("BEHIND, complete until {}", exact_date(at)),
+        None => return "the copy of the metadata is being written".to_owned(),
+    };
+    let lacking = match progress.files_lacking_replicas {
+        0 => String::new(),
+        files => format!(", but {files} of its files on fewer"),
+    };
+    format!(
+        "a copy of the metadata, {state}; {} times{lacking}",
+        progress.replicas
+    )
+}
+
+/// The warning about key files that open no new backup, if there is a reason for it.
+pub fn outdated_key_files(status: &RecoveryStatus) -> Option<RecoveryWarning> {
+    (status.keys.key_files == KeyFilesState::Outdated).then(|| {
+        warning(
+            "The key files that are kept for a restore are OUT OF DATE",
+            "They open no new backup. Make a recovery key, or copy the files from a metadata server again, then:",
+            Some("strongroom recovery confirm --keys DIR"),
+        )
+    })
+}
+
+/// The lines of a status about backups and keys.
+pub fn lines(status: &RecoveryStatus) -> Vec<String> {
+    let RecoveryStatus { keys, backups, .. } = status;
+    let server = backups.server;
+    let newest = match &backups.newest {
+        Some(newest) => format!(
+            "{} on {server}, written {}",
+            newest.name,
+            date(newest.written)
+        ),
+        None => format!("none on {server}, which leads"),
+    };
+    let copies = match &backups.copies {
+        None => "none: the leader has no backup_s3".to_owned(),
+        Some(copies) => {
+            let newest = copies
+                .newest
+                .map(|at| format!("the newest was written {}", date(at)));
+            let newest = newest.unwrap_or_else(|| "none known of the leader's backups".to_owned());
+            match copies.waiting {
+                0 => newest,
+                waiting => format!("{newest}; {waiting} waiting"),
+            }
+        }
+    };
+    let key = keys.recovery_key.map(|key| format!("recovery key {key}"));
+    let files = match keys.key_files {
+        KeyFilesState::NotNeeded => None,
+        KeyFilesState::Unconfirmed => Some("none confirmed"),
+        KeyFilesState::Current => Some("key files, up to date"),
+        KeyFilesState::Outdated => Some("key files, OUT OF DATE"),
+    };
+    let kept: Vec<&str> = key.as_deref().into_iter().chain(files).collect();
+    let mut lines = vec![
+        format!("backup   {newest}"),
+        format!("copies   {copies}"),
+        match kept.is_empty() {
+            true => "kept     nothing: a trial has its keys in its own folder".to_owned(),
+            false => format!("kept     {}", kept.join("; ")),
+        },
+    ];
+    let on_disks = status
+        .disk_copy
+        .iter()
+        .map(|copy| disk_copy_text(copy, keys));
+    lines.extend(on_disks.map(|text| format!("on disks {text}")));
+    lines.extend(
+        warnings(status)
+            .iter()
+            .map(|warning| format!("WARNING  {warning}")),
+    );
+    lines
+}
