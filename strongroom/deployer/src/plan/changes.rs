@@ -1,0 +1,152 @@
+//! The steps and notes for servers that the cluster has already.
+
+use super::planner::Planner;
+use crate::description::{ClusterDescription, Machine, ROLES};
+use crate::state::{ClusterState, KnownDisk, KnownServer};
+use crate::steps::{Action, Input, NUMBER};
+use std::collections::BTreeSet;
+use types::profile::DiskClass;
+use types::wire::admin::ServerRole;
+use types::{HostAddress, NodeId};
+
+impl Planner<'_> {
+    /// Finishes what was interrupted, and adds disks and certificates. Returns whether disks are new, or stand elsewhere.
+    pub(super) fn complete(
+        &mut self,
+        machine: &Machine,
+        known: &KnownServer,
+        state: &ClusterState,
+    ) -> bool {
+        let stands_elsewhere = known.role != ServerRole::Gateway
+            && machine.rack.is_some()
+            && machine.rack != known.rack;
+        if stands_elsewhere {
+            self.set_rack(machine, &known.node.number());
+        }
+        match known.role {
+            ServerRole::Metadata => {
+                if !state.members.contains(&known.node) {
+                    self.start(machine, known.role, &known.node.number());
+                } else if machine.metadata_reader != state.readers.contains(&known.node) {
+                    let is = if machine.metadata_reader {
+                        "is no reader"
+                    } else {
+                        "is a reader"
+                    };
+                    self.plan.notes.push(format!(
+                        "{}: {} {is}, unlike in the file, and stays as it is. To change that, let it leave and join anew",
+                        machine.name, known.node
+                    ));
+                }
+                false
+            }
+            ServerRole::Gateway => {
+                let silent = state.silent_gateways.contains(&machine.name);
+                if silent || state.other_certificates.contains(&machine.name) {
+                    self.copy_certificate(machine);
+                }
+                if silent {
+                    self.start(machine, known.role, NUMBER);
+                }
+                false
+            }
+            ServerRole::Storage => self.add_disks(machine, known.node, state) || stands_elsewhere,
+        }
+    }
+
+    fn add_disks(&mut self, machine: &Machine, node: NodeId, state: &ClusterState) -> bool {
+        let role = ServerRole::Storage;
+        let own: Vec<&KnownDisk> = state
+            .disks
+            .iter()
+            .filter(|disk| disk.node == node)
+            .collect();
+        if own.is_empty() {
+            self.start(machine, role, &node.number());
+            return true;
+        }
+        if self.adopt(machine, &node.number()) {
+            let restart = self.commands.restart.clone();
+            self.service("restarts", &restart, (machine, role));
+            return false;
+        }
+        if own.iter().any(|disk| disk.folder.is_none()) {
+            let start = self.commands.start.clone();
+            self.service("starts, since it does not answer", &start, (machine, role));
+            self.plan.notes.push(format!(
+                "{}: its disks can be compared with the file once it answers; then apply the file again",
+                machine.name
+            ));
+            return false;
+        }
+        let is_known =
+            |folder: &String| own.iter().any(|disk| disk.folder.as_ref() == Some(folder));
+        let stay = machine
+            .disks
+            .iter()
+            .filter(|disk| !machine.drain.contains(disk));
+        let new: Vec<&str> = stay
+            .filter(|disk| !is_known(disk))
+            .map(String::as_str)
+            .collect();
+        if new.is_empty() {
+            return false;
+        }
+        self.may_stop(machine, node);
+        let config = format!("{}/storage.toml", self.commands.data(machine, role));
+        let [flash, spinning] = DiskClass::ALL.map(|class| {
+            let folders = machine.folders(class).into_iter();
+            Vec::from_iter(folders.map(|folder| format!("\"{folder}\""))).join(", ")
+        });
+        // Earlier builds refuse a file with this key.
+        let spinning = match spinning.is_empty() {
+            true => spinning,
+            false => format!("\\nspinning_disks = [{spinning}]"),
+        };
+        let line = r"^disks = \[.*\]$";
+        let edit = format!(r"/^spinning_disks = \[.*\]$/d; s|{line}|disks = [{flash}]{spinning}|");
+        let command = format!(
+            "{} && {}",
+            self.commands.as_user(&["grep", "-q", line, &config]),
+            self.commands.as_user(&["sed", "-i", &edit, &config])
+        );
+        let about = format!("{}: {} in its configuration", machine.name, new.join(", "));
+        self.there(about, (machine, role), command, Input::Nothing);
+        self.admit(machine);
+        let restart = self.commands.restart.clone();
+        self.service("restarts", &restart, (machine, role));
+        true
+    }
+
+    /// Points the operator's commands at the gateways.
+    pub(super) fn set_admin(&mut self, wanted: &ClusterDescription, state: &ClusterState) {
+        let gateways = wanted.with_role(ServerRole::Gateway);
+        let gateways: Vec<HostAddress> = gateways
+            .map(|machine| machine.recorded(ServerRole::Gateway))
+            .collect();
+        if gateways != state.admin {
+            let about = "the operator's commands ask the gateways";
+            self.step(about, Action::SetAdmin(gateways));
+        }
+    }
+
+    pub(super) fn report_strangers(&mut self, wanted: &ClusterDescription, state: &ClusterState) {
+        let mut known = BTreeSet::new();
+        for machine in &wanted.machines {
+            let found = ROLES.iter().filter_map(|role| state.find(machine, *role));
+            known.extend(found.map(|server| server.node));
+        }
+        for server in state
+            .servers
+            .iter()
+            .filter(|server| !known.contains(&server.node))
+        {
+            let (node, role) = (server.node, ca::Role::from(server.role));
+            let at = server.address.as_ref().map(|at| format!(" at {at}"));
+            self.plan.notes.push(format!(
+                "{node}, a {role} server{}, is not in the file, and stays as it is",
+                at.unwrap_or_default()
+            ));
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! The steps that take disks and servers out of the cluster.
+
+use super::planner::Planner;
+use crate::description::{Machine, ROLES};
+use crate::state::ClusterState;
+use types::NodeId;
+use types::wire::admin::ServerRole;
+
+impl Planner<'_> {
+    pub(super) fn drain(&mut self, machine: &Machine, node: NodeId, state: &ClusterState) {
+        for disk in state.disks.iter().filter(|disk| disk.node == node) {
+            let Some(folder) = &disk.folder else { continue };
+            let (name, number) = (disk.disk, disk.disk.number());
+            let wanted = machine.drain.contains(folder);
+            match (wanted, disk.draining, disk.slots) {
+                (true, false, _) => {
+                    let about = format!("{}: {folder} moves its data to other disks", machine.name);
+                    self.here(about, &["disk", "drain", &number]);
+                }
+                (true, true, 0) => {
+                    let about = format!("{}: {folder} is empty and leaves the cluster", machine.name);
+                    self.here(about, &["disk", "remove", &number]);
+                }
+                (true, true, slots) => self.plan.notes.push(format!(
+                    "{}: {folder} ({name}) still has {slots} slots to move; apply the file again once it has none",
+                    machine.name
+                )),
+                (false, true, _) => self.plan.notes.push(format!(
+                    "{}: {folder} ({name}) is being drained, and the file does not say so. Add it to drain, or: strongroom \
+                     disk drain {number} --cancel",
+                    machine.name
+                )),
+                (false, false, _) => {}
+            }
+        }
+    }
+
+    /// Takes a machine's servers out of the cluster, as far as that is possible now.
+    pub(super) fn dismiss(&mut self, machine: &Machine, state: &ClusterState) {
+        for role in ROLES.into_iter().rev() {
+            let Some(server) = state.find(machine, role) else {
+                continue;
+            };
+            let number = server.node.number();
+            let disks = state.disks.iter().filter(|disk| disk.node == server.node);
+            let mut slots = 0;
+            for disk in disks {
+                slots += disk.slots;
+                if !disk.draining && disk.slots > 0 {
+                    let about = format!(
+                        "{}: {} moves its data to other disks",
+                        machine.name, disk.disk
+                    );
+                    self.here(about, &["disk", "drain", &disk.disk.number()]);
+                }
+            }
+            if slots > 0 {
+                self.plan.notes.push(format!(
+                    "{}: its disks have {slots} slots to move; apply the file again once they have none",
+                    machine.name
+                ));
+                continue;
+            }
+            // A storage server has no slots by now.
+            if role != ServerRole::Storage {
+                self.may_stop(machine, server.node);
+            }
+            if state.members.contains(&server.node) {
+                let about = format!("{}: is no metadata server any more", machine.name);
+                self.here(about, &["metadata", "remove", &number]);
+            }
+            let about = format!(
+                "{}: {} leaves the cluster for good",
+                machine.name, server.node
+            );
+            self.here(about, &["server", "rm", &number]);
+            self.plan.replaces_ring_key |= role == ServerRole::Metadata;
+            let stop = self.commands.stop.clone();
+            self.service("stops", &stop, (machine, role));
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Which steps lead from a cluster as it is to the one that a file describes. Decides only; `perform` acts.
+//!
+//! ```text
+//! no cluster yet       init, operator's files, then as below
+//! a server is missing  token, join, disks, start; a metadata server becomes a member
+//! a disk is missing    configuration, admit, restart, rebalance
+//! another setting      settings set
+//! `drain`              disk drain, disk remove once it is empty
+//! `leaving`            as above for all its disks, then server rm
+//! a disk of a revoked server is in a machine: disk adopt, restart
+//! another certificate  copied to the gateway, which reads it by itself
+//! ```
+//!
+//! What the file does not name is never touched: a lost line must not cost a server. Such servers are only reported.
+
+mod changes;
+mod joining;
+mod leaving;
+mod planner;
+
+pub(super) use joining::{addresses, fetch_operator};
+pub(super) use planner::Plan;
+
+use crate::description::{ClusterDescription, ROLES};
+use crate::remote::Server;
+use crate::state::ClusterState;
+use crate::{classes, settings};
+use metadata::feature_level;
+use planner::Planner;
+use types::wire::admin::ServerRole;
+
+/// The steps from `state` to `wanted`. `None`: there is no cluster yet.
+pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) -> Plan {
+    let none = ClusterState::default();
+    let mut planner = Planner {
+        commands: &wanted.commands,
+        adoptable: &state.unwrap_or(&none).adoptable,
+        plan: Plan::default(),
+    };
+    let first = match state {
+        Some(_) => None,
+        None => wanted.voters().next(),
+    };
+    if let Some(first) = first {
+        planner.make_cluster(first, wanted);
+    }
+    let state = state.unwrap_or(&none);
+    // Disks are new, or stand elsewhere.
+    let mut slots_move = false;
+    for role in ROLES {
+        for machine in wanted.with_role(role) {
+            if role == ServerRole::Metadata && first == Some(machine) {
+                continue;
+            }
+            slots_move |= match state.find(machine, role) {
+                Some(known) => planner.complete(machine, known, state),
+                None => {
+                    planner.join(machine, role);
+                    role == ServerRole::Storage && !state.adoptable.contains_key(&machine.name)
+                }
+            };
+        }
+    }
+    planner.set_admin(wanted, state);
+    let of_new_cluster = settings::empty_report(feature_level::KNOWN);
+    let report = state.settings.as_ref().unwrap_or(&of_new_cluster);
+    let (steps, notes) = settings::plan(&wanted.settings, report);
+    planner.plan.steps.extend(steps);
+    planner.plan.notes.extend(notes);
+    let classes = classes::after(wanted, state);
+    if classes.iter().any(|class| !state.has_groups(*class)) {
+        planner.here("the data is laid out over all disks", &["group", "create"]);
+    }
+    planner.plan.notes.extend(classes::notes(wanted, state));
+    if slots_move && classes.iter().any(|class| state.has_groups(*class)) {
+        planner.here(
+            "the disks get their share of the data",
+            &["rebalance", "start"],
+        );
+    }
+    for machine in &wanted.machines {
+        if machine.leaving {
+            planner.dismiss(machine, state);
+        } else if let Some(server) = state.find(machine, ServerRole::Storage) {
+            planner.drain(machine, server.node, state);
+        }
+    }
+    planner.report_strangers(wanted, state);
+    planner.plan
+}
+
+/// The steps that give a restored cluster these servers again.
+pub(super) fn rejoin(
+    wanted: &ClusterDescription,
+    state: &ClusterState,
+    servers: &[Server<'_>],
+) -> Plan {
+    let mut planner = Planner {
+        commands: &wanted.commands,
+        adoptable: &state.adoptable,
+        plan: Plan::default(),
+    };
+    planner.set_admin(wanted, state);
+    for role in ROLES {
+        for Server { machine, .. } in servers.iter().filter(|server| server.role == role) {
+            match state.find(machine, role) {
+                Some(known) => drop(planner.complete(machine, known, state)),
+                None => planner.join(machine, role),
+            }
+        }
+    }
+    planner.report_strangers(wanted, state);
+    planner.plan
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,73 @@
+//! Collects the steps of a plan.
+
+use crate::description::{CommandTemplates, Machine};
+use crate::steps::{Action, Input, Step};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::wire::admin::ServerRole;
+use types::{DiskId, NodeId};
+
+/// The steps, and what an operator should know besides.
+#[derive(Debug, Default)]
+pub(crate) struct Plan {
+    pub(crate) steps: Vec<Step>,
+    pub(crate) notes: Vec<String>,
+    /// Whether a metadata server leaves, so that the ring key is replaced.
+    pub(crate) replaces_ring_key: bool,
+}
+
+pub(super) struct Planner<'a> {
+    pub(super) commands: &'a CommandTemplates,
+    pub(super) adoptable: &'a BTreeMap<String, Vec<DiskId>>,
+    pub(super) plan: Plan,
+}
+
+impl Planner<'_> {
+    pub(super) fn step(&mut self, about: impl Into<String>, action: Action) {
+        let about = about.into();
+        self.plan.steps.push(Step { about, action });
+    }
+
+    /// `apply` says how long this may wait.
+    pub(super) fn may_stop(&mut self, machine: &Machine, node: NodeId) {
+        let (about, patience) = (format!("{}: {node} may stop", machine.name), Duration::ZERO);
+        self.step(about, Action::MayStop { node, patience });
+    }
+
+    pub(super) fn here(&mut self, about: impl Into<String>, arguments: &[&str]) {
+        let arguments = arguments.iter().map(|&argument| argument.to_owned());
+        self.step(about, Action::Here(arguments.collect()));
+    }
+
+    pub(super) fn there(
+        &mut self,
+        about: impl Into<String>,
+        (machine, role): (&Machine, ServerRole),
+        command: String,
+        input: Input,
+    ) {
+        let action = Action::There {
+            machine: machine.name.clone(),
+            shell: CommandTemplates::fill(&self.commands.shell, machine, role),
+            command,
+            input,
+        };
+        self.step(about, action);
+    }
+
+    /// A template for a server, as a step of its own.
+    pub(super) fn service(
+        &mut self,
+        what: &str,
+        template: &str,
+        (machine, role): (&Machine, ServerRole),
+    ) {
+        let command = CommandTemplates::fill(template, machine, role);
+        let about = format!(
+            "{}: the {} server {what}",
+            machine.name,
+            ca::Role::from(role)
+        );
+        self.there(about, (machine, role), command, Input::Nothing);
+    }
+}
