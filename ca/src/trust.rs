@@ -10,9 +10,10 @@
 
 use crate::identity::{Identity, Role};
 use crate::peer_certificate::PeerCertificate;
+use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::CertificateDer;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::watch;
 use types::wire::calls::VersionedAllowlist;
 use types::wire::certificates::{AllowedHolder, CertificateAllowlist, CertificateRole, KeyDigest};
@@ -141,10 +142,7 @@ impl TrustList {
     }
 
     fn lock_unregistered(&self) -> MutexGuard<'_, BTreeMap<KeyDigest, CertificateDer<'static>>> {
-        self.0
-            .unregistered
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.0.unregistered.lock()
     }
 
     /// Returns when a holder's certificate is refused.

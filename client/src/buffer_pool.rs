@@ -9,9 +9,9 @@
 //! those for which no room is left.
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
-use std::sync::{Mutex, PoisonError};
 use types::block::SEGMENT_BYTES;
 
 /// Idle buffers for decrypted segments.
@@ -48,7 +48,7 @@ impl BufferPool {
     /// A buffer for `bytes`, and not for much more. What it has beyond them and all buffers that stay idle fit into
     /// `spare` bytes.
     fn take(&self, bytes: usize, spare: usize) -> Option<Vec<u8>> {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.kept.lock();
         let fitting = bytes..=bytes + bytes.min(spare);
         let fits = |buffer: &Vec<u8>| fitting.contains(&buffer.capacity());
         let at = kept.buffers.iter().rposition(fits);
@@ -61,7 +61,7 @@ impl BufferPool {
 
     /// Keeps a buffer, and frees the oldest ones if there are too many. So sizes that are no longer used disappear.
     fn keep(&self, buffer: Vec<u8>) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.kept.lock();
         kept.bytes += buffer.capacity();
         kept.buffers.push_back(buffer);
         kept.shrink_to(self.most);
@@ -199,7 +199,7 @@ mod tests {
         for (byte, bytes) in held {
             assert!(bytes.iter().all(|one| *one == byte));
         }
-        let kept = SEGMENT_POOL.kept.lock().unwrap();
+        let kept = SEGMENT_POOL.kept.lock();
         assert!(kept.bytes <= SEGMENT_POOL.most && kept.bytes >= SEGMENT_BYTES);
     }
 
@@ -219,7 +219,7 @@ mod tests {
                 idle.keep(Vec::with_capacity(length));
             }
             let found = idle.take(bytes, spare).map(|buffer| buffer.capacity());
-            let kept = idle.kept.lock().unwrap().bytes;
+            let kept = idle.kept.lock().bytes;
             assert_eq!((found, kept), (taken, left), "{bytes} with {spare}");
         }
     }
@@ -242,7 +242,7 @@ mod tests {
             idle.take(1500, usize::MAX).map(|buffer| buffer.capacity()),
             Some(2000)
         );
-        assert_eq!(idle.kept.lock().unwrap().bytes, 0);
+        assert_eq!(idle.kept.lock().bytes, 0);
 
         for _ in 0..2 {
             let mut chunk = ChunkBuffer::with_capacity(MIN_POOLED_CHUNK_BYTES);

@@ -5,7 +5,6 @@ use crate::budget::BufferBudget;
 use crate::error::PutError;
 use crate::fair::share::Share;
 use crate::fair::turns::FairTurns;
-use crate::lock::lock;
 use crate::nodes::disk_queue::DiskQueues;
 use crate::nodes::placement::PlacementCache;
 use crate::read::hedges::HedgeBudget;
@@ -19,9 +18,10 @@ use crate::session::lookup_batcher::LookupBatcher;
 use crate::session::named_keys::NamedKeyCache;
 use crate::session::recalled_buckets::BucketMemory;
 use erasure::ErasureCoder;
+use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::timeout;
 use types::id::{RequestId, VersionId};
@@ -92,7 +92,7 @@ impl ClientContext {
 
     /// The coder of a profile. It is created once.
     pub(crate) fn coder(&self, profile: Profile) -> Arc<ErasureCoder> {
-        let mut coders = lock(&self.coders);
+        let mut coders = self.coders.lock();
         let coder = coders
             .entry(profile)
             .or_insert_with(|| Arc::new(ErasureCoder::new(profile)));

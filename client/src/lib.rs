@@ -44,7 +44,6 @@ mod error;
 mod fair;
 mod guards;
 mod label;
-mod lock;
 mod nodes;
 mod object_lock;
 mod probe;
@@ -81,7 +80,8 @@ pub use write::multipart::NewMultipartUpload;
 pub use write::upload::Upload;
 
 use context::ClientContext;
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::sync::watch;
 use types::background::essential;
 use types::size::ByteCount;
@@ -132,7 +132,7 @@ impl Client {
     /// committed until their lease expires.
     pub async fn shutdown(&self) {
         self.stop.send_replace(true);
-        let tasks = std::mem::take(&mut *lock::lock(&self.tasks));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         for task in tasks {
             task.join().await;
         }

@@ -7,7 +7,6 @@
 //! A probe stores no object and no shard. It never changes which disks uploads avoid.
 
 use crate::context::ClientContext;
-use crate::lock::lock;
 use crate::task::OwnedTask;
 use crate::{Client, background};
 use bytes::Bytes;
@@ -39,7 +38,9 @@ impl Client {
     pub fn start_probes(&self, disks: Option<Arc<dyn DiskProbes>>) {
         let (context, stop) = (Arc::clone(&self.context), self.stop.subscribe());
         let work = background::until_stopped(stop, run(context, disks));
-        lock(&self.tasks).push(OwnedTask::spawn(essential("probes", work)));
+        self.tasks
+            .lock()
+            .push(OwnedTask::spawn(essential("probes", work)));
     }
 }
 

@@ -1,8 +1,8 @@
 //! A gateway or a storage server tells the leader what it notices in its own work (`docs/design/half-broken.md`).
 
-use crate::lock::lock;
 use crate::{RemoteMetadata, StorageNodes};
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -52,7 +52,7 @@ impl VitalsReporter {
         let found = Mutex::new(Vec::new());
         let report = async {
             loop {
-                let readable = std::mem::take(&mut *lock(&found));
+                let readable = std::mem::take(&mut *found.lock());
                 let report = GatewayVitals {
                     vitals: self.vitals(),
                     readable,
@@ -64,7 +64,7 @@ impl VitalsReporter {
                     answer => answer.ok(),
                 };
                 if let Some(advice) = advice {
-                    *lock(&fitness.0) = (Instant::now(), advice.step_aside);
+                    *fitness.0.lock() = (Instant::now(), advice.step_aside);
                     missed.send_replace(advice.silent_servers);
                 }
                 sleep(pause).await;
@@ -74,7 +74,7 @@ impl VitalsReporter {
             while to_ask.changed().await.is_ok() {
                 let servers = to_ask.borrow_and_update().clone();
                 let readable = self.storage.readable_disks(&servers).await;
-                *lock(&found) = readable;
+                *found.lock() = readable;
             }
         };
         futures::join!(report, ask);
@@ -105,7 +105,7 @@ impl GatewayFitness {
     /// # Errors
     /// Why clients should use another gateway.
     pub fn check(&self) -> Result<(), String> {
-        match &*lock(&self.0) {
+        match &*self.0.lock() {
             (answered, _) if answered.elapsed() >= LEADER_MISSED_AFTER => {
                 Err("no leader of the metadata servers answers".to_owned())
             }

@@ -7,9 +7,10 @@
 //! A block may be shorter than the others, or empty. The missing bytes count as zeros and cost nothing. Rows need no
 //! memory of their own, and the coefficients of each loss are computed once.
 
+use parking_lot::Mutex;
 use reed_solomon_erasure::galois_8::{self, ReedSolomon};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use types::Profile;
 use types::profile::{ErasureCode, MAX_SHARDS};
 
@@ -154,7 +155,7 @@ impl ErasureCoder {
     }
 
     fn cached_coefficients(&self, loss: LossPattern) -> Arc<RebuildCoefficients> {
-        let mut losses = self.losses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut losses = self.losses.lock();
         if let Some(coefficients) = losses.get(&loss) {
             return Arc::clone(coefficients);
         }

@@ -49,10 +49,3 @@ pub use service::{
 
 pub use hyper::body::Incoming;
 pub use hyper::{Method, StatusCode};
-
-/// Locks a mutex, also after a panic: no change under a lock of this crate can be left half done.
-fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner)
-}

@@ -4,10 +4,9 @@
 //! promptly on a busy machine, too. It is late under a tight processor limit, while the process is stopped or swapped out,
 //! and while its virtual machine does not run. A process that is throttled because it computes much is only busy.
 
-use crate::lock;
+use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use std::io;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use types::background::run_essential;
 use types::wire::trouble::{Complaint, Symptom};
@@ -32,7 +31,7 @@ pub fn complaint() -> Option<Complaint> {
     Some(Complaint {
         symptom: Symptom::Starved,
         peer: None,
-        seconds: lock(&STARVED_SINCE).as_ref()?.elapsed().as_secs(),
+        seconds: STARVED_SINCE.lock().as_ref()?.elapsed().as_secs(),
     })
 }
 
@@ -49,7 +48,7 @@ fn run() {
             }
         }
         let computed = processor_time().saturating_sub(computed_before);
-        let mut since = lock(&STARVED_SINCE);
+        let mut since = STARVED_SINCE.lock();
         *since = is_starved(woke - began, stood_still, computed).then(|| since.unwrap_or(began));
     }
 }

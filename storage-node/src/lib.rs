@@ -43,10 +43,3 @@ pub use node::{DiskDevice, DiskFolder, InventoryEntry, Node, NodeConfig};
 pub use serve::{ExtraServices, SHARD_CLIENT_ROLES, ServeError, ServeLimits, ShardServer};
 pub use volumes::damage::Damage;
 pub use volumes::plan::{DeletedShards, VolumeLimits};
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// Locks a mutex, even if a thread has panicked while it held the lock.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

@@ -19,16 +19,16 @@ use crate::disks::watch::DiskWatcher;
 use crate::format::record;
 use crate::format::record_buffer::FilledRecordBuffer;
 use crate::format::tombstone::Tombstone;
-use crate::lock;
 use crate::volumes::damage::Damage;
 use crate::volumes::plan::{DeletedShards, VolumeLimits};
 use bytes::Bytes;
 use disk::{DiskIo, EngineChoice};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use types::placement::{GroupTable, Slot};
@@ -106,7 +106,7 @@ impl Node {
             locations.collect(),
         );
         let node = Self::start(manager).await;
-        *lock(&node.disk_watcher) = Some(DiskWatcher::start(Arc::clone(&node.manager)));
+        *node.disk_watcher.lock() = Some(DiskWatcher::start(Arc::clone(&node.manager)));
         node
     }
 
@@ -156,7 +156,7 @@ impl Node {
     /// storage server refuses what was decided in earlier epochs, and serves the disks that it has adopted.
     pub fn update_group_table(&self, table: &GroupTable) {
         self.manager.update_members(table);
-        let mut fences = self.fences.write().unwrap_or_else(PoisonError::into_inner);
+        let mut fences = self.fences.write();
         fences.update(table);
     }
 
@@ -235,7 +235,7 @@ impl Node {
         let removed = {
             // Held until the delete is queued. So a shard that is stored after a newer table was learnt is
             // queued after it, and survives.
-            let fences = self.fences.read().unwrap_or_else(PoisonError::into_inner);
+            let fences = self.fences.read();
             admit(&fences, disk, group, slot, epoch)?;
             let open_disk = open_disk.ok_or(DeleteError::DiskUnavailable { disk })?;
             open_disk.delete(Tombstone {
@@ -408,7 +408,7 @@ impl Node {
     /// Accepts no more writes, answers those that wait, and stops. Running reads, and calls to a stalled
     /// disk, end by themselves.
     pub async fn shutdown(&self) {
-        let watcher = lock(&self.disk_watcher).take();
+        let watcher = self.disk_watcher.lock().take();
         if let Some(watcher) = watcher {
             watcher.stop().await;
         }
@@ -466,7 +466,7 @@ impl Node {
             return Err(PutError::Damaged { key });
         }
         let current = {
-            let fences = self.fences.read().unwrap_or_else(PoisonError::into_inner);
+            let fences = self.fences.read();
             fences.epoch(key.group)
         };
         if put.epoch < current {

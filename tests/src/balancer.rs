@@ -7,10 +7,11 @@
 //! It reads no HTTP except that answer. A connection stays with its server until either end closes it.
 
 use anyhow::{Context, Result};
+use parking_lot::{Mutex, MutexGuard};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Interval between two readiness checks of a server.
@@ -103,7 +104,7 @@ impl Drop for Balancer {
 
 impl State {
     fn lock(&self) -> MutexGuard<'_, Vec<Behind>> {
-        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.servers.lock()
     }
 
     fn ask(&self) {

@@ -14,9 +14,10 @@
 //! A cable also counts the bytes of answers, and can limit their rate.
 
 use anyhow::Result;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Bytes that are forwarded at once.
@@ -80,11 +81,11 @@ impl Cable {
 
 impl State {
     fn lock(&self) -> MutexGuard<'_, bool> {
-        self.cut.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cut.lock()
     }
 
     fn answers(&self) -> MutexGuard<'_, Answers> {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.answers.lock()
     }
 
     /// Counts bytes of an answer, and waits for as long as they and those before them take.
@@ -134,10 +135,7 @@ impl State {
     fn pass(&self) {
         let mut cut = self.lock();
         while *cut {
-            cut = self
-                .healed
-                .wait(cut)
-                .unwrap_or_else(PoisonError::into_inner);
+            self.healed.wait(&mut cut);
         }
     }
 }

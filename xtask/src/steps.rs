@@ -3,13 +3,13 @@
 use crate::run::{Counts, Output, count};
 use crate::times::{self, TestTimes};
 use anyhow::{Context, Result, ensure};
+use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::fmt::{self, Write};
 use std::fs;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How many of the slowest tests are printed.
@@ -76,7 +76,7 @@ impl Report {
     pub(crate) fn go_on(&self, outcome: Result<()>) {
         if let Err(error) = outcome {
             eprintln!("\n{error:#}");
-            let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut failures = self.failures.lock();
             failures.push(error);
         }
     }
@@ -85,7 +85,6 @@ impl Report {
     pub(crate) fn end(self, last: Result<()>) -> Result<()> {
         eprint!("{self}");
         let failures = self.failures.into_inner();
-        let failures = failures.unwrap_or_else(PoisonError::into_inner);
         let failures = failures.into_iter().chain(last.err());
         let lines: Vec<String> = failures.map(|error| format!("{error:#}")).collect();
         ensure!(lines.is_empty(), "these failed:\n{}", lines.join("\n"));
@@ -95,7 +94,7 @@ impl Report {
     /// Writes the times of all steps and tests so far as a table with tabs, in seconds.
     pub(crate) fn write_times(&self, file: &Path) -> Result<()> {
         let mut table = String::from("step\ttest\tstart\twall\tprocessor\n");
-        let steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        let steps = self.steps.lock();
         for step in steps.iter() {
             let [start, wall, processor] =
                 [step.start, step.spent.wall, step.spent.processor].map(|time| time.as_secs_f64());
@@ -161,7 +160,7 @@ impl Report {
             tests,
             test_times: TestTimes::take(),
         };
-        let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut steps = self.steps.lock();
         steps.push(step);
         steps.sort_by_key(|step| step.start);
         outcome.with_context(|| format!("step `{name}`"))
@@ -170,7 +169,7 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        let steps = self.steps.lock();
         let mut tests: Vec<_> = steps
             .iter()
             .flat_map(|step| step.test_times.iter())

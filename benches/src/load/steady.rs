@@ -11,10 +11,11 @@ use crate::process;
 use crate::watch::percentile;
 use crate::work::Bench;
 use anyhow::Result;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::io::{Write, stdin, stdout};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Barrier, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Barrier};
 use std::time::{Duration, Instant};
 
 /// Uploads have numbers from here on, so that they replace no object that is read.
@@ -183,7 +184,7 @@ impl Load<'_> {
     }
 
     fn tally(&self) -> MutexGuard<'_, Tally> {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tally.lock()
     }
 }
 

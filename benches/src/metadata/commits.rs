@@ -9,8 +9,9 @@ use crate::fixed::GATEWAY;
 use crate::world::{Running, Service, clean};
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use strongroom_benches::report::Report;
 use strongroom_benches::run::{closed_loop, runtime};
@@ -146,7 +147,7 @@ impl Commits {
         Ok(blob)
     }
 
-    fn ahead(&self) -> std::sync::MutexGuard<'_, Vec<IssuedBlob>> {
-        self.issued.lock().unwrap_or_else(PoisonError::into_inner)
+    fn ahead(&self) -> parking_lot::MutexGuard<'_, Vec<IssuedBlob>> {
+        self.issued.lock()
     }
 }

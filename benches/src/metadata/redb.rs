@@ -7,10 +7,11 @@ use ::redb::{Database, Durability, ReadOnlyTable, ReadableDatabase, TableDefinit
 use metadata::StoreError;
 use metadata::store::{Engine, RowCacheConfig, StartEngine, WriteBatch};
 use metadata::txn::RowIter;
+use parking_lot::{Mutex, MutexGuard};
 use std::fs;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use types::wire::row_cache::RowEngine;
 
@@ -71,7 +72,7 @@ fn latest(database: &Database) -> Result<Arc<Table>, StoreError> {
 
 impl Running {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn rows(&self) -> Arc<Table> {

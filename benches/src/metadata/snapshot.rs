@@ -10,8 +10,9 @@ use crate::Options;
 use crate::commits::Commits;
 use crate::world::{Running, cache, filled, log_of, random, rows_of};
 use anyhow::{Result, anyhow};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 use strongroom_benches::process::cpu_of;
@@ -156,7 +157,7 @@ impl Load {
         meanwhile: impl FnOnce(Instant) -> Result<()>,
     ) -> Result<Seen> {
         runtime.block_on(self.commits.renew())?;
-        *lock(&self.taken) = Taken::default();
+        *self.taken.lock() = Taken::default();
         let (stop, under_way) = (AtomicBool::new(false), Arc::new(AtomicU64::new(0)));
         let (began, cpu) = (Instant::now(), cpu_of("self"));
         thread::scope(|scope| {
@@ -169,13 +170,13 @@ impl Load {
         while under_way.load(Ordering::SeqCst) > 0 {
             thread::sleep(LOOK_AGAIN);
         }
-        if let Some(error) = lock(&self.failed).take() {
+        if let Some(error) = self.failed.lock().take() {
             return Err(error);
         }
         let Taken {
             mut lookups,
             mut commits,
-        } = std::mem::take(&mut *lock(&self.taken));
+        } = std::mem::take(&mut *self.taken.lock());
         let mut times = [&lookups[..], &commits].concat();
         let processors = thread::available_parallelism()?.get() as f64;
         let slow = |times: &mut [Duration]| percentile(times, 99).as_secs_f64() * 1e3;
@@ -234,7 +235,7 @@ impl Load {
     async fn one(&self, number: u64, due: Instant) {
         let done = self.request(number).await;
         let taken = due.elapsed();
-        let mut all = lock(&self.taken);
+        let mut all = self.taken.lock();
         if is_commit(number) {
             all.commits.push(taken);
         } else {
@@ -247,15 +248,11 @@ impl Load {
     fn note(&self, done: Result<()>) {
         if let Err(error) = done {
             let first = || anyhow!("a request failed: {error:#}");
-            lock(&self.failed).get_or_insert_with(first);
+            self.failed.lock().get_or_insert_with(first);
         }
     }
 }
 
 fn is_commit(number: u64) -> bool {
     number.is_multiple_of(COMMITS)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

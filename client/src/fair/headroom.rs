@@ -8,9 +8,9 @@
 use crate::fair::processors::PERIOD;
 use crate::fair::semaphore::{FairSemaphore, Limits, Permit};
 use crate::fair::share::Share;
-use crate::lock::lock;
+use parking_lot::Mutex;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -75,8 +75,8 @@ impl Headroom {
 
     /// A user has made a request.
     pub(crate) fn note_request(&self, share: &Share) {
-        if !lock(&share.load).is_heavy() {
-            lock(&self.state).modest = Some((share.user, Instant::now()));
+        if !share.load.lock().is_heavy() {
+            self.state.lock().modest = Some((share.user, Instant::now()));
         }
     }
 
@@ -94,13 +94,13 @@ impl Headroom {
     }
 
     fn must_yield(&self, share: &Share) -> bool {
-        let modest = lock(&self.state).modest;
+        let modest = self.state.lock().modest;
         modest.is_some_and(|(user, at)| user != share.user && at.elapsed() < LASTS)
-            && lock(&share.load).is_heavy()
+            && share.load.lock().is_heavy()
     }
 
     fn adjust(&self, idle_part: impl FnOnce() -> f64) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.adjusted.elapsed() < PERIOD {
             return;
         }
@@ -137,14 +137,14 @@ impl Load {
 
 impl Wanted {
     pub(crate) fn new(share: Arc<Share>, bytes: usize) -> Self {
-        lock(&share.load).bytes += bytes;
+        share.load.lock().bytes += bytes;
         Self { share, bytes }
     }
 }
 
 impl Drop for Wanted {
     fn drop(&mut self) {
-        let mut load = lock(&self.share.load);
+        let mut load = self.share.load.lock();
         if load.bytes > HEAVY_BYTES {
             load.was_heavy = Some(Instant::now());
         }

@@ -1,9 +1,8 @@
 //! How much time the processors of this machine have to spare.
 
 use crate::config::Balancing;
-use crate::lock::lock;
+use parking_lot::Mutex;
 use procfs::{CurrentSI, KernelStats};
-use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -36,7 +35,7 @@ impl Processors {
         if self.balancing == Balancing::Always {
             return 1.0;
         }
-        let mut last = lock(&self.last);
+        let mut last = self.last.lock();
         if let Some(fresh) = last.filter(|sample| sample.at.elapsed() < PERIOD) {
             return fresh.idle_part;
         }

@@ -6,9 +6,9 @@
 
 use crate::fair::queue::FairQueue;
 use crate::fair::share::Share;
-use crate::lock::lock;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// Clones share the bytes.
@@ -78,7 +78,7 @@ impl FairSemaphore {
     /// Waits for bytes. The wait does not end if they exceed the limits.
     pub(crate) async fn acquire(&self, share: &Arc<Share>, bytes: usize) -> Permit {
         let (arrival, served) = {
-            let mut state = lock(&self.0);
+            let mut state = self.0.lock();
             if let Some(parts) = state.room_for(share, bytes) {
                 return self.grant(&mut state, share, parts);
             }
@@ -106,14 +106,14 @@ impl FairSemaphore {
 
     /// Takes bytes if that needs no wait.
     pub(crate) fn try_acquire(&self, share: &Share, bytes: usize) -> Option<Permit> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let parts = state.room_for(share, bytes)?;
         Some(self.grant(&mut state, share, parts))
     }
 
     /// Takes bytes without waiting: if half of all bytes stay free then, or if the user stays within its part of that half.
     pub(crate) fn try_acquire_spare(&self, share: &Share, bytes: usize) -> Option<Permit> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let half = state.total() / 2;
         if state.free() < bytes + half && !state.is_within_part(share, bytes, half) {
             return None;
@@ -123,33 +123,33 @@ impl FairSemaphore {
     }
 
     pub(crate) fn set_regular_limit(&self, bytes: usize) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.limits.regular = bytes;
         self.serve_waiting(state);
     }
 
     pub(crate) fn used(&self) -> usize {
-        lock(&self.0).used.sum()
+        self.0.lock().used.sum()
     }
 
     /// Bytes that are neither used nor waited for.
     pub(crate) fn free(&self) -> usize {
-        lock(&self.0).free()
+        self.0.lock().free()
     }
 
     /// Bytes that are used or waited for.
     pub(crate) fn backlog(&self) -> usize {
-        let state = lock(&self.0);
+        let state = self.0.lock();
         state.used.sum() + state.waiting_bytes
     }
 
     pub(crate) fn has_waiting(&self) -> bool {
-        !lock(&self.0).queue.is_empty()
+        !self.0.lock().queue.is_empty()
     }
 
     /// How many requests were served from the queue so far.
     pub(crate) fn served(&self) -> u64 {
-        lock(&self.0).served
+        self.0.lock().served
     }
 
     fn grant(&self, state: &mut State, share: &Share, parts: Parts) -> Permit {
@@ -258,7 +258,7 @@ impl Permit {
             "one semaphore"
         );
         if more.user != self.user && self.bytes() > 0 && more.bytes() > 0 {
-            let held = &mut lock(&self.semaphore.0).held;
+            let held = &mut self.semaphore.0.lock().held;
             release(held, more.user, more.bytes());
             held.get_mut(&self.user).expect("it holds some").bytes += more.bytes();
         } else if self.bytes() == 0 {
@@ -301,7 +301,7 @@ impl Drop for Permit {
         if self.bytes() == 0 {
             return;
         }
-        let mut state = lock(&self.semaphore.0);
+        let mut state = self.semaphore.0.lock();
         state.used.regular -= self.parts.regular;
         state.used.express -= self.parts.express;
         release(&mut state.held, self.user, self.bytes());
@@ -314,7 +314,7 @@ impl Drop for Place<'_> {
         let Some(arrival) = self.arrival else {
             return;
         };
-        let mut state = lock(&self.semaphore.0);
+        let mut state = self.semaphore.0.lock();
         if let Some((bytes, _)) = state.queue.remove(self.share, |(one, _)| *one == arrival) {
             state.waiting_bytes -= bytes;
             self.semaphore.serve_waiting(state);
@@ -365,7 +365,7 @@ mod tests {
         assert!(at_once(&second, 2).is_some());
         drop((all, little));
         assert_eq!(semaphore.backlog(), 0);
-        assert!(lock(&semaphore.0).held.is_empty());
+        assert!(semaphore.0.lock().held.is_empty());
     }
 
     /// A request that gives up makes way for the next one, and returns its bytes if it was served meanwhile.

@@ -4,8 +4,9 @@
 //! scope belongs to one common share.
 
 use crate::fair::headroom::Load;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 use types::TenantId;
 
 tokio::task_local! {

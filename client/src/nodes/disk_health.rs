@@ -4,9 +4,8 @@
 //! group takes a chunk, how long a chunk waits for its last shards, the order of reads, and what is checked before the
 //! first byte of a download. A shard never counts as lost because of it.
 
-use crate::lock::lock;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::DiskId;
@@ -42,7 +41,7 @@ struct UnhealthyDisk {
 
 impl DiskHealth {
     fn of(&self, purpose: DiskUse) -> MutexGuard<'_, HashMap<DiskId, UnhealthyDisk>> {
-        lock(&self.0[purpose as usize])
+        self.0[purpose as usize].lock()
     }
 
     /// Notes that a disk did not serve.

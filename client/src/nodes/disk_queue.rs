@@ -19,12 +19,12 @@ use crate::fair::headroom::{Headroom, Wanted};
 use crate::fair::processors::Processors;
 use crate::fair::semaphore::{FairSemaphore, Limits, Permit};
 use crate::fair::share::{Share, Weight};
-use crate::lock::lock;
 use crate::nodes::disk_health::DiskUse;
 use crate::nodes::disk_timing::{DiskSpeed, DiskTiming, is_slower_than};
 use crate::nodes::latency::{Latencies, MIN_SLOW_AFTER};
+use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::DiskId;
@@ -101,7 +101,7 @@ impl DiskQueues {
 
     /// `None` before the disk's first answer.
     pub(crate) fn speed(&self, disk: DiskId, purpose: DiskUse) -> Option<DiskSpeed> {
-        lock(&self.queue(disk, purpose).timing).speed()
+        self.queue(disk, purpose).timing.lock().speed()
     }
 
     /// After how long a request for this many bytes is slow, on any disk.
@@ -115,12 +115,12 @@ impl DiskQueues {
     }
 
     fn queue(&self, disk: DiskId, purpose: DiskUse) -> Arc<DiskQueue> {
-        let queues = self.queues.read().unwrap_or_else(PoisonError::into_inner);
+        let queues = self.queues.read();
         if let Some(both) = queues.get(&disk) {
             return Arc::clone(&both[purpose as usize]);
         }
         drop(queues);
-        let mut queues = self.queues.write().unwrap_or_else(PoisonError::into_inner);
+        let mut queues = self.queues.write();
         let both = queues
             .entry(disk)
             .or_insert_with(|| [(); 2].map(|()| Arc::new(DiskQueue::new())));
@@ -154,7 +154,7 @@ impl DiskRequest<'_> {
         let idle_part = || self.queues.processors.idle_part();
         let admission = self.queues.headroom.admit(&wanted, idle_part).await;
         let sent = *self.sent.get_or_init(Instant::now);
-        lock(&self.queue.timing).record_sent(sent);
+        self.queue.timing.lock().record_sent(sent);
         let mut in_flight = InFlight {
             request: self,
             sent,
@@ -174,13 +174,13 @@ impl DiskRequest<'_> {
 
     /// For how long the disk has owed an answer and given none, while this request waited.
     pub(crate) fn silence(&self) -> Duration {
-        let since = lock(&self.queue.timing).silent_since();
+        let since = self.queue.timing.lock().silent_since();
         since.map_or(Duration::ZERO, |since| since.max(self.began).elapsed())
     }
 
     /// Whether the disk has answered any request since this one began.
     pub(crate) fn disk_has_answered(&self) -> bool {
-        let answered = lock(&self.queue.timing).answered();
+        let answered = self.queue.timing.lock().answered();
         answered.is_some_and(|at| at > self.began)
     }
 
@@ -207,7 +207,7 @@ impl DiskRequest<'_> {
         if took < MIN_SLOW_AFTER {
             return false;
         }
-        let Some(own) = lock(&self.queue.timing).speed() else {
+        let Some(own) = self.queue.timing.lock().speed() else {
             return false;
         };
         let members = group.members.iter();
@@ -233,7 +233,7 @@ impl Drop for InFlight<'_> {
         if self.answered {
             queues.latencies[*purpose as usize].record(self.request.bytes, now - self.sent);
         }
-        let mut timing = lock(&queue.timing);
+        let mut timing = queue.timing.lock();
         timing.record_end(self.sent, now, self.answered.then_some(cost));
         let window = timing.next_window(cost.max(SHARD_BYTES), queues.gateway_weight.get());
         drop(timing);

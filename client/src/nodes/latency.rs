@@ -3,8 +3,7 @@
 //! The time counts from sending a request, so it has no wait in this gateway. On a slow link a full shard takes many times
 //! as long as a block, so short and long requests are counted apart.
 
-use crate::lock::lock;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// A request is slow if it takes this many times as long as three quarters of all requests. One slow disk among six does
@@ -39,7 +38,7 @@ struct Histogram {
 impl Latencies {
     /// Records a request that a disk answered.
     pub(super) fn record(&self, bytes: usize, took: Duration) {
-        let counts = &mut lock(&self.0)[usize::from(bytes > SHORT_BYTES)];
+        let counts = &mut self.0.lock()[usize::from(bytes > SHORT_BYTES)];
         counts.taken[bucket(took)] += 1;
         counts.total += 1;
         if counts.total >= HALVE_COUNTS_AFTER {
@@ -51,11 +50,11 @@ impl Latencies {
     }
 
     pub(super) fn usual_for_long(&self) -> Duration {
-        lock(&self.0)[1].usual()
+        self.0.lock()[1].usual()
     }
 
     pub(super) fn slow_after(&self, bytes: usize) -> Duration {
-        let [short, long] = &*lock(&self.0);
+        let [short, long] = &*self.0.lock();
         if short.total + long.total == 0 {
             return FIRST_SLOW_AFTER;
         }

@@ -28,10 +28,11 @@ use bytes::Bytes;
 use ca::Credentials;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
+use parking_lot::{Mutex, RwLock};
 use rpc::AddressResolver;
 use rpc::bulk::PoolLimits;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::placement::{Disk, GroupTable, TableUpdate};
@@ -123,7 +124,7 @@ impl StorageNodes {
 
     /// `disks` is `None` if they are as before.
     fn update_disks(&self, version: u64, disks: Option<&[Disk]>) {
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.write();
         if version > known.version {
             known.version = version;
             if let Some(disks) = disks {
@@ -151,13 +152,13 @@ impl StorageNodes {
 
     /// The server that has a disk, as far as is known.
     pub fn node_of_disk(&self, disk: DiskId) -> Option<NodeId> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.read();
         known.disks.get(&disk).copied()
     }
 
     /// What is wrong with the links to the servers.
     pub(crate) fn complaints(&self) -> Vec<Complaint> {
-        let others = self.others.read().unwrap_or_else(PoisonError::into_inner);
+        let others = self.others.read();
         let staying = others.iter().filter(|(node, _)| !self.is_removed(**node));
         staying.filter_map(|(_, node)| node.complaint()).collect()
     }
@@ -188,7 +189,7 @@ impl StorageNodes {
             return;
         }
         let version = {
-            let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+            let known = self.known.read();
             known.version
         };
         match timeout(TABLE_TIMEOUT, UpkeepNews::since(version, &*self.upkeep)).await {
@@ -208,7 +209,7 @@ impl StorageNodes {
     /// The disks that each server should have, by the newest table that can be had.
     async fn expected_disks(&self) -> BTreeMap<NodeId, Vec<DiskId>> {
         self.refresh_table(None).await;
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.read();
         let mut expected: BTreeMap<NodeId, Vec<DiskId>> = BTreeMap::new();
         for (disk, node) in &known.disks {
             expected.entry(*node).or_default().push(*disk);
@@ -231,7 +232,7 @@ impl StorageNodes {
         if self.is_removed(id) {
             return None;
         }
-        let others = self.others.read().unwrap_or_else(PoisonError::into_inner);
+        let others = self.others.read();
         if let Some(node) = others.get(&id) {
             return Some(Arc::clone(node));
         }
@@ -240,7 +241,7 @@ impl StorageNodes {
         let limits = self.limits.clone();
         match RemoteStorageNode::new(&self.credentials, self.cluster, id, addresses, limits) {
             Ok(node) => {
-                let mut others = self.others.write().unwrap_or_else(PoisonError::into_inner);
+                let mut others = self.others.write();
                 Some(Arc::clone(
                     others.entry(id).or_insert_with(|| Arc::new(node)),
                 ))
@@ -287,7 +288,7 @@ impl StorageNodes {
 
     /// Logs once that a server does not answer, and once that it answers again.
     fn log_availability(&self, node: NodeId, answers: bool) {
-        let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut silent = self.silent.lock();
         if answers && silent.remove(&node) {
             tracing::info!(%node, "the storage server answers again");
         }

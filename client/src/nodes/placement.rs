@@ -3,15 +3,15 @@
 //! The table is cached. Its changes are fetched when a storage server or the metadata service says that this one is old,
 //! and from time to time.
 
-use crate::lock::lock;
 use crate::nodes::disk_health::{DiskHealth, DiskUse};
 use crate::nodes::group_choice::{GroupCandidate, choose_candidate, random_below};
 use crate::retry::MetadataCaller;
 use erasure::ChunkLayout;
+use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId};
@@ -77,7 +77,7 @@ impl PlacementCache {
 
     /// The table as it is known now. Empty before the first fetch.
     pub(crate) fn table(&self) -> Arc<GroupTable> {
-        Arc::clone(&lock(&self.known).table)
+        Arc::clone(&self.known.lock().table)
     }
 
     /// A table that was fetched after this call, or one newer than `seen` that another caller fetched.
@@ -97,9 +97,9 @@ impl PlacementCache {
         };
         if let Some(update) = update {
             let newer = IndexedTable::new(update.applied_to(&known));
-            *lock(&self.known) = Arc::new(newer);
+            *self.known.lock() = Arc::new(newer);
         }
-        *lock(&self.fetched) = Some(Instant::now());
+        *self.fetched.lock() = Some(Instant::now());
         Ok(self.table())
     }
 
@@ -109,7 +109,7 @@ impl PlacementCache {
         now: Instant,
         age: Duration,
     ) -> Result<(), MetadataError> {
-        let fetched = *lock(&self.fetched);
+        let fetched = *self.fetched.lock();
         if fetched.is_none_or(|at| now.duration_since(at) >= age) {
             self.refresh(self.table().version).await?;
         }
@@ -121,7 +121,7 @@ impl PlacementCache {
         &self,
         class: DiskClass,
     ) -> Result<Option<Profile>, MetadataError> {
-        let known = lock(&self.class_profiles).get(&class).copied();
+        let known = self.class_profiles.lock().get(&class).copied();
         if let Some((profile, _)) = known.filter(|(_, at)| at.elapsed() < CLASS_PROFILES_LAST) {
             return Ok(Some(profile));
         }
@@ -130,18 +130,18 @@ impl PlacementCache {
             .call(|| self.metadata.class_profiles())
             .await?;
         let fetched = all.iter().map(|it| (it.class(), (*it, Instant::now())));
-        *lock(&self.class_profiles) = fetched.collect();
+        *self.class_profiles.lock() = fetched.collect();
         Ok(all.into_iter().find(|profile| profile.class() == class))
     }
 
     /// Counts a chunk that is being written to a group, until the token is dropped.
     pub(crate) fn track_load(&self, group: GroupId) -> GroupLoadToken {
-        lock(&self.load).entry(group).or_default().clone()
+        self.load.lock().entry(group).or_default().clone()
     }
 
     /// Profiles for chunks while no group of `profile` can take them. The one that tolerates most losses comes first.
     pub(crate) fn fallback_profiles(&self, profile: Profile) -> Vec<Profile> {
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let fallbacks = known.open.keys().copied();
         let mut fallbacks: Vec<_> = fallbacks
             .filter(|fallback| fallback.is_fallback_for(profile))
@@ -203,7 +203,7 @@ impl PlacementCache {
         tolerable: usize,
         mut random: impl FnMut() -> u64,
     ) -> Option<Group> {
-        let known = Arc::clone(&lock(&self.known));
+        let known = Arc::clone(&self.known.lock());
         let open = known.untried_groups(profile, tried);
         let group = |at: usize| &known.table.groups[at];
         let most = match self.disks.any_unhealthy(DiskUse::Write) {
@@ -245,7 +245,9 @@ impl PlacementCache {
         GroupCandidate {
             unhealthy: unhealthy.len(),
             refused: refused.count(),
-            load: lock(&self.load)
+            load: self
+                .load
+                .lock()
                 .get(&group.id)
                 .map_or(0, |load| Arc::strong_count(&load.0) - 1),
         }

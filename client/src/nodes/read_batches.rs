@@ -4,12 +4,12 @@
 //! its thread run, and then sends all that have joined. So the busier a gateway is, the more reads share. The task ends
 //! when nobody waits for it any more.
 
-use crate::lock::lock;
 use crate::task::OwnedTask;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rpc::bulk::{BulkRequest, ConnectionPool};
 use rpc::{Method, StatusCode};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -61,7 +61,7 @@ impl ReadBatches {
     }
 
     fn join(&self, waiting: Waiting) -> Option<Arc<OwnedTask<()>>> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state
             .refused
             .is_some_and(|at| at.elapsed() < ASK_AGAIN_AFTER)
@@ -70,7 +70,7 @@ impl ReadBatches {
         }
         if let Some(batch) = &state.open
             && let Some(task) = batch.task.upgrade()
-            && let Some(reads) = &mut *lock(&batch.reads)
+            && let Some(reads) = &mut *batch.reads.lock()
             && reads.len() < MAX_READS
         {
             reads.push(waiting);
@@ -84,7 +84,7 @@ impl ReadBatches {
         );
         let task = Arc::new(OwnedTask::spawn(async move {
             tokio::task::yield_now().await;
-            let reads = lock(&joined).take().unwrap_or_default();
+            let reads = joined.lock().take().unwrap_or_default();
             if reads.len() > 1 {
                 exchange(&pool, reads, &shared).await;
             }
@@ -127,7 +127,7 @@ async fn exchange(pool: &ConnectionPool, waiting: Vec<Waiting>, state: &Mutex<St
         drop(answer.send(result));
     }
     match ended {
-        Ok((StatusCode::NOT_FOUND, _)) => lock(state).refused = Some(Instant::now()),
+        Ok((StatusCode::NOT_FOUND, _)) => state.lock().refused = Some(Instant::now()),
         Ok(_) => {}
         Err(error) => {
             tracing::debug!(%error, "a storage server did not answer");

@@ -23,7 +23,6 @@ use crate::KnownBucket;
 use crate::budget::Reservation;
 use crate::context::ClientContext;
 use crate::error::{GetError, SlowDownCause};
-use crate::lock::lock;
 use crate::read::availability::check_availability;
 use crate::read::extent::{Extent, ExtentSource};
 use crate::read::extent_window::{ExtentWindow, NextExtent};
@@ -35,9 +34,10 @@ use crate::task::OwnedTask;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::block::FRAMED_BLOCK_BYTES;
@@ -219,10 +219,10 @@ impl DownloadReader {
         let kept = self.context.config.memory_timeout / IDLE_PART;
         let place = Arc::new(Mutex::new(Some(Box::new(self))));
         futures::stream::unfold((place, None), move |(place, mut watcher)| async move {
-            let mut reader = lock(&place).take()?;
+            let mut reader = place.lock().take()?;
             let piece = reader.next_piece().await.transpose()?;
             if piece.is_ok() && !reader.remaining.is_empty() {
-                *lock(&place) = Some(reader);
+                *place.lock() = Some(reader);
                 watcher.get_or_insert_with(|| {
                     OwnedTask::spawn(release_idle_reader(Arc::downgrade(&place), kept))
                 });
@@ -438,7 +438,7 @@ async fn release_idle_reader(place: Weak<Mutex<Option<Box<DownloadReader>>>>, ke
         let Some(place) = place.upgrade() else {
             return;
         };
-        let mut reader = lock(&place);
+        let mut reader = place.lock();
         if let Some(slow) = reader.take_if(|reader| reader.is_idle_too_long(kept)) {
             *reader = Some(Box::new(slow.restarted()));
         }

@@ -4,12 +4,11 @@
 //! blocks from here while it runs, and from the read cache afterwards. If the first one fails or is dropped, one of the
 //! others claims the read. Blocks are shared still encrypted: each download has its own lookup and its own key.
 
-use crate::lock::lock;
 use crate::read::read_cache::CachedRead;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
-use std::sync::Mutex;
 use tokio::sync::oneshot;
 
 type Follower = oneshot::Sender<VecDeque<Bytes>>;
@@ -30,7 +29,7 @@ impl ReadsInFlight {
         &self,
         read: CachedRead,
     ) -> Result<Claim<'_>, oneshot::Receiver<VecDeque<Bytes>>> {
-        match lock(&self.0).entry(read) {
+        match self.0.lock().entry(read) {
             Entry::Occupied(mut running) => {
                 let (follower, blocks) = oneshot::channel();
                 running.get_mut().push(follower);
@@ -58,7 +57,7 @@ impl Claim<'_> {
         let followers = self
             .read
             .take()
-            .and_then(|read| lock(&self.reads.0).remove(&read));
+            .and_then(|read| self.reads.0.lock().remove(&read));
         followers.unwrap_or_default()
     }
 }

@@ -14,7 +14,6 @@ mod rewrite;
 
 use crate::context::ClientContext;
 use crate::fair::share::Share;
-use crate::lock::lock;
 use crate::nodes::disk_health::DiskUse;
 use crate::task::OwnedTask;
 use crate::{Client, background};
@@ -49,7 +48,9 @@ impl Client {
         let share = Share::new(TenantId::new(u64::MAX));
         share.set_weights(WEIGHT, 1.0);
         let work = background::until_stopped(stop, share.scope(run(context)));
-        lock(&self.tasks).push(OwnedTask::spawn(essential("recoding of blobs", work)));
+        self.tasks
+            .lock()
+            .push(OwnedTask::spawn(essential("recoding of blobs", work)));
     }
 }
 

@@ -6,9 +6,9 @@
 //! What always holds: a call is sent after all of its requests have asked, so its answer is as linearizable as that of
 //! a call of their own. No answer is kept. If the request that sends a call is given up, another one sends it again.
 
-use crate::lock::lock;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::{OnceCell, Semaphore};
 use types::BucketName;
 use types::wire::metadata::{Bucket, MetadataError};
@@ -56,7 +56,7 @@ impl BucketLookups {
         &'a self,
         name: &'a BucketName,
     ) -> (Request<'a>, Arc<Semaphore>, Arc<OnceCell<Answer>>) {
-        let mut names = lock(&self.0);
+        let mut names = self.0.lock();
         let asked = names.entry(name.clone()).or_insert_with(|| AskedName {
             requests: 0,
             calls: Arc::new(Semaphore::new(MAX_CALLS)),
@@ -72,7 +72,7 @@ impl BucketLookups {
 impl Request<'_> {
     /// Lets no further request join the call for this answer.
     fn close(&self, answer: &Arc<OnceCell<Answer>>) {
-        if let Some(asked) = lock(&self.lookups.0).get_mut(self.name) {
+        if let Some(asked) = self.lookups.0.lock().get_mut(self.name) {
             asked.next.take_if(|next| Arc::ptr_eq(next, answer));
         }
     }
@@ -80,7 +80,7 @@ impl Request<'_> {
 
 impl Drop for Request<'_> {
     fn drop(&mut self) {
-        let mut names = lock(&self.lookups.0);
+        let mut names = self.lookups.0.lock();
         let asked = names.get_mut(self.name).expect("it counts this request");
         asked.requests -= 1;
         if asked.requests == 0 {
@@ -149,7 +149,7 @@ mod tests {
         requests.push(service.ask("one").await);
         service.answers.add_permits(10);
         assert_eq!(join_all(requests).await, [1, 3, 3, 2, 4]);
-        assert!(lock(&service.lookups.0).is_empty());
+        assert!(service.lookups.0.lock().is_empty());
     }
 
     /// A request is answered, though the one that sent its call was given up.
@@ -164,6 +164,6 @@ mod tests {
         drop(sender);
         service.answers.add_permits(1);
         assert_eq!(follower.await, 3);
-        assert!(lock(&service.lookups.0).is_empty());
+        assert!(service.lookups.0.lock().is_empty());
     }
 }

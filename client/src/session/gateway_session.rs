@@ -12,13 +12,13 @@
 //!   again;
 //! - there is at most one live session, and at most one attempt to open one.
 
-use crate::lock::lock;
 use crate::retry::{MetadataCaller, with_timeout};
 use crate::session::issued_blobs::IssuedBlobPool;
 use crate::session::lease::LeasePool;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -69,7 +69,7 @@ impl Session {
     pub(crate) async fn next_request(&self) -> RequestNumberGuard<'_> {
         loop {
             let answered = self.answered.notified();
-            if let Some(request) = lock(&self.numbers).next(self.id) {
+            if let Some(request) = self.numbers.lock().next(self.id) {
                 let session = self;
                 return RequestNumberGuard { session, request };
             }
@@ -79,12 +79,12 @@ impl Session {
 
     /// Whether an upload may still be committed in it.
     pub(crate) fn is_live(&self) -> bool {
-        !self.ended.load(Ordering::Acquire) && lock(&self.renewed).elapsed() < self.ttl
+        !self.ended.load(Ordering::Acquire) && self.renewed.lock().elapsed() < self.ttl
     }
 
     /// When it should be renewed.
     pub(crate) fn renewal_due(&self) -> Instant {
-        *lock(&self.renewed) + self.ttl / 3
+        *self.renewed.lock() + self.ttl / 3
     }
 }
 
@@ -107,7 +107,9 @@ impl RequestNumbers {
 
 impl Drop for RequestNumberGuard<'_> {
     fn drop(&mut self) {
-        lock(&self.session.numbers)
+        self.session
+            .numbers
+            .lock()
             .unanswered
             .remove(&self.request.sequence);
         self.session.answered.notify_waiters();
@@ -153,13 +155,14 @@ impl SessionManager {
             numbers: Mutex::default(),
             answered: Notify::new(),
         });
-        *lock(&self.current) = Some(Arc::clone(&session));
+        *self.current.lock() = Some(Arc::clone(&session));
         Ok(session)
     }
 
     /// The live session, if there is one.
     pub(crate) fn live_session(&self) -> Option<Arc<Session>> {
-        lock(&self.current)
+        self.current
+            .lock()
             .as_ref()
             .filter(|session| session.is_live())
             .cloned()
@@ -180,7 +183,7 @@ impl SessionManager {
         let answer = with_timeout(wait, self.metadata.renew_session(session.id)).await;
         self.note_expiry(session, &answer);
         answer?;
-        *lock(&session.renewed) = requested;
+        *session.renewed.lock() = requested;
         Ok(())
     }
 }

@@ -3,9 +3,9 @@
 //! So a PUT of a small object does not wait for one call to get a key and another to commit. Unused keys are wiped
 //! after a while, and all of them when their session ends.
 
-use crate::lock::lock;
+use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::{BucketId, Label};
@@ -34,7 +34,7 @@ pub(super) struct BucketBlobs {
 impl IssuedBlobPool {
     /// The blobs of a bucket. Those from before a relabelling are wiped.
     pub(super) fn stock(&self, bucket: BucketId, label: &Label) -> Arc<BucketBlobs> {
-        let mut buckets = lock(&self.buckets);
+        let mut buckets = self.buckets.lock();
         let stock = buckets.entry(bucket).or_default();
         if stock.label.as_ref() != Some(label) {
             *stock = Arc::new(BucketBlobs {
@@ -47,8 +47,8 @@ impl IssuedBlobPool {
 
     /// Whether a blob for the bucket is ready.
     pub(super) fn has(&self, bucket: BucketId, max_age: Duration) -> bool {
-        lock(&self.buckets).get(&bucket).is_some_and(|stock| {
-            let blobs = lock(&stock.blobs);
+        self.buckets.lock().get(&bucket).is_some_and(|stock| {
+            let blobs = stock.blobs.lock();
             blobs
                 .back()
                 .is_some_and(|(since, _)| since.elapsed() < max_age)
@@ -58,7 +58,7 @@ impl IssuedBlobPool {
 
 impl BucketBlobs {
     pub(super) fn take(&self, max_age: Duration) -> Option<(IssuedBlob, usize)> {
-        let mut blobs = lock(&self.blobs);
+        let mut blobs = self.blobs.lock();
         while blobs
             .front()
             .is_some_and(|(since, _)| since.elapsed() >= max_age)

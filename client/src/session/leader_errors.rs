@@ -1,11 +1,10 @@
 //! Why no leader is known: what each metadata server answered instead. Without it, an operator whose own server was
 //! removed from the cluster reads only that nobody leads, and looks for the fault in the wrong place.
 
-use crate::lock::lock;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rpc::{CallError, StatusCode};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use tokio::time::error::Elapsed;
 use types::NodeId;
 
@@ -31,7 +30,7 @@ impl LeaderErrors {
         let Some(node) = node else { return };
         let why = match answer {
             Ok(Ok((status, _))) if status.is_success() => {
-                lock(&self.0).remove(&node);
+                self.0.lock().remove(&node);
                 return;
             }
             Ok(Ok((StatusCode::FORBIDDEN, _))) => CERTIFICATE_REFUSED.to_owned(),
@@ -43,7 +42,7 @@ impl LeaderErrors {
             Err(_) => "does not answer".to_owned(),
         };
         // A server that refuses a certificate sometimes only breaks the connection off.
-        let mut errors = lock(&self.0);
+        let mut errors = self.0.lock();
         let known = errors.entry(node).or_default();
         if known != CERTIFICATE_REFUSED {
             *known = why;
@@ -52,12 +51,12 @@ impl LeaderErrors {
 
     /// Whether a server has failed to answer the last question.
     pub(super) fn has_failed(&self, node: NodeId) -> bool {
-        lock(&self.0).contains_key(&node)
+        self.0.lock().contains_key(&node)
     }
 
     /// Why a call found no leader.
     pub(super) fn explain(&self) -> String {
-        let errors = lock(&self.0);
+        let errors = self.0.lock();
         if errors.is_empty() {
             return NO_LEADER.to_owned();
         }

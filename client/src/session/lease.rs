@@ -7,9 +7,9 @@
 //! What always holds: an id is handed out once; a lease is returned only when no upload holds ids of it. Leases are not
 //! renewed by themselves: their session keeps them alive.
 
-use crate::lock::lock;
+use parking_lot::Mutex;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{ChunkId, LeaseId};
@@ -70,7 +70,7 @@ impl Lease {
 
     /// Up to `most` ids. `None` if the lease accepts no more uploads.
     pub(super) fn take(self: &Arc<Self>, most: u32) -> Option<ChunkIds> {
-        let mut free = lock(&self.free);
+        let mut free = self.free.lock();
         if free.is_empty() || Instant::now() >= self.takes_until {
             return None;
         }
@@ -84,7 +84,7 @@ impl Lease {
     }
 
     fn left(&self) -> u64 {
-        let free = lock(&self.free);
+        let free = self.free.lock();
         free.end - free.start
     }
 

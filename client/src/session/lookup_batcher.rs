@@ -11,11 +11,11 @@
 //! sent after it was requested, so that its answer is as linearizable as that of a call of its own; it waits only while
 //! calls are in flight, and each of these ends by itself. No more lookups wait than the gateway has admitted requests.
 
-use crate::lock::lock;
 use futures::FutureExt;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -99,14 +99,14 @@ struct CallInFlight<'l>(&'l LookupBatcher, Replica);
 
 impl Drop for CallInFlight<'_> {
     fn drop(&mut self) {
-        let mut state = lock(&self.0.shared.state);
+        let mut state = self.0.shared.state.lock();
         let lane = state.lane(self.1);
         if lane.waiting.is_empty() {
             lane.in_flight -= 1;
             return;
         }
         drop(state);
-        let mut senders = lock(&self.0.senders);
+        let mut senders = self.0.senders.lock();
         while senders.try_join_next().is_some() {}
         senders.spawn_on(
             send_batches(Arc::clone(&self.0.shared), self.1),
@@ -149,7 +149,7 @@ impl LookupBatcher {
 async fn send_batches(shared: Arc<SharedQueue>, replica: Replica) {
     loop {
         let queued: Vec<QueuedLookup> = {
-            let mut state = lock(&shared.state);
+            let mut state = shared.state.lock();
             let most = if state.is_batching_off() {
                 1
             } else {
@@ -187,7 +187,7 @@ async fn send_batches(shared: Arc<SharedQueue>, replica: Replica) {
 
 impl SharedQueue {
     fn route(&self, lookup: &Lookup, replica: Replica) -> LookupRoute {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.is_batching_off() {
             return LookupRoute::Unbatched;
         }
@@ -224,7 +224,7 @@ impl SharedQueue {
                 Vec::new()
             }
             Err(MetadataError::NoSuchCall) => {
-                lock(&self.state).unbatched_until = Some(Instant::now() + BATCH_RETRY_AFTER);
+                self.state.lock().unbatched_until = Some(Instant::now() + BATCH_RETRY_AFTER);
                 Vec::new()
             }
             Err(error) => vec![Err(error); count],

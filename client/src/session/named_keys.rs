@@ -1,10 +1,9 @@
 //! Named keys (SSE-KMS), kept for a few seconds: that long a disabled key still works here.
 
 use crate::error::{GetError, KeyRefusal};
-use crate::lock::lock;
 use crate::retry::MetadataCaller;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::BucketId;
@@ -31,7 +30,7 @@ impl NamedKeyCache {
         name: &str,
     ) -> Result<OutsideKey, GetError> {
         let id = (bucket, name.to_owned());
-        if let Some((asked, key)) = lock(&self.keys).get(&id)
+        if let Some((asked, key)) = self.keys.lock().get(&id)
             && asked.elapsed() < KEPT
         {
             return Ok(key.clone());
@@ -48,7 +47,7 @@ impl NamedKeyCache {
             Ok(_) | Err(MetadataError::NoSuchCall) => return Err(KeyRefusal::NoNamedKey.into()),
             Err(error) => return Err(error.into()),
         };
-        let mut keys = lock(&self.keys);
+        let mut keys = self.keys.lock();
         if keys.len() >= MAX_KEYS {
             keys.retain(|_, (asked, _)| asked.elapsed() < KEPT);
         }

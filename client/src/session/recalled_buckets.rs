@@ -10,11 +10,11 @@
 //! invalidated and none expires.
 
 use crate::Client;
-use crate::lock::lock;
 use crate::retry::CallOutcome;
+use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::BucketName;
@@ -60,7 +60,7 @@ impl Client {
     /// have metadata servers that ignore fences.
     pub async fn recall_buckets(&self, name: &BucketName) -> Option<RecalledBuckets> {
         let memory = &self.context.bucket_memory;
-        let named = Arc::clone(lock(&memory.names).get(name)?);
+        let named = Arc::clone(memory.names.lock().get(name)?);
         let level = BucketFence::FEATURE_LEVEL;
         let has_level = self.context.feature_level.load(Ordering::Relaxed) >= level
             || memory.is_level_due() && Box::pin(self.has_feature_level(level)).await == Ok(true);
@@ -159,7 +159,7 @@ impl<'b> From<&'b Bucket> for KnownBucket<'b> {
 
 impl BucketMemory {
     pub(crate) fn remember(&self, name: &BucketName, buckets: &[Bucket]) {
-        let mut names = lock(&self.names);
+        let mut names = self.names.lock();
         if names
             .get(name)
             .is_some_and(|known| known.buckets == buckets)
@@ -184,7 +184,7 @@ impl BucketMemory {
 
     /// Whether the caller is the one to ask for the feature level now.
     fn is_level_due(&self) -> bool {
-        let mut asked = lock(&self.level_asked);
+        let mut asked = self.level_asked.lock();
         let is_due = asked.is_none_or(|at| at.elapsed() >= LEVEL_INTERVAL);
         if is_due {
             *asked = Some(Instant::now());

@@ -1,6 +1,5 @@
 //! Takes leases and issued blobs from a session's pools, and asks the metadata service for more.
 
-use crate::lock::lock;
 use crate::session::gateway_session::{Session, SessionManager};
 use crate::session::issued_blobs::{BATCH_SIZE, BucketBlobs, IssuedBlobPool, LOW_WATERMARK};
 use crate::session::lease::{ChunkIds, Lease, LeasePool};
@@ -27,12 +26,12 @@ impl LeasePool {
                 return Ok(ids);
             }
             let lease = Self::open(sessions, session).await?;
-            lock(&self.all).open = Some(lease);
+            self.all.lock().open = Some(lease);
         }
     }
 
     fn try_take(&self, sessions: &SessionManager, most: u32) -> Option<ChunkIds> {
-        let mut all = lock(&self.all);
+        let mut all = self.all.lock();
         let ids = all.take(most)?;
         if all.next.is_none() && ids.lease.is_low() {
             sessions.restock.notify_one();
@@ -62,13 +61,13 @@ impl LeasePool {
         session: &Session,
     ) -> Result<(), MetadataError> {
         let wanted = {
-            let mut all = lock(&self.all);
+            let mut all = self.all.lock();
             all.retire_expired();
             all.next.is_none() && all.open.as_ref().is_some_and(|lease| lease.is_low())
         };
         if wanted {
             let lease = Self::open(sessions, session).await?;
-            lock(&self.all).next = Some(lease);
+            self.all.lock().next = Some(lease);
         }
         self.return_unused(sessions, session).await
     }
@@ -80,7 +79,7 @@ impl LeasePool {
         session: &Session,
     ) -> Result<(), MetadataError> {
         {
-            let mut all = lock(&self.all);
+            let mut all = self.all.lock();
             let last = [all.open.take(), all.next.take()];
             all.retired.extend(last.into_iter().flatten());
         }
@@ -99,13 +98,13 @@ impl LeasePool {
             metadata
                 .call(|| metadata.close_lease(session.id, id))
                 .await?;
-            lock(&self.all).retired.retain(|lease| lease.id != id);
+            self.all.lock().retired.retain(|lease| lease.id != id);
         }
         Ok(())
     }
 
     fn unused_lease(&self) -> Option<LeaseId> {
-        let all = lock(&self.all);
+        let all = self.all.lock();
         let unused = |lease: &&Arc<Lease>| Arc::strong_count(lease) == 1;
         all.retired.iter().find(unused).map(|lease| lease.id)
     }
@@ -127,7 +126,9 @@ impl BucketBlobs {
         if fresh.is_empty() {
             return Err(MetadataError::Malformed("no blob was issued".into()));
         }
-        lock(&self.blobs).extend(fresh.into_iter().map(|blob| (requested, blob)));
+        self.blobs
+            .lock()
+            .extend(fresh.into_iter().map(|blob| (requested, blob)));
         Ok(())
     }
 }
@@ -149,7 +150,7 @@ impl IssuedBlobPool {
                 return Ok(blob);
             }
             let _one_at_a_time = sessions.metadata.wait_for_turn(&stock.fetching).await?;
-            if lock(&stock.blobs).is_empty() {
+            if stock.blobs.lock().is_empty() {
                 stock.fetch(sessions, session, bucket.id).await?;
             }
         }
@@ -157,7 +158,7 @@ impl IssuedBlobPool {
 
     /// Wipes the blobs of a bucket, after the service refused one of them.
     pub(crate) fn forget(&self, bucket: BucketId) {
-        lock(&self.buckets).remove(&bucket);
+        self.buckets.lock().remove(&bucket);
     }
 
     /// Fetches blobs for buckets that have few left, and forgets buckets that are not in use.
@@ -167,15 +168,15 @@ impl IssuedBlobPool {
         session: &Session,
     ) -> Result<(), MetadataError> {
         let low: Vec<(BucketId, Arc<BucketBlobs>)> = {
-            let mut buckets = lock(&self.buckets);
+            let mut buckets = self.buckets.lock();
             buckets.retain(|_, stock| {
-                let mut blobs = lock(&stock.blobs);
+                let mut blobs = stock.blobs.lock();
                 blobs.retain(|(since, _)| since.elapsed() < sessions.issued_keys_last);
                 !blobs.is_empty() || Arc::strong_count(stock) > 1
             });
             buckets
                 .iter()
-                .filter(|(_, stock)| lock(&stock.blobs).len() <= LOW_WATERMARK)
+                .filter(|(_, stock)| stock.blobs.lock().len() <= LOW_WATERMARK)
                 .map(|(bucket, stock)| (*bucket, Arc::clone(stock)))
                 .collect()
         };

@@ -12,14 +12,14 @@ mod replicas;
 
 pub(super) use replicas::ChosenReplica;
 
-use crate::lock::lock;
 use crate::session::leader_errors::LeaderErrors;
 use crate::session::read_spread::ReplicaReads;
 use ca::{Credentials, Identity, PeerCertificate, Role, TrustList};
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use rpc::{AddressBook, AddressResolver, Channel, FallbackAddresses};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -197,7 +197,7 @@ impl ServerDirectory {
     }
 
     fn watched(&self) -> MutexGuard<'_, WatchedServers> {
-        lock(&self.watched)
+        self.watched.lock()
     }
 
     fn start_watching(

@@ -6,10 +6,10 @@
 
 use crate::budget::{BudgetExhausted, BufferBudget, StalledMemory};
 use crate::context::ClientContext;
-use crate::lock::lock;
 use crate::task::OwnedTask;
 use crate::write::chunk_builder::{ChunkBuilder, ClientPace, PARTS_PER_CHUNK};
-use std::sync::{Arc, Mutex, Weak};
+use parking_lot::Mutex;
+use std::sync::{Arc, Weak};
 use tokio::time::sleep;
 
 /// Keeps a chunk where a task can look at it.
@@ -32,13 +32,13 @@ enum State {
 impl ParkedChunk {
     pub(super) fn put(&mut self, chunk: Option<ChunkBuilder>) {
         if let Some(chunk) = chunk {
-            *lock(&self.state) = State::Parked(chunk);
+            *self.state.lock() = State::Parked(chunk);
         }
     }
 
     /// Fails if the chunk was dropped.
     pub(super) fn take(&mut self) -> Result<Option<ChunkBuilder>, BudgetExhausted> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if let State::Dropped(wanted) = *state {
             return Err(BudgetExhausted { wanted });
         }
@@ -49,7 +49,7 @@ impl ParkedChunk {
     }
 
     pub(super) fn hold_back(&mut self) {
-        if let State::Parked(chunk) = &mut *lock(&self.state) {
+        if let State::Parked(chunk) = &mut *self.state.lock() {
             chunk.hold_back();
         }
     }
@@ -70,7 +70,7 @@ async fn watch(context: Arc<ClientContext>, state: Weak<Mutex<State>>) {
             return;
         };
         drop(stalled.take());
-        stalled = look(&mut lock(&state), &context.budget);
+        stalled = look(&mut state.lock(), &context.budget);
     }
 }
 

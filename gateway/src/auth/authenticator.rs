@@ -17,10 +17,11 @@
 use crate::auth::caller::Caller;
 use crate::auth::session_tokens::SessionTokens;
 use crate::auth::user_directory::UserDirectory;
+use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use subtle::ConstantTimeEq;
 use tokio::time::Instant;
@@ -293,7 +294,7 @@ impl CredentialCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, CacheEntries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 
@@ -348,7 +349,7 @@ mod tests {
         }
 
         fn set(&self, held: Result<Option<Credential>, MetadataError>) {
-            *self.held.lock().expect("whole") = held;
+            *self.held.lock() = held;
         }
 
         fn lookups(&self) -> usize {
@@ -362,7 +363,7 @@ mod tests {
         fn credential(&self, id: String) -> Reply<'_, Option<Credential>> {
             self.lookups.fetch_add(1, Ordering::Relaxed);
             async move {
-                let held = self.held.lock().expect("whole").clone();
+                let held = self.held.lock().clone();
                 tokio::time::sleep(self.delay).await;
                 Ok(held?.filter(|held| held.key.id == id))
             }

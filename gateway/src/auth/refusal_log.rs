@@ -142,7 +142,7 @@ async fn send(accounts: &dyn AccountService, requests: Vec<RefusedRequest>, more
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Mutex;
+    use parking_lot::Mutex;
     use types::wire::metadata::MetadataFuture;
 
     /// Fails at first.
@@ -151,7 +151,7 @@ mod tests {
 
     impl types::wire::account_calls::Fake for Audit {
         fn note_refused(&self, requests: Vec<RefusedRequest>, more: u64) -> MetadataFuture<'_, ()> {
-            let mut noted = self.0.lock().unwrap();
+            let mut noted = self.0.lock();
             noted.push((requests, more));
             let first = noted.len() == 1;
             Box::pin(async move {
@@ -177,7 +177,7 @@ mod tests {
         }
         drop(log);
         task.await.unwrap();
-        let noted = audit.0.lock().unwrap();
+        let noted = audit.0.lock();
         let [failed, (requests, more)] = noted.as_slice() else {
             panic!("{noted:?}");
         };
@@ -201,7 +201,7 @@ mod tests {
         }
         drop(log);
         task.await.unwrap();
-        let noted = audit.0.lock().unwrap();
+        let noted = audit.0.lock();
         assert!(noted.iter().all(|(_, more)| *more == 0));
         let reported = noted[1..].iter().flat_map(|(requests, _)| requests);
         assert!(reported.map(|refused| &refused.object).eq(&names));

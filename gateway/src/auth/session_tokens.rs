@@ -3,8 +3,8 @@
 //! Signatures are checked with the id of an access key alone. So once a token has proved right, it is kept under its
 //! key's id, and every lookup of the key uses it.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
 use types::wire::accounts::AccessKeySecret;
 use types::wire::metadata::WallTime;
@@ -55,7 +55,7 @@ impl SessionTokens {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, KnownToken>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -16,10 +16,11 @@
 
 use crate::checksum::digest::{BodyDigests, BodyHasher};
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use tokio::sync::Notify;
 use types::background::run_essential;
 
@@ -167,7 +168,7 @@ impl Drop for BackgroundHasher {
 
 impl HashQueue {
     fn lock(&self) -> MutexGuard<'_, QueuedPieces> {
-        lock(&self.queued)
+        self.queued.lock()
     }
 
     fn is_due(&self) -> bool {
@@ -258,7 +259,7 @@ impl HashThreads {
         if queued.submitted && (queue.is_due() || !is_due) {
             return;
         }
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         queue.due.store(is_due, Ordering::Relaxed);
         if !std::mem::replace(&mut queued.submitted, true) {
             waiting.push(Arc::clone(queue));
@@ -277,11 +278,9 @@ impl HashThreads {
 
     /// Waits for work. Takes one thread's share of the due bodies, and ready ones for the remaining lanes.
     fn take(&self) -> Vec<Batch> {
-        let waiting = lock(&self.waiting);
-        let waiting = self
-            .changed
-            .wait_while(waiting, |waiting| !has_work(waiting));
-        let mut waiting = waiting.unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.waiting.lock();
+        self.changed
+            .wait_while(&mut waiting, |waiting| !has_work(waiting));
         let due = waiting.iter().filter(|queue| queue.is_due()).count();
         let share = due.div_ceil(self.count).min(MAX_TOGETHER);
         let mut bodies: Vec<_> = waiting
@@ -326,10 +325,6 @@ impl HashThreads {
 /// Whether a body is due, or there are enough for all lanes.
 fn has_work(waiting: &[Arc<HashQueue>]) -> bool {
     waiting.len() >= MAX_TOGETHER || waiting.iter().any(|queue| queue.is_due())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -411,7 +406,7 @@ mod tests {
     #[test]
     fn bodies_wait_for_each_other_until_one_is_due() {
         let (threads, mut bodies) = bodies(MAX_TOGETHER);
-        let has_work = || has_work(&lock(&threads.waiting));
+        let has_work = || has_work(&threads.waiting.lock());
         assert!(bodies[..3].iter_mut().all(add_batch) && add_batch(&mut bodies[0]));
         assert!(!has_work());
         assert!(add_batch(&mut bodies[0]) && has_work());

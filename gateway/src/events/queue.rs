@@ -11,13 +11,14 @@
 //! absent after a power cut. Events contain names of objects, so they are encrypted; a file opens only under its own
 //! name and in the folder of its target. The key protects files that are copied elsewhere, such as backups without it.
 
+use parking_lot::{Mutex, MutexGuard};
 use seal::provider::{Provider, RawKey};
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use zeroize::Zeroizing;
 
 const KEY_FILE: &str = "events.key";
@@ -188,7 +189,7 @@ impl EventQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

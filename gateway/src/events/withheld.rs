@@ -5,9 +5,10 @@
 
 use super::queue::EventQueue;
 use metrics::{counter, gauge};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// The withheld events of one target.
 pub(super) struct WithheldQueue {
@@ -39,14 +40,14 @@ pub struct EventStatus(Arc<Mutex<Vec<Arc<WithheldQueue>>>>);
 impl EventStatus {
     /// The targets from which events are withheld or were dropped.
     pub fn withheld(&self) -> Vec<WithheldEvents> {
-        let queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let queues = self.0.lock();
         let all = queues.iter().map(|queue| queue.status());
         all.filter(|one| one.waiting > 0 || one.dropped > 0)
             .collect()
     }
 
     pub(super) fn watch(&self, queue: Arc<WithheldQueue>) {
-        let mut queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queues = self.0.lock();
         queues.push(queue);
     }
 }
@@ -66,7 +67,7 @@ impl WithheldQueue {
 
     /// Adds a file of events durably, or drops it. The last file that is added can exceed the limit. Blocks.
     pub(super) fn add(&self, events: usize, contents: &[u8]) {
-        let _adding = self.adding.lock().unwrap_or_else(PoisonError::into_inner);
+        let _adding = self.adding.lock();
         let waiting = self.queue.waiting();
         let written = (waiting < self.max_waiting).then(|| self.queue.append(events, contents));
         let target_name = &self.target;

@@ -7,8 +7,7 @@
 //!
 //! Without a ceiling, nothing here takes a lock or reads the clock.
 
-use super::lock;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -56,7 +55,7 @@ struct TokenBucket {
 impl Ceilings {
     /// Sets the parts, in thousandths a second. Debts stay.
     pub(super) fn set(&self, new: Measures<Option<u64>>) {
-        let (mut parts, now) = (lock(&self.parts), Instant::now());
+        let (mut parts, now) = (self.parts.lock(), Instant::now());
         for measure in Measure::ALL {
             let before = parts[measure];
             let rate = new[measure].map(|part| part.max(1) as f64 / 1e3);
@@ -139,7 +138,7 @@ impl Ceilings {
         if !self.has_any.load(Relaxed) {
             return None;
         }
-        let mut parts = lock(&self.parts);
+        let mut parts = self.parts.lock();
         let part = parts[measure].as_mut()?;
         part.fill(Instant::now());
         Some((measure, act(part)?))

@@ -28,9 +28,3 @@ pub(crate) use job::job_name;
 pub(crate) use meter::Meter;
 pub(crate) use reporter::Reporter;
 pub(crate) use users::ActiveUsers;
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

@@ -8,7 +8,6 @@
 //! Without an answer, the gateway is fair by itself: it goes by the weights and the parts of ceilings that it knows.
 
 use super::allowance::Allowance;
-use super::lock;
 use super::meter::THROTTLED;
 use super::tally::MAX_ROWS;
 use super::users::{ActiveUser, ActiveUsers};
@@ -117,7 +116,7 @@ fn collect(
     now: Instant,
 ) -> (Vec<Arc<ActiveUser>>, Vec<UserReport>) {
     let mut candidates = all.remaining(now);
-    candidates.sort_by_cached_key(|user| lock(&user.reported).at);
+    candidates.sort_by_cached_key(|user| user.reported.lock().at);
     let (mut users, mut reports, mut rows) = (Vec::new(), Vec::new(), 0);
     let mut of_tenants = HashMap::new();
     for user in candidates {
@@ -139,7 +138,7 @@ fn collect(
 
 /// `None`: there is nothing to say about the user now.
 fn report_of(user: &ActiveUser, occasion: Occasion, now: Instant) -> Option<UserReport> {
-    let mut reported = lock(&user.reported);
+    let mut reported = user.reported.lock();
     let since = reported.at.filter(|_| !reported.has_slept);
     let has_woken = since.is_none() && user.is_awake.load(Relaxed);
     if occasion == Occasion::Wake && !has_woken {
@@ -172,7 +171,7 @@ fn apply(user: &ActiveUser, allotment: UserAllotment) {
     let (own, of_tenant) = (allotment.user, allotment.tenant);
     let share = &user.share;
     share.set_weights(weight_here(of_tenant), weight_here(own));
-    lock(&user.reported).weights = Some((of_tenant.weight.max(1), own.weight.max(1)));
+    user.reported.lock().weights = Some((of_tenant.weight.max(1), own.weight.max(1)));
     user.allowance.own.set(own.parts);
     user.allowance.of_tenant.set(of_tenant.parts);
 }
@@ -180,7 +179,7 @@ fn apply(user: &ActiveUser, allotment: UserAllotment) {
 /// Divides the ceilings of each tenant among its active users, by their weights.
 fn set_portions(users: &[Arc<ActiveUser>]) {
     let weight = |user: &ActiveUser| {
-        let own = lock(&user.reported).weights.map_or(1, |(_, own)| own);
+        let own = user.reported.lock().weights.map_or(1, |(_, own)| own);
         f64::from(own) * f64::from(user.is_awake.load(Relaxed))
     };
     let weights: Vec<f64> = users.iter().map(|user| weight(user)).collect();
@@ -203,7 +202,7 @@ fn set_portions(users: &[Arc<ActiveUser>]) {
 }
 
 fn go_alone(user: &ActiveUser) {
-    if let Some((tenant, own)) = lock(&user.reported).weights {
+    if let Some((tenant, own)) = user.reported.lock().weights {
         user.share.set_weights(tenant.into(), own.into());
     }
 }

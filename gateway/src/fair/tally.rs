@@ -1,7 +1,8 @@
 //! What one user has done at this gateway since the last report about it, by bucket and job.
 
+use parking_lot::RwLock;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, PoisonError, RwLock};
 use types::BucketId;
 use types::wire::shares::{ReportedRow, TrafficCounts};
 
@@ -25,12 +26,12 @@ pub(super) struct Row {
 
 impl Tally {
     pub(super) fn row(&self, bucket: Option<BucketId>, job: &str) -> Arc<Row> {
-        let rows = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let rows = self.0.read();
         if let Ok(row) = find(&rows, bucket, job) {
             return row;
         }
         drop(rows);
-        let mut rows = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.0.write();
         find(&rows, bucket, job).unwrap_or_else(|(bucket, job)| {
             let row = Arc::new(Row {
                 bucket,
@@ -45,7 +46,7 @@ impl Tally {
     /// Takes the counts. A row stays only while it has counts or an open request.
     pub(super) fn take(&self) -> Vec<ReportedRow> {
         let mut taken = Vec::new();
-        let mut rows = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.0.write();
         rows.retain_mut(|row| {
             // Asked first: a request that ends meanwhile may still add to the counts.
             let is_open = Arc::get_mut(row).is_none();
@@ -114,7 +115,7 @@ mod tests {
         assert_eq!(taken.len(), MAX_ROWS);
         assert_eq!((requests(None), requests(Some(1))), (1000, 500));
         assert_eq!(tally.take(), []);
-        assert_eq!(tally.0.read().unwrap().len(), 1);
+        assert_eq!(tally.0.read().len(), 1);
         open.read_bytes.fetch_add(5, Relaxed);
         drop(open);
         assert_eq!(tally.take()[0].counts.read_bytes, 5);

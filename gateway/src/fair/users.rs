@@ -4,15 +4,15 @@
 
 use super::allowance::Allowance;
 use super::ceilings::Ceilings;
-use super::lock;
 use super::tally::Tally;
 use crate::auth::caller::Caller;
 use client::Share;
+use parking_lot::{Mutex, RwLock};
 use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::hash::Hash;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -84,7 +84,9 @@ impl ActiveUsers {
             sweep(stripe, now, &mut all);
         }
         sweep(&self.anonymous, now, &mut all);
-        lock(&self.tenants).retain(|_, ceilings| Arc::strong_count(ceilings) > 1);
+        self.tenants
+            .lock()
+            .retain(|_, ceilings| Arc::strong_count(ceilings) > 1);
         all
     }
 
@@ -99,11 +101,11 @@ impl ActiveUsers {
         Q: ToOwned + Hash + Eq + ?Sized,
         Q::Owned: Hash + Eq + Borrow<Q>,
     {
-        let known = stripe.read().unwrap_or_else(PoisonError::into_inner);
+        let known = stripe.read();
         let found = known.get(key).map(Arc::clone);
         drop(known);
         let user = found.unwrap_or_else(|| {
-            let mut known = stripe.write().unwrap_or_else(PoisonError::into_inner);
+            let mut known = stripe.write();
             if known.len() >= MAX_IN_STRIPE {
                 known.retain(|_, user| Arc::strong_count(user) > 1);
             }
@@ -122,7 +124,7 @@ impl ActiveUsers {
             holder,
             tenant,
             share: Share::new(tenant),
-            allowance: Allowance::new(Arc::clone(lock(&self.tenants).entry(tenant).or_default())),
+            allowance: Allowance::new(Arc::clone(self.tenants.lock().entry(tenant).or_default())),
             tally: Tally::default(),
             is_awake: AtomicBool::new(false),
             reported: Mutex::default(),
@@ -131,9 +133,9 @@ impl ActiveUsers {
 }
 
 fn sweep<K>(stripe: &Stripe<K>, now: Instant, remaining: &mut Vec<Arc<ActiveUser>>) {
-    let mut known = stripe.write().unwrap_or_else(PoisonError::into_inner);
+    let mut known = stripe.write();
     known.retain(|_, user| {
-        let is_recent = lock(&user.reported).at.is_some_and(|at| now - at < KEPT);
+        let is_recent = user.reported.lock().at.is_some_and(|at| now - at < KEPT);
         is_recent || user.is_awake.load(Relaxed) || Arc::strong_count(user) > 1
     });
     remaining.extend(known.values().map(Arc::clone));

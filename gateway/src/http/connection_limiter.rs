@@ -16,12 +16,13 @@
 //! for a new connection of the same address if that has its share, for any client if none is free. So a training job
 //! can write its checkpoint although its paused downloads hold connections.
 
+use parking_lot::{Mutex, MutexGuard};
 use rpc::WaitingSince;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -164,7 +165,7 @@ fn client_network(address: IpAddr) -> IpAddr {
 
 impl OpenConnections {
     fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, Vec<Arc<OpenConnection>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

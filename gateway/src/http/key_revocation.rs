@@ -12,9 +12,10 @@
 
 use crate::auth::authenticator::Authenticator;
 use crate::http::lingering::SocketHandle;
+use parking_lot::{Mutex, MutexGuard};
 use s3s::S3ErrorCode;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 tokio::task_local! {
@@ -40,7 +41,7 @@ impl RequestAccessKey {
     }
 
     fn key(&self) -> MutexGuard<'_, Option<String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Waits until the key is disabled or removed, and returns its id.

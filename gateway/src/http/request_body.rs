@@ -19,8 +19,9 @@ use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::service::Service;
+use parking_lot::{Mutex, MutexGuard};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -144,7 +145,7 @@ impl Drop for RequestBody {
 }
 
 fn lock(unread: &Mutex<UnreadBody>) -> MutexGuard<'_, UnreadBody> {
-    unread.lock().unwrap_or_else(PoisonError::into_inner)
+    unread.lock()
 }
 
 impl Body for RequestBody {

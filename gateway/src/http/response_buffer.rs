@@ -10,10 +10,11 @@
 
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
+use parking_lot::{Mutex, MutexGuard};
 use s3s::Body;
 use std::cmp::Reverse;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Instant;
 use types::size::ByteCount;
@@ -67,10 +68,7 @@ impl ResponseBuffer {
             document,
             last_read: Instant::now(),
         })));
-        let mut documents = self
-            .documents
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut documents = self.documents.lock();
         documents.retain(|held| held.strong_count() > 0);
         let mut by_last_read: Vec<_> = documents.iter().filter_map(Weak::upgrade).collect();
         by_last_read.sort_by_key(|held| Reverse(held.lock().last_read));
@@ -93,7 +91,7 @@ impl ResponseBuffer {
 
 impl BufferedDocument {
     fn lock(&self) -> MutexGuard<'_, DocumentState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

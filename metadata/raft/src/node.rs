@@ -34,9 +34,10 @@ use metadata_state::reply::Reply;
 use metadata_state::store::Store;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{BasicNode, RaftMetrics};
+use parking_lot::Mutex;
 use seal::{Provider, StorageKey};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use types::NodeId;
@@ -526,11 +527,7 @@ impl RaftNode {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.network.leave(self.id);
-            let tasks = self
-                .tasks
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take();
+            let tasks = self.tasks.lock().take();
             let Some(tasks) = tasks else { return };
             for task in [tasks.due, tasks.audits, tasks.peers] {
                 task.abort();
@@ -553,7 +550,7 @@ impl RaftNode {
 /// Ends the tasks of a server that was not shut down, for example because its start failed half-way.
 impl Drop for RaftNode {
     fn drop(&mut self) {
-        let tasks = self.tasks.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let tasks = self.tasks.get_mut();
         if let Some(tasks) = tasks.take() {
             self.network.leave(self.id);
             for task in [tasks.rounds, tasks.due, tasks.audits, tasks.peers] {

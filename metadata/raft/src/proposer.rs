@@ -16,8 +16,9 @@ use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::Store;
 use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use types::background::essential;
@@ -171,7 +172,7 @@ impl Proposer {
     }
 
     fn batches(&self) -> MutexGuard<'_, Batches> {
-        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
+        self.batches.lock()
     }
 }
 

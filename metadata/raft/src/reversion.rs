@@ -6,9 +6,10 @@
 
 use crate::type_config::StoredVote;
 use disk::DiskIo;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::watch;
 
 const MARK: &str = "reverted";
@@ -23,14 +24,14 @@ pub(crate) struct Acknowledgements(Mutex<BTreeMap<u64, (StoredVote, u64)>>);
 impl Acknowledgements {
     /// Another leader may have replaced what was acknowledged under an earlier vote.
     pub(crate) fn of(&self, peer: u64, vote: StoredVote) -> Option<u64> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         all.get(&peer)
             .filter(|(of, _)| *of == vote)
             .map(|(_, index)| *index)
     }
 
     pub(crate) fn note(&self, peer: u64, vote: StoredVote, index: u64) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let known = all.entry(peer).or_insert((vote, index));
         if known.0 != vote || known.1 < index {
             *known = (vote, index);

@@ -9,7 +9,7 @@
 
 use crate::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
 use crate::server::random;
-use crate::server::{MetadataServer, lock, unavailable, unexpected_reply};
+use crate::server::{MetadataServer, unavailable, unexpected_reply};
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
@@ -205,7 +205,7 @@ impl MetadataServer {
         id: &str,
     ) -> Result<(), MetadataError> {
         let learnt = (id.to_owned(), gateway);
-        if lock(&self.disclosed_keys).contains(&learnt) {
+        if self.disclosed_keys.lock().contains(&learnt) {
             return Ok(());
         }
         let key = learnt.clone();
@@ -232,7 +232,7 @@ impl MetadataServer {
                 self.propose(cluster(learn)).await?;
             }
         }
-        let mut known = lock(&self.disclosed_keys);
+        let mut known = self.disclosed_keys.lock();
         if known.len() >= MAX_REMEMBERED_DISCLOSURES {
             known.clear();
         }

@@ -21,11 +21,12 @@ mod trail_keys;
 
 use bytes::Bytes;
 use metadata_state::feature_level;
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use seal::access_key::{self, AccessKeyContext, AccountKey, PolicyContext};
 use seal::wrap;
 use seal::{Kek, Provider, RingKey};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 use types::id::BucketId;
 use types::wire::accounts::AccessKeySecret;
 use zeroize::Zeroizing;
@@ -108,13 +109,13 @@ impl Keyring {
 
     /// Adds a ring key.
     pub fn add(&self, ring: RingKey) {
-        let mut rings = self.rings.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rings = self.rings.write();
         rings.add(ring);
     }
 
     /// Puts a version in use for new values, if this server has it.
     pub fn use_version(&self, version: u32) {
-        let mut rings = self.rings.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rings = self.rings.write();
         rings.used = version;
     }
 
@@ -125,12 +126,12 @@ impl Keyring {
 
     /// Forgets the ring keys before a version.
     pub(crate) fn forget_rings_before(&self, version: u32) {
-        let mut rings = self.rings.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rings = self.rings.write();
         rings.held.retain(|(ring, _)| ring.version() >= version);
     }
 
     fn rings(&self) -> RwLockReadGuard<'_, RingKeys> {
-        self.rings.read().unwrap_or_else(PoisonError::into_inner)
+        self.rings.read()
     }
 
     /// Learns that the state has at least this feature level, which decides how new values are sealed.
@@ -157,7 +158,7 @@ impl Keyring {
     }
 
     fn unsealed(&self) -> MutexGuard<'_, UnsealedKeys> {
-        self.unsealed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unsealed.lock()
     }
 
     /// A new KEK, wrapped under the ring key in use.

@@ -5,8 +5,8 @@
 
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::CLUSTER_SETTINGS;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use types::Profile;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::profile::DiskClass;
@@ -29,7 +29,7 @@ impl KnownSettings {
     }
 
     pub(crate) fn cluster(&self) -> MutexGuard<'_, SettingValues> {
-        self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cluster.lock()
     }
 
     pub fn is_on(&self, setting: Setting) -> bool {

@@ -1,7 +1,7 @@
 //! Starts the service and its periodic tasks.
 
 use crate::keyring::Keyring;
-use crate::server::{MetadataServer, ServerConfig, lock};
+use crate::server::{MetadataServer, ServerConfig};
 use crate::{leader, upkeep};
 use metadata_raft::replicated_log::ReplicatedLog;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ impl MetadataServer {
     fn start_on(log: Arc<dyn ReplicatedLog>, keys: Keyring, config: ServerConfig) -> Arc<Self> {
         let server = Self::new(log, keys, config);
         let stopped = server.stop.subscribe();
-        lock(&server.tasks).extend([
+        server.tasks.lock().extend([
             tokio::spawn(essential(
                 "cluster time",
                 leader::clock::run(server.clone(), stopped.clone()),

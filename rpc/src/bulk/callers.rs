@@ -5,11 +5,11 @@
 //! many callers may have up to half; the rest is for callers that do not know their number yet. Callers of earlier builds
 //! ignore it, so when seven eighths of all connections are open, the one that has been idle longest is closed.
 
-use crate::lock;
 use ca::Identity;
 use metrics::{Counter, Gauge, counter, gauge};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// With fewer connections, a caller's small reads would often wait behind its uploads.
@@ -60,7 +60,7 @@ impl Callers {
     }
 
     pub(super) fn seat(self: &Arc<Self>, caller: Identity) -> Seat {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.open += 1;
         *state.by_caller.entry(caller.clone()).or_default() += 1;
         self.open.increment(1);
@@ -86,13 +86,13 @@ impl Callers {
 
 impl Seat {
     pub(super) fn begin_request(&self) {
-        self.leave_idle(&mut lock(&self.callers.state));
+        self.leave_idle(&mut self.callers.state.lock());
     }
 
     /// A request has its answer. Returns how many connections its caller may have.
     pub(super) fn end_request(&self) -> usize {
-        let mut state = lock(&self.callers.state);
-        let mut standing = lock(&self.standing);
+        let mut state = self.callers.state.lock();
+        let mut standing = self.standing.lock();
         if let Standing::Busy = *standing {
             state.next += 1;
             let number = state.next;
@@ -110,7 +110,7 @@ impl Seat {
     }
 
     fn leave_idle(&self, state: &mut State) -> Standing {
-        let mut standing = lock(&self.standing);
+        let mut standing = self.standing.lock();
         if let Standing::Idle(number) = *standing {
             *standing = match state.idle.remove(&number) {
                 Some(_) => Standing::Busy,
@@ -123,7 +123,7 @@ impl Seat {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let mut state = lock(&self.callers.state);
+        let mut state = self.callers.state.lock();
         if let Standing::Busy = self.leave_idle(&mut state) {
             state.open -= 1;
         }
@@ -182,7 +182,7 @@ mod tests {
             assert_eq!(displaced(&seats), expected);
         }
         drop(seats);
-        let state = lock(&callers.state);
+        let state = callers.state.lock();
         assert_eq!(
             (state.open, state.idle.len(), state.by_caller.len()),
             (0, 0, 0)

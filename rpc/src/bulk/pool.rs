@@ -16,12 +16,12 @@ use crate::connection::addresses::AddressResolver;
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
 use crate::connection::link::{Doubt, SLOW_AFTER};
 use crate::connection::socket::Segments;
-use crate::lock;
 use crate::trace;
 use bytes::Bytes;
 use ca::{Credentials, Identity};
 use hyper::StatusCode;
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
@@ -183,7 +183,7 @@ impl ConnectionPool {
     /// The idle connection that was used last. So connections that are not needed grow old and are closed.
     fn take_idle(&self, segments: Segments) -> Option<Connection> {
         loop {
-            let (mut connection, since) = lock(&self.idle).pop()?;
+            let (mut connection, since) = self.idle.lock().pop()?;
             if since.elapsed() < self.limits.idle
                 && connection.segments == segments
                 && connection.is_open()
@@ -194,7 +194,7 @@ impl ConnectionPool {
     }
 
     fn put_back(&self, connection: Connection) {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         let too_old = |since: &Instant| since.elapsed() >= self.limits.idle;
         idle.retain(|(_, since)| !too_old(since));
         idle.push((connection, Instant::now()));

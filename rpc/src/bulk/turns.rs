@@ -1,7 +1,6 @@
 //! How many calls to one server run at a time: as many as the server allows this caller.
 
-use crate::lock;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Calls at a time before the server's first answer.
@@ -46,13 +45,13 @@ impl Turns {
     }
 
     pub(super) fn allowed(&self) -> usize {
-        lock(&self.counts).allowed
+        self.counts.lock().allowed
     }
 
     /// Takes note of what an answer allows. A server of an earlier build names no number.
     pub(super) fn allow(&self, connections: Option<usize>) {
         let allowed = connections.map_or(self.most, |allowed| allowed.max(1).min(self.most));
-        let mut counts = lock(&self.counts);
+        let mut counts = self.counts.lock();
         counts.allowed = allowed;
         if allowed > counts.existing {
             self.free.add_permits(allowed - counts.existing);
@@ -65,7 +64,7 @@ impl Turns {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let mut counts = lock(&self.turns.counts);
+        let mut counts = self.turns.counts.lock();
         if counts.existing > counts.allowed
             && let Some(permit) = self.permit.take()
         {

@@ -14,7 +14,6 @@ use crate::connection::addresses::{AddressResolver, TransportStream};
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
 use crate::connection::link::{Doubt, SLOW_AFTER, STALLED_AFTER};
 use crate::connection::socket::{ResendMeter, Segments};
-use crate::lock;
 use crate::service::PROOF_HEADER;
 use crate::trace;
 use bytes::Bytes;
@@ -24,9 +23,10 @@ use futures::future::{BoxFuture, Shared};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::{Method, Request, StatusCode};
+use parking_lot::Mutex;
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument, Span};
@@ -140,7 +140,7 @@ impl Channel {
 
     /// Whether there is a connection, as far as this end has noticed.
     pub fn is_connected(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let connection = state.connection.as_ref();
         connection.is_some_and(|connection| !connection.is_closed())
     }
@@ -194,7 +194,7 @@ impl Channel {
     /// Drops the connection, so that the next call makes a new one. For callers that have reason to think that it is
     /// dead.
     pub fn disconnect(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.connection = None;
         state.connecting = None;
     }
@@ -203,7 +203,7 @@ impl Channel {
         // Before the lock, since it looks at other channels.
         let way = self.route.best_way();
         let (attempt, connecting) = {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             state.take_replacement();
             let open = state.connection.clone().filter(|it| !it.is_closed());
             let rests = || {
@@ -224,7 +224,7 @@ impl Channel {
             }
         };
         let connected = connecting.await;
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let current = state.connecting.as_ref().map(|(number, _)| *number);
         if current == Some(attempt) {
             state.connecting = None;

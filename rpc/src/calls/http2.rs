@@ -8,17 +8,17 @@ use crate::Body;
 use crate::calls::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::connection::dial::error_with_causes;
 use crate::connection::link::SLOW_AFTER;
-use crate::lock;
 use bytes::{Bytes, BytesMut};
 use h2::client::{Builder, ResponseFuture, SendRequest};
 use h2::{Ping, PingPong, Reason, SendStream};
 use http::{Request, StatusCode};
 use http_body::Body as _;
 use http_body_util::BodyExt;
+use parking_lot::Mutex;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep, timeout};
@@ -127,7 +127,7 @@ impl Http2Client {
         let (head, mut body) = response.into_parts();
         let mut bytes = BytesMut::new();
         loop {
-            *lock(&self.liveness.heard) = Instant::now();
+            *self.liveness.heard.lock() = Instant::now();
             let data = match body.data().await {
                 Some(Ok(data)) => data,
                 // This reset only stops the request after an early answer (RFC 9113, section 8.1).
@@ -166,7 +166,7 @@ impl Liveness {
                     Err(_) => {}
                 }
                 // The sign may wait behind a large body, while other answers arrive.
-                let silent = sent.max(*lock(&self.heard)).elapsed();
+                let silent = sent.max(*self.heard.lock()).elapsed();
                 if watch(silent) || silent >= SILENCE_TIMEOUT {
                     return;
                 }

@@ -3,10 +3,10 @@
 use crate::calls::channel::Channel;
 use crate::connection::dial::{Dialer, Stream};
 use crate::connection::socket::{ResendMeter, Segments, SocketOptions};
-use crate::lock;
 use futures::future::select_ok;
+use parking_lot::Mutex;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::wire::trouble::Symptom;
@@ -44,7 +44,11 @@ impl Route {
 
     pub(super) fn best_way(&self) -> Way {
         let symptom = self.dialer.symptom();
-        let is_paused = || lock(&self.detour_failed).is_some_and(|at| at.elapsed() < DETOUR_PAUSE);
+        let is_paused = || {
+            self.detour_failed
+                .lock()
+                .is_some_and(|at| at.elapsed() < DETOUR_PAUSE)
+        };
         match carries_calls(symptom) || is_paused() || self.sound_relays().is_empty() {
             true => Way::Direct(Segments::for_link(symptom)),
             false => Way::Detour,
@@ -66,7 +70,7 @@ impl Route {
     pub(super) async fn connect(&self, way: Way, meter: &Arc<ResendMeter>) -> io::Result<Stream> {
         let Way::Direct(segments) = way else {
             let detour = self.detour().await;
-            *lock(&self.detour_failed) = detour.is_err().then(Instant::now);
+            *self.detour_failed.lock() = detour.is_err().then(Instant::now);
             return detour;
         };
         let meter = Some(Arc::clone(meter));

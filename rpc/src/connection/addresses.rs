@@ -3,9 +3,10 @@
 use crate::connection::socket::SocketOptions;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use types::{HostAddress, NodeId};
@@ -100,20 +101,14 @@ impl AddressBook {
 
     /// Sets the address of a server.
     pub fn set(&self, node: NodeId, address: impl Into<HostAddress>) {
-        let mut book = self
-            .addresses
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut book = self.addresses.write();
         book.insert(node, address.into());
     }
 }
 
 impl AddressResolver for AddressBook {
     fn resolve(&self, node: NodeId) -> Option<HostAddress> {
-        let book = self
-            .addresses
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let book = self.addresses.read();
         book.get(&node).cloned()
     }
 

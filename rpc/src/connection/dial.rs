@@ -5,11 +5,11 @@ use crate::connection::large_reads::LargeReads;
 use crate::connection::link::{self, Doubt, Echo, Examination, Link};
 use crate::connection::side_protocols::{self, ALPN_RELAY, MAX_ECHO_ROUNDS};
 use crate::connection::socket::{ResendMeter, Segments, SocketOptions};
-use crate::lock;
 use ca::{Credentials, Identity};
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use std::io;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsConnector;
@@ -97,11 +97,11 @@ impl Dialer {
 
     /// What is wrong with the link, for somebody who is about to use it.
     pub(crate) fn symptom(&self) -> Option<Symptom> {
-        lock(&self.link).symptom_for_call()
+        self.link.lock().symptom_for_call()
     }
 
     pub(crate) fn complaint(&self) -> Option<Complaint> {
-        let (symptom, lasted) = lock(&self.link).trouble()?;
+        let (symptom, lasted) = self.link.lock().trouble()?;
         Some(Complaint {
             symptom,
             peer: self.peer.node,
@@ -112,7 +112,7 @@ impl Dialer {
     /// Has the link examined in the background, unless that was done recently.
     pub(crate) fn doubt(self: &Arc<Self>, doubt: Doubt) {
         if let Ok(runtime) = tokio::runtime::Handle::try_current()
-            && lock(&self.link).doubt(doubt, Instant::now())
+            && self.link.lock().doubt(doubt, Instant::now())
         {
             runtime.spawn(Self::examine(Arc::downgrade(self)));
         }
@@ -146,7 +146,7 @@ impl Dialer {
     fn learn(&self, seen: Examination, began: Instant) -> bool {
         let symptom = |link: &Link| link.trouble().map(|(symptom, _)| symptom.name());
         let (before, goes_on, after) = {
-            let mut link = lock(&self.link);
+            let mut link = self.link.lock();
             (
                 symptom(&link),
                 link.learn(seen, began, Instant::now()),

@@ -4,11 +4,11 @@
 //! Therefore the total waiting time for a number of bytes is limited. Only time spent waiting for the client counts,
 //! not time in which this server is slow.
 
-use crate::lock;
+use parking_lot::Mutex;
 use std::future::Future;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -22,13 +22,13 @@ pub struct WaitingSince(Arc<Mutex<Option<Instant>>>);
 impl WaitingSince {
     /// `None` if it does not wait.
     pub fn since(&self) -> Option<Instant> {
-        *lock(&self.0)
+        *self.0.lock()
     }
 
     /// Begins or ends a wait.
     pub fn set(&self, waiting: bool) {
         let since = waiting.then(Instant::now);
-        *lock(&self.0) = since;
+        *self.0.lock() = since;
     }
 }
 

@@ -13,11 +13,12 @@ use crate::volumes::damage::OpenError;
 use crate::volumes::plan::{AcknowledgedEnd, VolumeLimits};
 use disk::{DiskIo, EngineChoice};
 use futures::future::join_all;
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -114,28 +115,22 @@ impl DiskManager {
     }
 
     pub(crate) fn disks(&self) -> RwLockReadGuard<'_, DiskRegistry> {
-        self.disks.read().unwrap_or_else(PoisonError::into_inner)
+        self.disks.read()
     }
 
     pub(crate) fn disks_mut(&self) -> RwLockWriteGuard<'_, DiskRegistry> {
-        self.disks.write().unwrap_or_else(PoisonError::into_inner)
+        self.disks.write()
     }
 
     /// Learns which disks belong to this server. Adopted ones have the stamp of another server.
     pub(crate) fn update_members(&self, table: &GroupTable) {
         let own = table.disks.iter().filter(|disk| disk.node == self.node);
         let own = own.map(|disk| disk.id).collect();
-        *self
-            .member_disks
-            .write()
-            .unwrap_or_else(PoisonError::into_inner) = Arc::new(own);
+        *self.member_disks.write() = Arc::new(own);
     }
 
     fn owner(&self) -> DiskOwner {
-        let disks = self
-            .member_disks
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let disks = self.member_disks.read();
         DiskOwner {
             cluster: self.cluster,
             node: self.node,

@@ -7,11 +7,11 @@
 //! leaves half to the others, the next one half of that. A healthy disk writes 8 MiB at a time and needs a
 //! few times as much.
 
-use crate::lock;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -74,7 +74,7 @@ impl MemoryBudget {
         disk: Option<DiskId>,
     ) -> Option<MemoryReservation> {
         let line = {
-            let mut state = lock(&self.shared.state);
+            let mut state = self.shared.state.lock();
             state.lines.retain(|_, line| line.strong_count() > 0);
             if !state.lines.contains_key(&disk)
                 && let Some(reservation) = self.take(&mut state, bytes, disk)
@@ -90,8 +90,8 @@ impl MemoryBudget {
             let _first = line.front.lock().await;
             loop {
                 let freed = self.shared.freed.notified();
-                if let Some(reservation) = self.take(&mut lock(&self.shared.state), bytes, disk) {
-                    *lock(&line.moved) = Some(Instant::now());
+                if let Some(reservation) = self.take(&mut self.shared.state.lock(), bytes, disk) {
+                    *line.moved.lock() = Some(Instant::now());
                     return reservation;
                 }
                 freed.await;
@@ -104,7 +104,10 @@ impl MemoryBudget {
             if let Ok(reservation) = timeout_at(until, &mut in_turn).await {
                 return Some(reservation);
             }
-            since = lock(&line.moved).filter(|moved| *moved > since && until < latest)?;
+            since = line
+                .moved
+                .lock()
+                .filter(|moved| *moved > since && until < latest)?;
         }
     }
 
@@ -136,7 +139,7 @@ impl MemoryBudget {
 
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
-        let mut state = lock(&self.shared.state);
+        let mut state = self.shared.state.lock();
         state.free += self.bytes;
         if let Some(disk) = self.disk
             && let Some(held) = state.held_by_disk.get_mut(&disk)
@@ -180,7 +183,7 @@ mod tests {
         bytes: usize,
         disk: Option<DiskId>,
     ) -> Option<MemoryReservation> {
-        budget.take(&mut lock(&budget.shared.state), bytes, disk)
+        budget.take(&mut budget.shared.state.lock(), bytes, disk)
     }
 
     /// A later request does not pass one that waits for the same disk. A disk that hangs delays no other.

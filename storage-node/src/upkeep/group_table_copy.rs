@@ -8,7 +8,6 @@
 //! it with a restore.
 
 use super::UpkeepWorker;
-use crate::lock;
 use std::error::Error;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -43,7 +42,7 @@ impl UpkeepWorker {
     /// The last table that was copied. Without a copy store, the newest table.
     pub(super) fn copied_table(&self) -> Arc<GroupTable> {
         match self.config.table_copies {
-            Some(_) => Arc::clone(&lock(&self.copied_table)),
+            Some(_) => Arc::clone(&self.copied_table.lock()),
             None => self.table(),
         }
     }
@@ -84,7 +83,7 @@ impl UpkeepWorker {
             match written.unwrap_or_else(|broken| Err(broken.into())) {
                 Ok(copy) => {
                     (self.node.keep_group_table(table.incarnation(), copy.into())).await;
-                    *lock(&self.copied_table) = table;
+                    *self.copied_table.lock() = table;
                 }
                 Err(error) => {
                     tracing::warn!(

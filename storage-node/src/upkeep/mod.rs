@@ -26,7 +26,6 @@ mod verify;
 mod wall_clock;
 
 use crate::disks::open_disk::queue::Allowance;
-use crate::lock;
 use crate::node::Node;
 use crate::upkeep::reconcile::orphans::OrphanCollectors;
 use crate::upkeep::repair::rebuild::ShardRebuilder;
@@ -35,10 +34,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use metrics::{Counter, counter};
 use pace::RepairPacer;
+use parking_lot::{Mutex, RwLock};
 use recent_rate::RecentRate;
 use scrub::DiskScrubTasks;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 use task_hints::TaskHints;
 use tokio::sync::watch;
@@ -254,14 +254,14 @@ impl UpkeepWorker {
                 Arc::clone(&worker).run_scrubs(worker.stop.subscribe()),
             )),
         ];
-        *lock(&worker.tasks) = tasks;
+        *worker.tasks.lock() = tasks;
         worker
     }
 
     /// Stops all background work. A shard that is being stored is stored completely or not at all.
     pub async fn shutdown(&self) {
         self.stop.send_replace(true);
-        let tasks = std::mem::take(&mut *lock(&self.tasks));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         for task in tasks {
             if let Err(error) = task.await {
                 tracing::error!(%error, "a background task ended unexpectedly");
@@ -291,7 +291,7 @@ impl UpkeepWorker {
             Ok(Some(update)) => {
                 let newer = update.applied_to(&known);
                 self.node.update_group_table(&newer);
-                let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+                let mut table = self.table.write();
                 // Another task may have fetched a newer one meanwhile.
                 if table.version < newer.version {
                     *table = Arc::new(newer);
@@ -307,7 +307,7 @@ impl UpkeepWorker {
     }
 
     fn table(&self) -> Arc<GroupTable> {
-        let table = self.table.read().unwrap_or_else(PoisonError::into_inner);
+        let table = self.table.read();
         Arc::clone(&table)
     }
 

@@ -11,12 +11,11 @@
 use super::pace::CONCURRENT_SHARDS;
 use super::repair::peers::Presence;
 use super::{POLL_INTERVAL, UpkeepWorker};
-use crate::lock;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -118,7 +117,7 @@ impl UpkeepWorker {
                 self.copy_slots(disk, &tasks, &mut progress).await;
                 if cleared.elapsed() >= CLEANUP_INTERVAL {
                     let end = Instant::now() + CLEANUP_INTERVAL;
-                    let goes_on = || Instant::now() < end || lock(&tasks).is_empty();
+                    let goes_on = || Instant::now() < end || tasks.lock().is_empty();
                     self.clean_up_leftovers(disk, &goes_on).await;
                     cleared = Instant::now();
                 }
@@ -151,7 +150,7 @@ impl UpkeepWorker {
                 u32::try_from(report.free.get() / slot).unwrap_or(u32::MAX)
             });
             match self.upkeep.moves(disk, room).await {
-                Ok(now) => (*lock(tasks), asked) = (now, Some(Instant::now())),
+                Ok(now) => (*tasks.lock(), asked) = (now, Some(Instant::now())),
                 Err(error) => tracing::debug!(%disk, %error, "the disk asks for slots again later"),
             }
         }
@@ -165,7 +164,7 @@ impl UpkeepWorker {
         progress: &mut BTreeMap<GroupId, CopyProgress>,
     ) {
         let table = self.table();
-        let now = lock(tasks).clone();
+        let now = tasks.lock().clone();
         let has_slot =
             |group: &GroupId| table.group(*group).is_some_and(|it| it.contains_disk(disk));
         progress.retain(|group, progress| {
@@ -208,7 +207,7 @@ impl UpkeepWorker {
             };
             // The most urgent task comes first. If a new one is ahead, this one continues afterwards.
             let is_wanted = || {
-                let tasks = lock(tasks);
+                let tasks = tasks.lock();
                 let mut ahead = tasks.iter().take_while(|other| **other != task);
                 tasks.contains(&task) && ahead.all(|other| now.contains(other))
             };

@@ -5,9 +5,9 @@
 
 use super::recent_rate::RecentRate;
 use super::{POLL_INTERVAL, UpkeepWorker, serves};
-use crate::lock;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -86,7 +86,7 @@ impl UpkeepWorker {
 
 impl RepairPacer {
     pub(super) fn is_paused(&self) -> bool {
-        lock(&self.pace).paused
+        self.pace.lock().paused
     }
 
     /// Waits until a disk may get another shard. `None`: moves and repairs are paused.
@@ -106,7 +106,7 @@ impl RepairPacer {
 
     /// Counts a shard that was written.
     pub(super) fn count(&self, disk: DiskId, purpose: Purpose, length: ByteCount) {
-        let limit = lock(&self.pace).limit;
+        let limit = self.pace.lock().limit;
         self.with(disk, |work| {
             let written = match purpose {
                 Purpose::Repair => &mut work.repaired,
@@ -138,9 +138,9 @@ impl RepairPacer {
     }
 
     fn set(&self, pace: RepairPace) {
-        let before = std::mem::replace(&mut *lock(&self.pace), pace);
+        let before = std::mem::replace(&mut *self.pace.lock(), pace);
         if before.limit != pace.limit {
-            for work in lock(&self.disks).values_mut() {
+            for work in self.disks.lock().values_mut() {
                 work.next_start = Instant::now();
             }
         }
@@ -160,7 +160,7 @@ impl RepairPacer {
     }
 
     fn with<T>(&self, disk: DiskId, change: impl FnOnce(&mut DiskWork) -> T) -> T {
-        let mut disks = lock(&self.disks);
+        let mut disks = self.disks.lock();
         change(disks.entry(disk).or_insert_with(|| DiskWork {
             turns: Arc::new(Semaphore::new(CONCURRENT_SHARDS)),
             next_start: Instant::now(),

@@ -1,9 +1,8 @@
 //! Speed of work during the last seconds.
 
 use super::{POLL_INTERVAL, RETRY_INTERVAL};
-use crate::lock;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use tokio::time::Instant;
 
 const MAX_SAMPLES: usize = 10;
@@ -15,7 +14,7 @@ pub(super) struct RecentRate(Mutex<VecDeque<(Instant, u64, u64)>>);
 impl RecentRate {
     /// Records the totals so far.
     pub(super) fn record(&self, shards: u64, bytes: u64) {
-        let mut samples = lock(&self.0);
+        let mut samples = self.0.lock();
         let now = Instant::now();
         let due = samples
             .back()
@@ -30,7 +29,7 @@ impl RecentRate {
 
     /// Shards and bytes per second since the oldest sample. Zero if the last sample is old.
     pub(super) fn per_second(&self) -> (f64, f64) {
-        let samples = lock(&self.0);
+        let samples = self.0.lock();
         let (Some(first), Some(last)) = (samples.front(), samples.back()) else {
             return (0.0, 0.0);
         };
@@ -44,6 +43,6 @@ impl RecentRate {
 
     /// Starts again, because the totals do.
     pub(super) fn clear(&self) {
-        lock(&self.0).clear();
+        self.0.lock().clear();
     }
 }

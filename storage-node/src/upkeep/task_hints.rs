@@ -1,7 +1,6 @@
 //! Whether it is worth asking for the tasks of each disk. In an idle cluster, a server only asks for the news.
 
-use crate::lock;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::wire::upkeep_news::WaitingTasks;
@@ -17,8 +16,8 @@ pub(super) struct TaskHints {
 
 impl TaskHints {
     pub(super) fn note(&self, waiting: WaitingTasks) {
-        lock(&self.deletes.0).0 = waiting.deletes;
-        lock(&self.repairs.0).0 = waiting.repairs;
+        self.deletes.0.lock().0 = waiting.deletes;
+        self.repairs.0.lock().0 = waiting.repairs;
     }
 }
 
@@ -29,7 +28,7 @@ pub(super) struct TaskHint(Mutex<(bool, Option<Instant>)>);
 impl TaskHint {
     /// Whether the disks should ask now.
     pub(super) fn is_time_to_ask(&self) -> bool {
-        let (waits, asked) = &mut *lock(&self.0);
+        let (waits, asked) = &mut *self.0.lock();
         let is_time = *waits || asked.is_none_or(|at| at.elapsed() >= ASK_ANYWAY);
         if is_time {
             *asked = Some(Instant::now());

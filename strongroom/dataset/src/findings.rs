@@ -1,14 +1,13 @@
 //! What an import or a verification has found wrong with single files. Every one is named, however many there are.
 
 use super::spool::{Sorted, Spool};
-use super::workers::lock;
 use anyhow::Result;
 use cli::output::display::printable;
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::sync::{Mutex, PoisonError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -75,7 +74,7 @@ impl Findings {
     }
 
     pub(super) fn add(&self, kind: Kind, name: &str, detail: impl ToString) -> Result<()> {
-        let mut collected = lock(&self.0);
+        let mut collected = self.0.lock();
         collected.problems += u64::from(!matches!(
             kind,
             Kind::Skipped | Kind::Erased | Kind::MayBeErased | Kind::Deleted | Kind::ToDelete
@@ -95,7 +94,7 @@ impl Findings {
     }
 
     pub(super) fn problems(&self) -> u64 {
-        lock(&self.0).problems
+        self.0.lock().problems
     }
 
     /// Prints a line for each, in the order of their names.
@@ -121,7 +120,7 @@ impl Findings {
     }
 
     pub(super) fn into_sorted(self) -> Result<Sorted<(Kind, String)>> {
-        let collected = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let collected = self.0.into_inner();
         collected.by_name.finish()
     }
 }

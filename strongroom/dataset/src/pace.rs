@@ -1,8 +1,7 @@
 //! A limit on bandwidth.
 
-use super::workers::lock;
 use anyhow::{Result, bail};
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 use types::wire::usage::LimitChange;
 
@@ -23,7 +22,7 @@ impl Pace {
 
     pub(super) fn wait_for(&self, bytes: usize) {
         let Some(rate) = self.rate else { return };
-        let (now, mut free_at) = (Instant::now(), lock(&self.free_at));
+        let (now, mut free_at) = (Instant::now(), self.free_at.lock());
         *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 / rate as f64);
         let wait = *free_at - now;
         drop(free_at);

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use cli::output::progress::{ProgressStep, Unit, follow_progress};
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 /// Takes jobs only as fast as they are done. After an error no job is begun, and an error is returned.
@@ -13,7 +13,7 @@ pub(super) fn run_all<J>(
     run: impl Fn(J) -> Result<()> + Sync,
 ) -> Result<()> {
     let (jobs, has_failed) = (Mutex::new(jobs), AtomicBool::new(false));
-    let next = || (!has_failed.load(Relaxed)).then(|| lock(&jobs).next())?;
+    let next = || (!has_failed.load(Relaxed)).then(|| jobs.lock().next())?;
     let work = || {
         let done = std::iter::from_fn(next).try_for_each(|job| run(job?));
         has_failed.fetch_or(done.is_err(), Relaxed);
@@ -49,8 +49,4 @@ pub(super) fn join<T>(thread: thread::ScopedJoinHandle<'_, T>) -> T {
     thread
         .join()
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-}
-
-pub(super) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

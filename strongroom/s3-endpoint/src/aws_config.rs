@@ -13,10 +13,10 @@ use aws_runtime::env_config::section::EnvConfigSections;
 use aws_runtime::env_config::source;
 use aws_types::os_shim_internal::{Env, Fs};
 use futures::FutureExt;
+use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 use tracing::dispatcher::{self, Dispatch};
 use zeroize::Zeroizing;
@@ -169,7 +169,7 @@ fn read_file(path: &Path) -> io::Result<Zeroizing<String>> {
     if fs::metadata(path)?.is_file() {
         return read();
     }
-    let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut pipes = PIPES.lock();
     if !pipes.contains_key(path) {
         pipes.insert(path.to_owned(), read()?);
     }

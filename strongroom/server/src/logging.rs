@@ -68,15 +68,16 @@ fn may_log(metadata: &Metadata<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use parking_lot::Mutex;
     use std::io;
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
 
     #[derive(Clone, Default)]
     struct Written(Arc<Mutex<Vec<u8>>>);
 
     impl io::Write for Written {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0.lock().unwrap().extend_from_slice(bytes);
+            self.0.lock().extend_from_slice(bytes);
             Ok(bytes.len())
         }
 
@@ -113,7 +114,7 @@ mod tests {
                     tracing::warn!(target: "sled::tree", "a warning");
                     tracing::info!(target: "strongroom", "told");
                 });
-                let text = String::from_utf8(written.0.lock().unwrap().clone()).unwrap();
+                let text = String::from_utf8(written.0.lock().clone()).unwrap();
                 assert!(text.contains("told"), "{directive}: {text}");
                 assert!(text.contains("a warning"), "{directive}: {text}");
                 assert!(!text.contains("a name"), "{directive}: {text}");

@@ -3,9 +3,10 @@
 use crate::status::disk_state_text;
 use gateway::CheckRequest;
 use host::background_task::BackgroundTask;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 use storage_node::upkeep::{OrphanHandling, ReconcileReport, UpkeepWorker};
 use types::wire::shard_store::{DiskReport, DiskState};
@@ -158,10 +159,7 @@ impl DiskCheck {
 
     pub fn status(&self) -> CheckStatus {
         let progress = &self.progress;
-        let outcome = progress
-            .outcome
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let outcome = progress.outcome.lock();
         CheckStatus {
             done: outcome.is_some(),
             deep: progress.deep,
@@ -191,10 +189,7 @@ async fn check_disks(
         };
         disks.push(found.unwrap_or_else(|why| DiskCheckOutcome::unavailable(disk, why)));
     }
-    let mut outcome = progress
-        .outcome
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut outcome = progress.outcome.lock();
     *outcome = Some(CheckOutcome { disks });
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 use types::lifecycle::{DAY_MS, Expiration, LifecycleRules};
 use types::manifest::{BlobLocation, LocatedExtent};
 use types::placement::GroupTable;
@@ -64,7 +64,7 @@ fn bucket() -> Bucket {
 
 impl Service {
     pub(crate) fn memory(&self) -> MutexGuard<'_, Memory> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Counts a call and returns the answer.

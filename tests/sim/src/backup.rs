@@ -1,6 +1,5 @@
 //! Backups: all metadata servers are lost, and one starts again from the rows of a backup.
 
-use crate::bay::lock;
 use crate::fleet::{Fleet, Lines, Member, OverRaft, cache};
 use crate::plant::Plant;
 use crate::world::CLUSTER;
@@ -10,9 +9,10 @@ use futures::future::BoxFuture;
 use metadata::command::{Command, NamespaceCommand, Proposal};
 use metadata::raft::{BackupDescription, Restore};
 use metadata::{ArchivedGroupTable, BackupCensus, ReplicatedLog, Reply, Store};
+use parking_lot::Mutex;
 use seal::StorageKey;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use types::wire::recoding::KeptBackup;
 
 pub(crate) struct Backup {
@@ -26,7 +26,7 @@ pub(crate) struct KeptBackups(Mutex<Vec<KeptBackup>>);
 
 impl BackupCensus for KeptBackups {
     fn kept_backups(&self) -> BoxFuture<'_, Result<Vec<KeptBackup>, String>> {
-        Box::pin(std::future::ready(Ok(lock(&self.0).clone())))
+        Box::pin(std::future::ready(Ok(self.0.lock().clone())))
     }
 }
 
@@ -45,7 +45,7 @@ impl Fleet {
             .backup_onto(Arc::clone(&disk), provider, ring, CLUSTER);
         let about = written.await.ok()?;
         if self.plant != Some(Plant::ForgottenBackups) {
-            lock(&self.backups.0).push(KeptBackup {
+            self.backups.0.lock().push(KeptBackup {
                 name: about.entry.to_string(),
                 server: None,
                 span: about.span.expect("this build has written it"),
@@ -83,7 +83,7 @@ impl Fleet {
             self.wires.watch.restored(&rows, entry);
             rows.close_clean().expect("a folder");
         }
-        *lock(&self.members) = vec![Arc::new(Member::new(id, log, cache))];
+        *self.members.lock() = vec![Arc::new(Member::new(id, log, cache))];
         self.clocks.set_servers(1);
         self.start().await;
         self.leader().await;

@@ -7,8 +7,9 @@
 use crate::trace::Trace;
 use disk::sim::SimDisk;
 use disk::{Buffer, DiskIo, File, FileEntry, IoFuture};
+use parking_lot::Mutex;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use strongroom_tests::Dice;
 use types::{ByteCount, ByteOffset};
@@ -55,18 +56,18 @@ impl Bay {
 
     /// The current disk.
     pub(crate) fn disk(&self) -> SimDisk {
-        lock(&self.disk).clone()
+        self.disk.lock().clone()
     }
 
     /// Replaces the disk.
     pub(crate) fn put(&self, disk: SimDisk) {
-        *lock(&self.disk) = disk;
+        *self.disk.lock() = disk;
     }
 
     /// Cuts the power unless it is already cut, and turns it on again. The disk shows what survived.
     pub(crate) fn power_cycle(&self) {
-        let seed = lock(&self.line.dice).next_word();
-        let mut disk = lock(&self.disk);
+        let seed = self.line.dice.lock().next_word();
+        let mut disk = self.disk.lock();
         let after = disk.crash(seed);
         // Waiting calls fail.
         disk.fail_stalled(5);
@@ -99,7 +100,7 @@ impl Line {
     ) -> IoFuture<T> {
         self.trace.note(format_args!("bay {}: {what}", self.number));
         let millis = {
-            let mut dice = lock(&self.dice);
+            let mut dice = self.dice.lock();
             if dice.below(8) == 0 {
                 dice.below(12)
             } else {
@@ -235,8 +236,4 @@ impl File for BayFile {
     fn link_count(&self) -> IoFuture<u64> {
         self.file.link_count()
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

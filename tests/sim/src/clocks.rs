@@ -1,9 +1,9 @@
 //! Wall clocks. All servers show the right time, except those whose clock is wrong at the moment.
 
-use crate::bay::lock;
 use metadata::raft::time::WallClock;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::time::Instant;
 use types::lifecycle::DAY_MS;
 use types::wire::metadata::WallTime;
@@ -38,21 +38,21 @@ impl Clocks {
     /// The right time.
     pub(crate) fn now(&self) -> WallTime {
         let ran = u64::try_from(self.began.elapsed().as_millis()).expect("a run is short");
-        WallTime(BEGINS.0 + ran + lock(&self.inner).down)
+        WallTime(BEGINS.0 + ran + self.inner.lock().down)
     }
 
     /// What a metadata server's clock shows.
     pub(crate) fn of(self: &Arc<Self>, server: u64) -> WallClock {
         let clocks = Arc::clone(self);
         WallClock::new(move || {
-            let wrong = lock(&clocks.inner).wrong.get(&server).copied();
+            let wrong = clocks.inner.lock().wrong.get(&server).copied();
             WallTime(clocks.now().0.saturating_add_signed(wrong.unwrap_or(0)))
         })
     }
 
     /// Sets a metadata server's clock wrong by some milliseconds, or right again.
     pub(crate) fn set_wrong(&self, server: u64, by: Option<i64>) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         match by {
             Some(by) => drop(inner.wrong.insert(server, by)),
             None => drop(inner.wrong.remove(&server)),
@@ -61,16 +61,16 @@ impl Clocks {
 
     /// Whether a wrong clock is contradicted by others.
     pub(crate) fn are_confirmed(&self) -> bool {
-        lock(&self.inner).confirmed
+        self.inner.lock().confirmed
     }
 
     /// Sets how many metadata servers there are.
     pub(crate) fn set_servers(&self, count: usize) {
-        lock(&self.inner).confirmed = count > 1;
+        self.inner.lock().confirmed = count > 1;
     }
 
     /// Time passes while nothing runs.
     pub(crate) fn pass(&self, millis: u64) {
-        lock(&self.inner).down += millis;
+        self.inner.lock().down += millis;
     }
 }

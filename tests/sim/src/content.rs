@@ -1,9 +1,8 @@
 //! The contents of objects. An ETag names a version and its content, so every read shows which version it returned.
 
-use crate::bay::lock;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use strongroom_tests::Dice;
 
 /// A version with data.
@@ -51,7 +50,7 @@ pub(crate) struct Contents(Mutex<BTreeMap<u64, Bytes>>);
 
 impl Contents {
     pub(crate) fn of(&self, content: Content) -> Bytes {
-        let mut kept = lock(&self.0);
+        let mut kept = self.0.lock();
         let bytes = kept.entry(content.bytes_of);
         let bytes = bytes.or_insert_with(|| generate(content.bytes_of, content.length));
         bytes.clone()

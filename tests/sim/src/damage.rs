@@ -1,11 +1,11 @@
 //! Silent damage: flipped bits of stored shards. The scrub must find them and have them repaired while the disk serves.
 
-use crate::bay::lock;
 use crate::world::World;
 use disk::sim::SimDisk;
 use disk::{BLOCK, DiskIo};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use storage_node::Node;
 use storage_node::record::RecordHeader;
@@ -78,8 +78,8 @@ impl World {
                 "bay {at}: {key} is damaged at {inside}, bit {bit}"
             ));
             self.faults.note("damaged shard");
-            lock(&self.damaged.left).insert((id, key));
-            lock(&self.damaged.spoilt).insert((id, key));
+            self.damaged.left.lock().insert((id, key));
+            self.damaged.spoilt.lock().insert((id, key));
         }
     }
 
@@ -90,8 +90,8 @@ impl World {
         };
         let disks = self.disks().into_iter();
         let held = disks.filter_map(|(_, disk)| Some((disk, living(&node, disk)?)));
-        let mut spoilt = lock(&self.damaged.spoilt);
-        for (bay, disk, (file, at)) in lock(&self.damaged.unreadable).drain(..) {
+        let mut spoilt = self.damaged.spoilt.lock();
+        for (bay, disk, (file, at)) in self.damaged.unreadable.lock().drain(..) {
             let bytes = self.bays[bay].disk().content(&file).unwrap_or_default();
             let record = VolumeId::of_file(&file)
                 .zip(bytes.get(usize::try_from(at.get()).expect("small")..));
@@ -106,7 +106,7 @@ impl World {
     pub(crate) async fn still_damaged(&self) -> Vec<(DiskId, ShardKey)> {
         let node = self.node();
         let disks: BTreeSet<DiskId> = self.disks().into_iter().map(|(_, disk)| disk).collect();
-        let damaged = lock(&self.damaged.left).clone();
+        let damaged = self.damaged.left.lock().clone();
         for (disk, key) in damaged {
             let settled = !disks.contains(&disk)
                 || matches!(
@@ -114,10 +114,10 @@ impl World {
                     Ok(()) | Err(ReadError::Missing { .. })
                 );
             if settled {
-                lock(&self.damaged.left).remove(&(disk, key));
+                self.damaged.left.lock().remove(&(disk, key));
             }
         }
-        lock(&self.damaged.left).iter().copied().collect()
+        self.damaged.left.lock().iter().copied().collect()
     }
 
     /// Waits until all damaged shards are repaired or deleted, except those that belong to nobody. No gateway may be
@@ -132,7 +132,7 @@ impl World {
             if second >= ARRIVED {
                 for (disk, key) in std::mem::take(&mut left) {
                     if self.is_nobodys(key).await {
-                        lock(&self.damaged.left).remove(&(disk, key));
+                        self.damaged.left.lock().remove(&(disk, key));
                     } else {
                         left.push((disk, key));
                     }

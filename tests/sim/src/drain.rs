@@ -1,6 +1,5 @@
 //! The operator adds a disk and drains another one, while other faults happen.
 
-use crate::bay::lock;
 use crate::fleet::SimMetadataServer;
 use crate::world::{DISKS, World};
 use std::time::Duration;
@@ -14,10 +13,10 @@ const DRAINED_WITHIN: u32 = 900;
 impl World {
     /// Adds a disk and starts to drain another one. If this fails, it is unknown whether the drain has started.
     pub(crate) async fn begin_drain(&self, disk: DiskId) -> Result<(), String> {
-        if lock(&self.draining).is_some() {
+        if self.draining.lock().is_some() {
             return Ok(());
         }
-        *lock(&self.draining) = Some(disk);
+        *self.draining.lock() = Some(disk);
         if self.disks().len() == DISKS {
             self.add_disk().await?;
         }
@@ -34,14 +33,14 @@ impl World {
 
     /// Waits until a drained disk is empty, and removes it.
     pub(crate) async fn end_drain(&self) -> Result<(), String> {
-        let Some(disk) = *lock(&self.draining) else {
+        let Some(disk) = *self.draining.lock() else {
             return Ok(());
         };
         let mut last = String::new();
         for _ in 0..DRAINED_WITHIN {
             let Some((at, _)) = self.disks().into_iter().find(|(_, here)| *here == disk) else {
                 // The disk was lost in the meantime.
-                *lock(&self.draining) = None;
+                *self.draining.lock() = None;
                 return Ok(());
             };
             let left = self.node().slots(disk).map(|slots| slots.len());
@@ -53,7 +52,7 @@ impl World {
             match removed {
                 Ok(()) => {
                     self.take_out(at, disk).await;
-                    *lock(&self.draining) = None;
+                    *self.draining.lock() = None;
                     return Ok(());
                 }
                 Err(error) => last = format!("{error}: {left:?} slots"),

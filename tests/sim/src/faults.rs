@@ -3,15 +3,15 @@
 //! The faults never exceed what the profile tolerates. Acknowledged shards are lost or damaged on only one disk at a
 //! time, and on the next one only after they were repaired. Any number of disks may be away.
 
-use crate::bay::lock;
 use crate::fleet::LOG_FILE;
 use crate::wires::{BadLink, End};
 use crate::world::World;
 use disk::DiskIo;
 use disk::sim::{CallOutcome, Operation, SimDisk};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use strongroom_tests::Dice;
 use tokio::time::Instant;
@@ -78,12 +78,12 @@ impl Faults {
     ];
 
     pub(crate) fn note(&self, kind: &'static str) {
-        *lock(&self.0).entry(kind).or_default() += 1;
+        *self.0.lock().entry(kind).or_default() += 1;
     }
 
     /// Number of faults of each kind.
     pub fn counts(&self) -> BTreeMap<&'static str, u64> {
-        lock(&self.0).clone()
+        self.0.lock().clone()
     }
 }
 
@@ -307,7 +307,7 @@ impl Nemesis {
         let disks = self.world.disks();
         let index = usize::try_from(dice.below(disks.len() as u64)).expect("one of six");
         let chosen = disks[index];
-        lock(&self.taken).insert(chosen.0).then_some(chosen)
+        self.taken.lock().insert(chosen.0).then_some(chosen)
     }
 
     /// Whether shards of a disk may be lost now: no shards of another disk are missing or damaged.
@@ -332,7 +332,7 @@ impl Nemesis {
         };
         self.lost.store(true, Ordering::Relaxed);
         self.world.damage(at, id, dice).await;
-        lock(&self.taken).remove(&at);
+        self.taken.lock().remove(&at);
     }
 
     /// Replaces a disk by an empty one, which the cluster has to repair.
@@ -350,7 +350,7 @@ impl Nemesis {
         self.faults.note("lost disk");
         self.pause(dice, 2000).await;
         let replaced = self.world.replace(at, id).await;
-        lock(&self.taken).remove(&at);
+        self.taken.lock().remove(&at);
         replaced
     }
 
@@ -392,7 +392,7 @@ impl Nemesis {
         if disk.is_cut() {
             bay.power_cycle();
         }
-        lock(&self.taken).remove(&at);
+        self.taken.lock().remove(&at);
     }
 
     /// Cuts the power of a disk at one of its next writes.
@@ -436,7 +436,7 @@ impl Nemesis {
             let place = (call.name.clone(), call.at);
             let is_again = last.replace(place.clone()).as_ref() == Some(&place);
             if is_again && operation == Operation::Read && fate != CallOutcome::Stall {
-                lock(&unreadable).push((at, id, place));
+                unreadable.lock().push((at, id, place));
             }
             fate
         });

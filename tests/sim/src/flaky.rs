@@ -1,14 +1,13 @@
 //! The row store of a metadata server: either engine, or sled with a planted bug that sometimes loses a row. The rows are
 //! a cache that is rebuilt from the log, but a running server relies on them.
 
-use crate::bay::lock;
 use crate::plant::Plant;
 use metadata::StoreError;
 use metadata::store::{Engine, RowCacheConfig, StartEngine, WriteBatch};
 use metadata::txn::RowIter;
+use parking_lot::Mutex;
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::Mutex;
 use std::time::Duration;
 use types::ByteCount;
 use types::wire::row_cache::RowEngine;
@@ -88,7 +87,7 @@ impl Engine for Losing {
             .iter()
             .position(|(_, value)| value.is_none() == removals);
         let lost = lost.filter(|at| at + 1 < changes.len());
-        let mut due = lock(&self.due);
+        let mut due = self.due.lock();
         if let Some(lost) = lost
             && (removals || std::mem::take(&mut *due))
         {
@@ -98,7 +97,7 @@ impl Engine for Losing {
     }
 
     fn clear(&self) -> Result<(), StoreError> {
-        *lock(&self.due) = true;
+        *self.due.lock() = true;
         self.sled.clear()
     }
 

@@ -2,7 +2,6 @@
 //! sometimes have a fourth that only reads.
 
 use crate::backup::KeptBackups;
-use crate::bay::lock;
 use crate::clocks::Clocks;
 use crate::destroyed::Doomed;
 use crate::flaky::Flaky;
@@ -20,11 +19,12 @@ use disk::sim::SimDisk;
 use metadata::raft::{LogPosition, MessageFaults, Network, NodeConfig, RaftNode, StartError};
 use metadata::request_router::{ADMITTED_ROLES, RequestRouter};
 use metadata::{Keyring, MetadataServer, Registrar, ServerConfig, Store};
+use parking_lot::Mutex;
 use rpc::{AddressBook, Listener};
 use seal::{RingKey, StorageKey};
 use serde::Deserialize;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use strongroom_tests::Dice;
 use tempfile::TempDir;
@@ -122,7 +122,7 @@ impl Member {
     }
 
     fn server(&self) -> Option<SimMetadataServer> {
-        let running = lock(&self.running);
+        let running = self.running.lock();
         running.as_ref().map(|running| Arc::clone(&running.server))
     }
 }
@@ -190,7 +190,7 @@ impl Fleet {
     /// Starts the servers that are down.
     pub(crate) async fn start(&self) {
         for member in self.members() {
-            if lock(&member.running).is_some() {
+            if member.running.lock().is_some() {
                 continue;
             }
             let (network, door) = self.network(&member);
@@ -216,7 +216,7 @@ impl Fleet {
                     &trust,
                 )));
             }
-            *lock(&member.running) = Some(Running { server, door });
+            *member.running.lock() = Some(Running { server, door });
         }
     }
 
@@ -245,11 +245,11 @@ impl Fleet {
     }
 
     fn members(&self) -> Vec<Arc<Member>> {
-        lock(&self.members).clone()
+        self.members.lock().clone()
     }
 
     fn member(&self, at: usize) -> Arc<Member> {
-        Arc::clone(&lock(&self.members)[at])
+        Arc::clone(&self.members.lock()[at])
     }
 
     fn ids(&self) -> Vec<NodeId> {
@@ -286,16 +286,16 @@ impl Fleet {
 
     async fn start_node(&self, member: &Member, network: &Network) -> Result<RaftNode, StartError> {
         let opened = {
-            let mut starts = lock(&member.starts);
+            let mut starts = member.starts.lock();
             *starts += 1;
             let engine = Flaky::of(self.plant).engine(member.id.get(), *starts);
             Store::open_with(&*engine, member.cache.path())
         };
         let (store, _) = opened.expect("the cache opens");
         let store = Arc::new(store);
-        *lock(&member.open) = Arc::downgrade(&store);
-        let disk = lock(&member.disk).clone();
-        let unread = lock(&member.unread).clone();
+        *member.open.lock() = Arc::downgrade(&store);
+        let disk = member.disk.lock().clone();
+        let unread = member.unread.lock().clone();
         self.wires
             .trace
             .watch(&disk, End::Metadata(member.id.get()), unread);
@@ -309,7 +309,7 @@ impl Fleet {
             keep_entries: 2000,
             snapshot_after: LOG_FILE,
             audit_every: Duration::from_secs(30),
-            seed: Some(lock(&self.dice).next_word()),
+            seed: Some(self.dice.lock().next_word()),
             wall_clock: self.clocks.of(member.id.get()),
             ..NodeConfig::new(member.id)
         };
@@ -322,23 +322,23 @@ impl Fleet {
     /// Cuts the power of one server, by its index. It stays down until [`Fleet::start`].
     pub(crate) async fn cut(&self, at: usize, seed: u64) {
         let member = self.member(at);
-        lock(&member.disk).cut();
-        let running = lock(&member.running).take();
+        member.disk.lock().cut();
+        let running = member.running.lock().take();
         if let Some(running) = running {
             running.stop().await;
         }
         // A failing call may still use the rows.
         for _ in 0..10_000 {
-            if lock(&member.open).strong_count() == 0 {
+            if member.open.lock().strong_count() == 0 {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let mut disk = lock(&member.disk);
+        let mut disk = member.disk.lock();
         let after = disk.crash(seed);
         *disk = match self.plant {
             Some(Plant::RolledBackDisks) => {
-                let earlier = lock(&member.earlier).replace(disk.crash(seed));
+                let earlier = member.earlier.lock().replace(disk.crash(seed));
                 earlier.unwrap_or(after)
             }
             _ => after,
@@ -372,14 +372,14 @@ impl Fleet {
         if self.draw(2) == 0 {
             disk.corrupt_byte(oldest, ByteOffset::new(4096 + 40), 1);
         } else {
-            *lock(&self.member(at).unread) = Some(oldest.clone());
+            *self.member(at).unread.lock() = Some(oldest.clone());
         }
         true
     }
 
     /// A server's disk, by its index.
     pub(crate) fn disk(&self, at: usize) -> SimDisk {
-        lock(&self.member(at).disk).clone()
+        self.member(at).disk.lock().clone()
     }
 
     /// Restarts servers that have stopped by themselves, as an operating system does. A server whose log has failed may
@@ -388,7 +388,7 @@ impl Fleet {
         for at in 0..self.size() {
             let server = self.member(at).server();
             if server.is_some_and(|server| server.raft().status().stopped.is_some()) {
-                let seed = lock(&self.dice).next_word();
+                let seed = self.dice.lock().next_word();
                 self.cut(at, seed).await;
                 self.start().await;
             }
@@ -408,7 +408,7 @@ impl Fleet {
     /// Cuts the power of all servers.
     pub(crate) async fn cut_all(&self, dice: &mut Dice) {
         for member in self.members() {
-            lock(&member.disk).cut();
+            member.disk.lock().cut();
         }
         for at in 0..self.size() {
             self.cut(at, dice.next_word()).await;
@@ -486,13 +486,13 @@ impl Fleet {
 
     /// A random number below a limit.
     pub(crate) fn draw(&self, below: u64) -> u64 {
-        lock(&self.dice).below(below)
+        self.dice.lock().below(below)
     }
 
     /// The leader as a caller knows it, which sometimes is an earlier one.
     pub(crate) fn believed(&self) -> Option<SimMetadataServer> {
         let mut leading = self.leading();
-        let mut dice = lock(&self.dice);
+        let mut dice = self.dice.lock();
         let earlier = leading.len() > 1 && dice.below(4) == 0;
         if earlier {
             Some(leading.swap_remove(0))
@@ -547,7 +547,7 @@ impl Fleet {
     /// Stops all servers.
     pub(crate) async fn stop(&self) {
         for member in self.members() {
-            let running = lock(&member.running).take();
+            let running = member.running.lock().take();
             if let Some(running) = running {
                 running.stop().await;
             }

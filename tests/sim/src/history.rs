@@ -1,11 +1,10 @@
 //! The history of each key: the operations of all clients, with times from one clock.
 
-use crate::bay::lock;
 use crate::judge::{Did, Operation, linearizable};
 use crate::load::KEYS;
 use crate::trace::Trace;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use strongroom_tests::Dice;
 use types::VersionId;
 use types::wire::metadata::{Bucket, Versioning};
@@ -61,7 +60,7 @@ impl History {
     /// Records the call of an operation that may change a key.
     pub(crate) fn begin(&self, key: u64, did: Did) -> Begun {
         self.trace.note(format_args!("a client: {key} {did:?}"));
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.now += 1;
         let called = inner.now;
         let operations = inner.keys.entry(key).or_default();
@@ -79,7 +78,7 @@ impl History {
         let Begun { key, at } = begun;
         self.trace
             .note(format_args!("a client: {key} {at} ended: {did:?}"));
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.now += 1;
         let now = inner.now;
         let operation = inner.keys.get_mut(&begun.key).map(|all| &mut all[begun.at]);
@@ -102,7 +101,8 @@ impl History {
 
     /// Records a version that a client was told about.
     pub(crate) fn learn(&self, key: u64, version: Known) {
-        lock(&self.inner)
+        self.inner
+            .lock()
             .versions
             .entry(key)
             .or_default()
@@ -111,12 +111,12 @@ impl History {
 
     /// Records a version of a data set that a client has made.
     pub(crate) fn learn_dataset(&self, version: DatasetVersion) {
-        lock(&self.inner).datasets.push(version);
+        self.inner.lock().datasets.push(version);
     }
 
     /// A version of a data set that some client has made.
     pub(crate) fn any_dataset(&self, dice: &mut Dice) -> Option<DatasetVersion> {
-        let inner = lock(&self.inner);
+        let inner = self.inner.lock();
         match inner.datasets.is_empty() {
             true => None,
             false => Some(dice.pick(&inner.datasets).clone()),
@@ -125,19 +125,19 @@ impl History {
 
     /// A version of a key that some client knows, or knew.
     pub(crate) fn any_version(&self, key: u64, dice: &mut Dice) -> Option<Known> {
-        let inner = lock(&self.inner);
+        let inner = self.inner.lock();
         let known = inner.versions.get(&key)?;
         Some(*dice.pick(known))
     }
 
     /// Records an observation that is wrong in any case.
     pub(crate) fn wrong(&self, what: String) {
-        lock(&self.inner).wrong.push(what);
+        self.inner.lock().wrong.push(what);
     }
 
     /// Number of operations, and number of those with an unknown outcome.
     pub(crate) fn count(&self) -> (usize, usize) {
-        let inner = lock(&self.inner);
+        let inner = self.inner.lock();
         let all = || inner.keys.values().flatten().flatten();
         (
             all().count(),
@@ -148,7 +148,7 @@ impl History {
     /// # Errors
     /// What was wrong.
     pub(crate) fn judge(&self) -> Result<(), String> {
-        let inner = lock(&self.inner);
+        let inner = self.inner.lock();
         if let Some(wrong) = inner.wrong.first() {
             return Err(wrong.clone());
         }

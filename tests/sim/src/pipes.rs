@@ -1,14 +1,14 @@
 //! Pipes instead of sockets, for the real network stack: HTTP/2 over mutual TLS, and the search for the leader. Pipes
 //! are sometimes slow, and sometimes break. If one end is disconnected, its pipes carry nothing and report no error.
 
-use crate::bay::lock;
 use crate::wires::{End, Wires};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use rpc::{AddressResolver, ConnectionSource, Segments, SocketOptions, TransportStream};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split};
 use tokio::sync::mpsc;
 use types::NodeId;
@@ -31,7 +31,7 @@ impl Pipes {
     /// Accepts connections for a server. An earlier listener of that server gets no more.
     pub(crate) fn door(&self, server: NodeId) -> impl ConnectionSource {
         let (sender, arriving) = mpsc::unbounded_channel();
-        lock(&self.doors).insert(server, sender);
+        self.doors.lock().insert(server, sender);
         Arrivals(tokio::sync::Mutex::new(arriving))
     }
 
@@ -51,7 +51,7 @@ impl Pipes {
         self.wires.flow(from, to, 0).await?;
         let (near, ours) = duplex(ROOM);
         let (far, theirs) = duplex(ROOM);
-        let door = lock(&self.doors).get(&server).cloned();
+        let door = self.doors.lock().get(&server).cloned();
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let door = door.ok_or_else(refused)?;
         door.send(far).map_err(|_| refused())?;

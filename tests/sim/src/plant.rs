@@ -1,16 +1,15 @@
 //! Planted bugs, to show that the simulation finds them. They are not in the tested code, but in the connections
 //! between its parts. Most of them remove a check, or the information that a check needs.
 
-use crate::bay::lock;
 use crate::invariant::Event;
 use crate::plant_versions::a_day_early;
 use crate::way::Way;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 use strongroom_tests::Dice;
 use types::placement::GroupTable;
@@ -132,7 +131,7 @@ impl Planted {
     async fn late_deletes(&self, call: Call) -> Result<Vec<u8>, MetadataError> {
         let body = call.body.clone();
         let answer = self.way.send(call).await?;
-        let earlier = lock(&self.answers).insert(body, answer.clone());
+        let earlier = self.answers.lock().insert(body, answer.clone());
         match earlier {
             Some(earlier) if earlier != answer && self.way.fleet.wires.is_late() => Ok(earlier),
             _ => Ok(answer),
@@ -141,20 +140,20 @@ impl Planted {
 
     async fn stale_lookup(&self, call: Call) -> Result<Vec<u8>, MetadataError> {
         let body = call.body.clone();
-        let earlier = lock(&self.answers).get(&body).cloned();
+        let earlier = self.answers.lock().get(&body).cloned();
         if let Some(earlier) = earlier
-            && lock(&self.dice).below(4) == 0
+            && self.dice.lock().below(4) == 0
         {
             return Ok(earlier);
         }
         let answer = self.way.send(call).await?;
-        lock(&self.answers).insert(body, answer.clone());
+        self.answers.lock().insert(body, answer.clone());
         Ok(answer)
     }
 
     async fn forged_epochs(&self, mut call: Call) -> Result<Vec<u8>, MetadataError> {
         // Slots move rarely. The longer a commit takes, the more likely a slot moves in between.
-        let millis = lock(&self.dice).below(5_000);
+        let millis = self.dice.lock().below(5_000);
         tokio::time::sleep(Duration::from_millis(millis)).await;
         #[derive(Serialize)]
         struct Known {
@@ -258,7 +257,7 @@ impl Planted {
     /// Loses two of three answers.
     async fn often_lost(&self, call: Call) -> Result<Vec<u8>, MetadataError> {
         let answer = self.way.send(call).await;
-        if lock(&self.dice).below(3) > 0 {
+        if self.dice.lock().below(3) > 0 {
             tokio::time::sleep(Duration::from_secs(1)).await;
             return Err(MetadataError::Unavailable("no answer came".to_owned()));
         }
@@ -267,7 +266,7 @@ impl Planted {
 
     fn number_anew(&self, delete: &mut Request<DeleteObject>) {
         let request = &mut delete.request.request;
-        let mut sent = lock(&self.sent);
+        let mut sent = self.sent.lock();
         let sent = sent.entry((request.session, request.sequence)).or_default();
         // Higher than the number of any other request in the session, and not too high to be accepted.
         request.sequence += 40 * *sent;
@@ -318,7 +317,7 @@ impl Planted {
                 let asked = call.body.clone();
                 let tear = move |covered: &mut ChunkCoverage| {
                     let now = covered.runs.iter().map(|run| run.chunks).collect();
-                    if let Some(before) = lock(&self.runs).insert(asked, now) {
+                    if let Some(before) = self.runs.lock().insert(asked, now) {
                         covered.runs.retain(|run| before.contains(&run.chunks));
                     }
                 };

@@ -1,7 +1,6 @@
 //! Planted bugs about versions: a lock that one command ignores, data that is reclaimed too early, and rules that are a
 //! day early.
 
-use crate::bay::lock;
 use crate::plant::{Planted, Request, decode};
 use serde::{Deserialize, Serialize};
 use types::lifecycle::{Expiration, LifecycleRules};
@@ -53,7 +52,7 @@ impl Planted {
         }
         let Asked { disk, after } = decode(&call.body);
         let task = match after {
-            None if lock(&self.dice).below(8) == 0 => self.way.watch().kept_run(disk),
+            None if self.dice.lock().below(8) == 0 => self.way.watch().kept_run(disk),
             _ => None,
         };
         self.changed(call, |tasks: &mut Vec<DeleteTask>| tasks.extend(task))

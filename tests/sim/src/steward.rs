@@ -7,14 +7,14 @@
 //!
 //! A copy has the bytes of its source, so [`Content::bytes_of`] tells a copy of the record wherever it is.
 
-use crate::bay::lock;
 use crate::content::Content;
 use crate::load::Worker;
 use bytes::Bytes;
 use client::{GetError, NewBucket, PutError, StoredObject};
 use futures::TryStreamExt;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use strongroom_tests::Dice;
 use types::wire::metadata::{
@@ -121,7 +121,7 @@ impl Steward {
             let bucket = *dice.pick(&[&stock.source, &stock.forks]);
             let fresh = format!("copy-{}", self.worker.number());
             let to = key(dice.pick::<&str>(&[RECORD, RECORD, "renamed", &fresh, &fresh]));
-            let mut sources = lock(&self.ledger).kept.clone();
+            let mut sources = self.ledger.lock().kept.clone();
             sources.retain(|it| it.key != stock.private.key);
             if dice.below(3) > 0 {
                 sources.retain(|it| it.content.bytes_of == stock.record.content.bytes_of);
@@ -152,7 +152,7 @@ impl Steward {
         is_doomed: impl Fn(&Bucket, Content) -> bool,
     ) -> Result<(), String> {
         let (kept, keys) = {
-            let ledger = lock(&self.ledger);
+            let ledger = self.ledger.lock();
             (ledger.kept.clone(), ledger.keys.clone())
         };
         let mut places: Vec<_> = (kept.iter())
@@ -182,7 +182,7 @@ impl Steward {
         &self,
         is_doomed: impl Fn(&Bucket, Content) -> bool,
     ) -> Result<(), String> {
-        let kept = lock(&self.ledger).kept.clone();
+        let kept = self.ledger.lock().kept.clone();
         for it in kept.iter().filter(|it| !is_doomed(&it.bucket, it.content)) {
             let read = self.read(&it.bucket, &it.key, it.named()).await;
             if read != Ok(Some((it.content, self.worker.contents.of(it.content)))) {
@@ -228,7 +228,7 @@ impl Steward {
             versioning: Versioning::default(),
             ..found.map_err(failed)?.pop().ok_or("no data set version")?
         };
-        let ledger = &mut *lock(&self.ledger);
+        let ledger = &mut *self.ledger.lock();
         let shown = ledger.shown.values().filter(|it| it.bucket.id == bucket.id);
         ledger.kept.extend(shown.map(|it| Written {
             bucket: named.clone(),
@@ -317,7 +317,7 @@ impl Steward {
             bucket.versioning == Versioning::Enabled,
         );
         let (was_sure, before) = {
-            let mut ledger = lock(&self.ledger);
+            let mut ledger = self.ledger.lock();
             ledger.keys.insert(key.clone());
             (ledger.kept).retain(|it| keeps_versions || it.bucket.id != bucket.id || it.key != key);
             let was_sure = ledger.unsure.insert(place.clone());
@@ -334,7 +334,7 @@ impl Steward {
             Err(PutError::OutcomeUnknown(why)) => return Err(why),
             Err(error) => Err(format!("{content:?}: {error:?}")),
         };
-        let mut ledger = lock(&self.ledger);
+        let mut ledger = self.ledger.lock();
         if keeps_versions {
             ledger.kept.extend(written.clone().ok());
         }

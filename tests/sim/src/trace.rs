@@ -1,11 +1,11 @@
 //! Everything that happens in a run, in order and with its time. Two runs with one seed must agree to the last line.
 //! The trace contains lengths, but no keys or other random values that have no consequences.
 
-use crate::bay::lock;
 use crate::faults::BROKEN;
 use disk::sim::{CallOutcome, Operation, SimDisk};
+use parking_lot::Mutex;
 use std::fmt::{self, Write};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// How much of a run is recorded.
@@ -51,7 +51,7 @@ impl Trace {
 
     /// Adds a line.
     pub(crate) fn note(&self, what: fmt::Arguments<'_>) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         let at = inner.began.elapsed().as_nanos();
         writeln!(inner.digest, "{at} {what}").expect("a number takes any text");
         if let Some(lines) = &mut inner.lines {
@@ -83,7 +83,7 @@ impl Trace {
 
     /// The digest of everything, and the recorded lines.
     pub(crate) fn end(&self) -> (u64, Vec<String>) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         (inner.digest.0, inner.lines.take().unwrap_or_default())
     }
 }

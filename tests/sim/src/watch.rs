@@ -1,6 +1,5 @@
 //! Checks a run while it continues, with all invariants.
 
-use crate::bay::lock;
 use crate::chronicle::{Chronicle, Entry};
 use crate::clocks::Clocks;
 use crate::disk_copy::Tip;
@@ -8,8 +7,9 @@ use crate::fleet::{Fleet, cache};
 use crate::invariant::{self, Event, Holds, Invariant, Seen, Server, Stored};
 use metadata::Store;
 use metadata::tables::{ABSENCES, BLOBS, CLOCK, RING_KEY};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::wire::upkeep::DeleteTask;
@@ -62,14 +62,14 @@ impl Watch {
 
     /// Reports an event.
     pub(crate) fn report(&self, event: &Event) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         inner.judge(|invariant| invariant.event(event));
     }
 
     /// Checks the servers.
     pub(crate) async fn look(&self, fleet: &Fleet) {
         let (from, whole) = {
-            let mut inner = lock(&self.0);
+            let mut inner = self.0.lock();
             let whole = inner.read.is_none_or(|read| read.elapsed() >= SELDOM);
             if whole {
                 inner.read = Some(Instant::now());
@@ -77,7 +77,7 @@ impl Watch {
             (inner.chronicle.next().saturating_sub(TAIL), whole)
         };
         let servers = fleet.seen(from, whole).await;
-        lock(&self.0).see(&servers);
+        self.0.lock().see(&servers);
     }
 
     /// Checks the disks that serve.
@@ -86,7 +86,7 @@ impl Watch {
         disks: &BTreeMap<DiskId, BTreeSet<ShardKey>>,
         spoilt: &BTreeSet<(DiskId, ShardKey)>,
     ) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         let Inner {
             chronicle,
             invariants,
@@ -112,7 +112,7 @@ impl Watch {
 
     /// The log continues from the rows of a backup, and deletions must be held.
     pub(crate) fn restored(&self, rows: &Store, entry: u64) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         inner.chronicle = Chronicle::restored(cache(), rows, entry);
         // Earlier observations belong to another history.
         inner.invariants = invariant::all(inner.reclaim_after, &inner.clocks);
@@ -122,12 +122,12 @@ impl Watch {
 
     /// Deletions were released.
     pub(crate) fn released(&self) {
-        lock(&self.0).holds = false;
+        self.0.lock().holds = false;
     }
 
     /// The end of the committed log, as far as it is known.
     pub(crate) fn tip(&self) -> Tip {
-        let inner = lock(&self.0);
+        let inner = self.0.lock();
         let clock = CLOCK.get(inner.chronicle.rows(), &());
         Tip {
             restores: inner.restores,
@@ -138,7 +138,7 @@ impl Watch {
 
     /// Blobs that are not condemned.
     pub(crate) fn kept_blobs(&self) -> BTreeSet<Vec<u8>> {
-        let inner = lock(&self.0);
+        let inner = self.0.lock();
         let blobs = BLOBS.scan(inner.chronicle.rows(), &[]);
         let blobs = blobs.map(|row| row.expect("a row of ours"));
         let kept = blobs.filter(|(_, blob)| blob.condemned.is_none());
@@ -146,19 +146,19 @@ impl Watch {
     }
 
     pub(crate) fn is_any_absent(&self) -> bool {
-        let inner = lock(&self.0);
+        let inner = self.0.lock();
         ABSENCES.scan(inner.chronicle.rows(), &[]).next().is_some()
     }
 
     /// A run of a version that is not current, and that is on this disk.
     pub(crate) fn kept_run(&self, disk: DiskId) -> Option<DeleteTask> {
-        let inner = lock(&self.0);
+        let inner = self.0.lock();
         invariant::kept_run(inner.chronicle.rows(), disk)
     }
 
     /// The run has ended.
     pub(crate) fn end(&self) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         if !inner.diverged {
             inner.judge(|invariant| invariant.end());
         }
@@ -166,7 +166,7 @@ impl Watch {
 
     /// The first violation of each invariant, after the invariant's name.
     pub(crate) fn broken(&self) -> Vec<String> {
-        let inner = lock(&self.0);
+        let inner = self.0.lock();
         let broken = inner.broken.iter();
         broken.map(|(name, why)| format!("{name}: {why}")).collect()
     }

@@ -3,7 +3,6 @@
 //!
 //! A call that has arrived is carried out, even if the caller no longer waits.
 
-use crate::bay::lock;
 use crate::faults::Faults;
 use crate::invariant::Event;
 use crate::plant::Plant;
@@ -13,10 +12,11 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use metadata::raft::MessageFaults;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use storage_node::Node;
 use strongroom_tests::Dice;
@@ -104,17 +104,17 @@ impl Wires {
 
     /// Starts or ends the loss of messages.
     pub(crate) fn bad_weather(&self, bad: bool) {
-        *lock(&self.bad) = bad;
+        *self.bad.lock() = bad;
     }
 
     pub(crate) fn is_weather_bad(&self) -> bool {
-        *lock(&self.bad)
+        *self.bad.lock()
     }
 
     /// Disconnects one end from all others, or connects it again.
     pub(crate) fn cut_off(&self, end: End, cut: bool) {
         self.trace.note(format_args!("{end}: cut off: {cut}"));
-        let mut off = lock(&self.cut);
+        let mut off = self.cut.lock();
         if cut {
             off.insert(end);
         } else {
@@ -125,11 +125,11 @@ impl Wires {
     pub(crate) fn set_bad_link(&self, link: Option<BadLink>) {
         self.trace
             .note(format_args!("a link is bad: {}", link.is_some()));
-        *lock(&self.bad_link) = link;
+        *self.bad_link.lock() = link;
     }
 
     fn loses(&self, from: End, to: End, frame: usize) -> bool {
-        let on_link = lock(&self.bad_link).is_some_and(|link| match link {
+        let on_link = self.bad_link.lock().is_some_and(|link| match link {
             BadLink::OneWay(one, other) => (one, other) == (from, to),
             BadLink::BothWays(one, other) => [(one, other), (other, one)].contains(&(from, to)),
             BadLink::SmallFrames(end) => frame > SMALL_FRAME && [from, to].contains(&end),
@@ -141,7 +141,7 @@ impl Wires {
     pub(crate) fn hold(&self, end: End, holds: bool) {
         self.trace
             .note(format_args!("{end}: stands still: {holds}"));
-        let mut held = lock(&self.held);
+        let mut held = self.held.lock();
         if holds {
             held.insert(end);
         } else {
@@ -152,7 +152,7 @@ impl Wires {
     /// Waits until neither end is suspended.
     async fn both_go_on(&self, from: End, to: End) {
         let held = || {
-            let held = lock(&self.held);
+            let held = self.held.lock();
             held.contains(&from) || held.contains(&to)
         };
         while held() {
@@ -206,8 +206,8 @@ impl Wires {
 
     /// The wrong bit in an answer of the storage server. In bad weather, one of so many answers has one.
     fn lie(&self) -> Option<u64> {
-        let mut dice = lock(&self.dice);
-        let lies = *lock(&self.bad) && dice.below(LIES) == 0;
+        let mut dice = self.dice.lock();
+        let lies = *self.bad.lock() && dice.below(LIES) == 0;
         lies.then(|| {
             self.faults.note("lying storage server");
             dice.below(1 << 20)
@@ -216,7 +216,7 @@ impl Wires {
 
     /// Whether a storage server gets a deletion late, which happens sometimes in bad weather.
     pub(crate) fn is_late(&self) -> bool {
-        let late = *lock(&self.bad) && lock(&self.dice).below(LATE) == 0;
+        let late = *self.bad.lock() && self.dice.lock().below(LATE) == 0;
         if late {
             self.faults.note("late deletion");
         }
@@ -224,15 +224,15 @@ impl Wires {
     }
 
     fn is_cut(&self, end: End) -> bool {
-        lock(&self.cut).contains(&end)
+        self.cut.lock().contains(&end)
     }
 
     /// Whether a message is lost, as one of so many is, and its delay in milliseconds.
     fn weather(&self, lost: u64) -> (bool, u64) {
-        if !*lock(&self.bad) {
+        if !*self.bad.lock() {
             return (false, 0);
         }
-        let mut dice = lock(&self.dice);
+        let mut dice = self.dice.lock();
         let lost = dice.below(lost) == 0;
         let longest = match (dice.below(SLOW), dice.below(VERY)) {
             (0, 0) => 4000,

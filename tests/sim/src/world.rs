@@ -1,6 +1,6 @@
 //! The simulated cluster: metadata servers, one storage server with six disks, and two gateways.
 
-use crate::bay::{Bay, Syncs, lock};
+use crate::bay::{Bay, Syncs};
 use crate::clocks::Clocks;
 use crate::damage::{Damaged, SCRUBBED};
 use crate::destroyed::Doomed;
@@ -17,8 +17,9 @@ use ca::Role;
 use client::{Client, ClientConfig, RandomSource, SealingMode};
 use disk::sim::SimDisk;
 use metadata::{Pace, ServerConfig};
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage_node::upkeep::{BackgroundShardStore, UpkeepConfig, UpkeepWorker, WallClock};
 use storage_node::{DiskDevice, Node, Stamp, VolumeLimits, WatchConfig, stamp};
@@ -176,7 +177,7 @@ impl World {
 
     /// Starts the storage server.
     pub(crate) async fn start(&self) {
-        let expected = lock(&self.expected).clone();
+        let expected = self.expected.lock().clone();
         let devices = self.bays.iter().zip(expected);
         let devices = devices.map(|(bay, expected)| DiskDevice {
             disk: Arc::new(bay.clone()),
@@ -202,7 +203,7 @@ impl World {
             Arc::clone(&self.upkeep),
             own,
             UpkeepConfig {
-                reconcile_interval: *lock(&self.look_again),
+                reconcile_interval: *self.look_again.lock(),
                 scrub_period: Some(SCRUBBED),
                 clock: self.clock,
                 ..UpkeepConfig::default()
@@ -215,7 +216,7 @@ impl World {
                 looked_after.check_disks().await;
             }
         });
-        *lock(&self.running) = Some(Running {
+        *self.running.lock() = Some(Running {
             node,
             keeper,
             looks: Arc::new(looks),
@@ -224,7 +225,7 @@ impl World {
 
     /// Stops the storage server.
     pub(crate) async fn stop(&self) {
-        let running = lock(&self.running).take();
+        let running = self.running.lock().take();
         if let Some(running) = running {
             running.looks.abort();
             running.keeper.shutdown().await;
@@ -235,7 +236,7 @@ impl World {
     /// Restarts the storage server with another interval for comparing disks with the metadata.
     pub(crate) async fn restart(&self, look_again: Duration) {
         self.stop().await;
-        *lock(&self.look_again) = look_again;
+        *self.look_again.lock() = look_again;
         self.start().await;
     }
 
@@ -257,7 +258,7 @@ impl World {
 
     /// A gateway's client, which reads so many bytes ahead.
     pub(crate) fn client(&self, number: u64, window: ByteCount) -> Arc<Client> {
-        let mut dice = lock(&self.dice).split();
+        let mut dice = self.dice.lock().split();
         let from = End::Gateway(number);
         let way = self.fleet.way(from);
         let planted = Planted::new(way, self.plant, dice.split());
@@ -266,7 +267,7 @@ impl World {
             read_ahead_limit: window,
             balancing: client::Balancing::Always,
             sealing: SealingMode::InTask,
-            random: RandomSource::from(move || lock(&chance).next_word()),
+            random: RandomSource::from(move || chance.lock().next_word()),
             memory: ByteCount::new(128 << 20),
             metadata_timeout: Duration::from_secs(8),
             shard_timeout: Duration::from_secs(2),
@@ -287,23 +288,23 @@ impl World {
 
     /// The storage server, if it is running.
     pub(crate) fn running_node(&self) -> Option<Arc<Node>> {
-        let running = lock(&self.running);
+        let running = self.running.lock();
         running.as_ref().map(|running| Arc::clone(&running.node))
     }
 
     pub(crate) fn node(&self) -> Arc<Node> {
-        let running = lock(&self.running).clone();
+        let running = self.running.lock().clone();
         running.expect("the node runs").node
     }
 
     pub(crate) fn keeper(&self) -> Arc<UpkeepWorker> {
-        let running = lock(&self.running).clone();
+        let running = self.running.lock().clone();
         running.expect("the node runs").keeper
     }
 
     /// The disks with data, and their bays.
     pub(crate) fn disks(&self) -> Vec<(usize, DiskId)> {
-        let expected = lock(&self.expected);
+        let expected = self.expected.lock();
         let disks = expected.iter().enumerate();
         disks
             .filter_map(|(at, disk)| disk.map(|disk| (at, disk)))
@@ -384,7 +385,7 @@ impl World {
 
     /// Uses any spare bay except this one.
     fn put_in(&self, id: DiskId, fresh: SimDisk, but: Option<usize>) {
-        let mut expected = lock(&self.expected);
+        let mut expected = self.expected.lock();
         let spare = (0..self.bays.len()).find(|at| Some(*at) != but && expected[*at].is_none());
         let spare = spare.expect("more bays than disks");
         expected[spare] = Some(id);
@@ -394,7 +395,7 @@ impl World {
     /// Removes a disk. Its bay becomes a spare one.
     pub(crate) async fn take_out(&self, at: usize, disk: DiskId) {
         self.node().retire(disk).await;
-        lock(&self.expected)[at] = None;
+        self.expected.lock()[at] = None;
     }
 }
 

@@ -1,12 +1,12 @@
 //! Child processes that never outlive this process, and free ports for them.
 
 use anyhow::{Context, Result, bail, ensure};
+use parking_lot::Mutex;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 use strongroom_tests::Keeper;
 
 /// A child process that is killed when this is dropped or when this process ends.
@@ -95,7 +95,7 @@ impl Drop for Guarded {
 /// too, because SeaweedFS uses it for gRPC.
 pub(crate) fn ports(count: usize) -> Result<Vec<u16>> {
     static NEXT: Mutex<Option<u16>> = Mutex::new(None);
-    let mut next = NEXT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut next = NEXT.lock();
     let begin = 20_000 + u16::try_from(std::process::id() % 2_000).expect("below 2 000");
     let free = |port: &u16| {
         let both = [*port, port + 10_000];

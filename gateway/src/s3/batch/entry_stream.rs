@@ -21,9 +21,10 @@ use crate::s3::protocol::error::ToS3;
 use bytes::Bytes;
 use client::{LocatedRange, ObjectBody, OwnedTask, ReadMemory};
 use futures::{Stream, StreamExt, stream};
+use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// Lines that are looked up in one call.
@@ -408,5 +409,5 @@ async fn joined<T: Send + 'static>(task: OwnedTask<S3Result<T>>) -> S3Result<T> 
 }
 
 fn lock(place: &Mutex<Option<EntryReader>>) -> MutexGuard<'_, Option<EntryReader>> {
-    place.lock().unwrap_or_else(PoisonError::into_inner)
+    place.lock()
 }

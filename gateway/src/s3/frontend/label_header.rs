@@ -10,7 +10,8 @@ use crate::auth::label_names;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderName, HeaderValue};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::wire::AccountService;
@@ -101,7 +102,7 @@ impl LabelHeader {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<CachedNames>> {
-        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cached.lock()
     }
 }
 

@@ -44,9 +44,10 @@ use access::{NO_CHANGE, Scope};
 use asker::Asker;
 use decision::{Answer, Place, Question};
 use http::StatusCode;
+use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::wire::metadata::DatasetIdentity;
 use types::wire::trail::RefusedRequest;
 use types::{BucketName, Label, ObjectKey};
@@ -438,7 +439,7 @@ impl Gate {
     }
 
     fn last(&self) -> MutexGuard<'_, LastAsked> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock()
     }
 }
 

@@ -15,8 +15,9 @@ use super::asker::Asker;
 use super::decision::SeenBucket;
 use crate::s3::protocol::error::{ToS3, is_bucket_changed};
 use client::{GetError, KnownBucket, RecalledBuckets};
+use parking_lot::MutexGuard;
 use s3s::{S3Error, S3Result};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use types::BucketName;
 use types::wire::metadata::MetadataError;
 
@@ -124,7 +125,7 @@ impl Asker {
     }
 
     fn recall(&self) -> MutexGuard<'_, Recall> {
-        self.recall.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recall.lock()
     }
 }
 

@@ -5,9 +5,10 @@
 
 use crate::s3::protocol::error::ToS3;
 use client::Client;
+use parking_lot::Mutex;
 use s3s::S3Result;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use types::BucketId;
 use types::wire::metadata::{Bucket, BucketSetting};
 
@@ -70,14 +71,14 @@ impl<T> SettingCache<T> {
     }
 
     fn cached(&self, bucket: BucketId, revision: u64) -> Option<Arc<T>> {
-        let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let entries = self.entries.lock();
         let entry = entries.by_bucket.get(&bucket)?;
         (entry.revision == revision).then(|| Arc::clone(&entry.parsed))
     }
 
     fn insert(&self, bucket: BucketId, revision: u64, length: usize, parsed: Arc<T>) {
         let bytes = length + ENTRY_BYTES;
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.entries.lock();
         entries.remove(bucket);
         while entries.bytes + bytes > MAX_CACHED_BYTES {
             let Some(any) = entries.by_bucket.keys().next().copied() else {
@@ -122,7 +123,7 @@ mod tests {
             cache.insert(BucketId::new(id), 1, long, Arc::new(0));
             assert!(cache.cached(BucketId::new(id), 1).is_some());
         }
-        let entries = cache.entries.lock().expect("whole");
+        let entries = cache.entries.lock();
         assert!(entries.bytes <= MAX_CACHED_BYTES);
         let counted: usize = entries.by_bucket.values().map(|entry| entry.bytes).sum();
         assert_eq!(counted, entries.bytes);

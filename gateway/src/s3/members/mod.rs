@@ -22,6 +22,7 @@ use client::FairTurns;
 use client::GetError;
 use futures::StreamExt;
 use http::StatusCode;
+use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use scanner::Scanner;
 pub(crate) use scanner::checked_size;
@@ -29,7 +30,7 @@ use search::Search;
 pub(crate) use search::Unerasable;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use stored::StoredMembers;
 pub(crate) use stored::unless_refused;
 pub(crate) use table::table_key;
@@ -269,7 +270,7 @@ impl ShardIndexes {
     }
 
     fn lock(&self) -> MutexGuard<'_, KnownIndexes> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

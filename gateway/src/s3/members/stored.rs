@@ -9,9 +9,9 @@ use crate::s3::gate::{Object, Permit};
 use crate::s3::protocol::error::ToS3;
 use client::{GetError, ObjectHead};
 use futures::StreamExt;
+use parking_lot::{Mutex, MutexGuard};
 use s3s::S3Error;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::LookupRange;
 
@@ -51,7 +51,7 @@ impl StoredMembers {
     }
 
     fn pages(&self) -> MutexGuard<'_, HashMap<u32, Page>> {
-        self.pages.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pages.lock()
     }
 }
 

@@ -4,11 +4,11 @@ use crate::s3::protocol::error::ToS3;
 use bytes::Bytes;
 use client::ObjectBody;
 use futures::{Stream, StreamExt};
+use parking_lot::Mutex;
 use s3s::dto::StreamingBlob;
 use s3s::stream::{ByteStream, RemainingLength};
 use s3s::{S3Result, StdError};
 use std::pin::Pin;
-use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 use types::size::ByteCount;
 
@@ -76,7 +76,7 @@ impl Stream for ObjectStream {
         let next = match self.first.take() {
             Some(first) => Some(Ok(first)),
             None => {
-                let rest = self.rest.get_mut().expect("it is never locked");
+                let rest = self.rest.get_mut();
                 ready!(rest.poll_next_unpin(cx))
             }
         };

@@ -8,8 +8,9 @@ use crate::s3::call::Call;
 use crate::s3::gate::{Object, Permit, Whole};
 use crate::s3::protocol::error::ToS3;
 use client::GetError;
+use parking_lot::Mutex;
 use s3s::{S3Error, S3Result};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use types::ObjectKey;
 use types::encryption::{NamedKeyUse, ObjectEncryption};
 use types::wire::metadata::{
@@ -98,7 +99,7 @@ impl Omissions {
     }
 
     async fn opens(&self, permit: &Permit<Object>, used: &NamedKeyUse) -> S3Result<bool> {
-        let keys = || self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let keys = || self.keys.lock();
         if let Some((_, opens)) = keys().iter().find(|(known, _)| known == used) {
             return Ok(*opens);
         }

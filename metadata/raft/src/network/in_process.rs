@@ -19,11 +19,12 @@ use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use types::NodeId;
 
@@ -67,7 +68,7 @@ impl InProcessNetwork {
     }
 
     fn servers(&self) -> MutexGuard<'_, BTreeMap<u64, LocalRaft>> {
-        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.servers.lock()
     }
 
     fn find(&self, from: u64, to: u64) -> Result<LocalRaft, Unreachable<TypeConfig>> {

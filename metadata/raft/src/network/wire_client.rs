@@ -24,13 +24,14 @@ use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
+use parking_lot::Mutex;
 use rpc::{AddressBook, AddressResolver, Body, CallError, Channel, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::wire::trouble::Padded;
@@ -94,11 +95,7 @@ impl WireNetwork {
 
     pub(super) fn channel(&self, to: u64) -> Option<Arc<Channel>> {
         let is_removed = self.shared.credentials.trust().is_removed(NodeId::new(to));
-        let channels = self
-            .shared
-            .channels
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let channels = self.shared.channels.lock();
         channels.get(&to).filter(|_| !is_removed).cloned()
     }
 
@@ -110,10 +107,7 @@ impl WireNetwork {
             shared.book.set(peer, address);
         }
         let identity = Identity::server(shared.cluster, Role::Metadata, peer);
-        let mut channels = shared
-            .channels
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut channels = shared.channels.lock();
         let channel = channels.entry(to).or_insert_with(|| {
             let addresses = Arc::clone(&shared.addresses);
             let channel = Channel::new(&shared.credentials, identity, addresses);

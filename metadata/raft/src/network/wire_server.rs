@@ -17,11 +17,12 @@ use crate::time::wall_now;
 use crate::type_config::StoredVote;
 use futures::future::BoxFuture;
 use metadata_state::feature_level;
+use parking_lot::{Mutex, MutexGuard};
 use rpc::{CallResponse, Incoming, PartError, PartReader, StatusCode, make_response};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use snapshots::{receive_snapshot, transfer};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use types::codec::{self, DecodeError};
@@ -114,7 +115,7 @@ impl RaftCallHandler {
     pub(super) fn answer_for(&self, peer: Option<LocalRaft>) {
         self.pacing
             .follow(peer.as_ref().map(|own| own.raft.server_metrics()));
-        *self.own.lock().unwrap_or_else(PoisonError::into_inner) = peer;
+        *self.own.lock() = peer;
     }
 
     /// Waits until a leader has sent a snapshot, which is the current one then, and the vote for a new log if the log
@@ -148,7 +149,7 @@ impl RaftCallHandler {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Option<PendingRestore>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     /// Answers a call of another metadata server. The caller may lead without this server knowing it. Raft judges by
@@ -255,7 +256,7 @@ impl RaftCallHandler {
     }
 
     fn own(&self) -> Result<LocalRaft, RaftCallError> {
-        let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        let own = self.own.lock();
         own.clone().ok_or(RaftCallError::NotRunning)
     }
 }

@@ -2,9 +2,10 @@
 
 use crate::time::millis;
 use metadata_state::store::Store;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -71,7 +72,7 @@ impl AuditRecords {
     }
 
     pub(super) fn examined_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.examined.lock().unwrap_or_else(PoisonError::into_inner)
+        self.examined.lock()
     }
 
     /// Compares the majority's digest at an entry with this server's. A server with another digest stops.

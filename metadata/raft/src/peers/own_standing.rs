@@ -10,8 +10,9 @@
 use crate::peers::fitness::{HANGS_AFTER, SLOW_FACTOR, Standing};
 use crate::time::millis;
 use disk::WriteTimer;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::wire::trouble::{Complaint, Symptom, Vitals};
@@ -169,7 +170,7 @@ impl OwnStanding {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -24,9 +24,10 @@ use crate::storage::snapshot::SnapshotStore;
 use crate::time::WallClock;
 use crate::type_config::{StoredVote, TypeConfig};
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -113,11 +114,11 @@ impl PeerMonitor {
     }
 
     pub(super) fn take_restored(&self) -> BTreeSet<u64> {
-        std::mem::take(&mut self.restored.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.restored.lock())
     }
 
     fn held(&self) -> MutexGuard<'_, (BTreeMap<u64, PeerHealth>, Instant)> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// Runs until its owner ends it.
@@ -341,10 +342,7 @@ impl PeerMonitor {
         match self.restored(peer, &address, lost).await {
             Ok(()) => {
                 tracing::warn!(peer, ?lost, "a server was sent what it had lost");
-                self.restored
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .insert(peer);
+                self.restored.lock().insert(peer);
             }
             Err(error) => tracing::warn!(peer, ?lost, error, "a server's state was not restored"),
         }

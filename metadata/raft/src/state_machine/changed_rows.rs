@@ -6,7 +6,7 @@
 use crate::storage::snapshot::{RowChange, decode_changes, put_change};
 use bytes::Bytes;
 use metadata_state::store::{ChangeSet, Store, StoreError};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 
 /// A snapshot is due at this many bytes.
 const DUE_BYTES: usize = 64 << 20;
@@ -98,7 +98,7 @@ impl ChangedRows {
     }
 
     fn recorded(&self) -> MutexGuard<'_, Option<RecordedChanges>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -15,7 +15,7 @@
 
 use disk::DiskIo;
 use std::io;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -34,7 +34,7 @@ pub(crate) struct DiskSpace {
     /// The last measurement: its time, and the free bytes. `None` if the disk does not report them.
     last_measurement: Mutex<Option<(Instant, Option<u64>)>>,
     /// Whether proposals and entries were accepted at the last report. Changes are logged.
-    last_reported: std::sync::Mutex<(bool, bool)>,
+    last_reported: parking_lot::Mutex<(bool, bool)>,
 }
 
 impl DiskSpace {
@@ -44,7 +44,7 @@ impl DiskSpace {
             disk,
             log_file_bytes: log_file.get(),
             last_measurement: Mutex::new(None),
-            last_reported: std::sync::Mutex::new((true, true)),
+            last_reported: parking_lot::Mutex::new((true, true)),
         }
     }
 
@@ -60,10 +60,7 @@ impl DiskSpace {
         {
             return fits;
         }
-        self.last_reported
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .0
+        self.last_reported.lock().0
     }
 
     /// Whether there is room for a leader's entries.
@@ -100,10 +97,7 @@ impl DiskSpace {
     }
 
     fn tell(&self, now: (bool, bool)) {
-        let mut last = self
-            .last_reported
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last_reported.lock();
         let before = std::mem::replace(&mut *last, now);
         if before == now {
             return;

@@ -34,9 +34,10 @@ use disk::DiskIo;
 use disk::WriteTimer;
 use files::{TrailFile, TrailSealing, file_name, file_numbers};
 use packer::{Packer, PackingOrder};
+use parking_lot::Mutex;
 use seal::{Provider, StorageKey};
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use types::background::essential;
@@ -168,7 +169,7 @@ impl AuditTrail {
 
     /// The present end.
     pub fn head(&self) -> TrailHead {
-        lock(&self.state).head
+        self.state.lock().head
     }
 
     /// From now on finished files become compact, also those of earlier runs. Earlier builds cannot read such files.
@@ -289,10 +290,6 @@ impl AuditTrail {
             }
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use super::chain::records_before;
 use super::compact::{CompactFile, SegmentSummary};
 use super::files::{TrailFile, file_name, file_numbers, intact};
 use super::search::Search;
-use super::{AuditTrail, StoredTrail, lock};
+use super::{AuditTrail, StoredTrail};
 use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind};
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -85,7 +85,7 @@ impl AuditTrail {
         mut search: Option<Search>,
     ) -> io::Result<TrailPage> {
         let (head, open_file) = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             (state.head, state.open_file)
         };
         if let Some(search) = &mut search {

@@ -79,12 +79,12 @@ async fn records_are_kept_in_order() {
     let syncs = Arc::new(Mutex::new(0));
     let counted = Arc::clone(&syncs);
     disk.script(move |call| {
-        *lock(&counted) += u32::from(matches!(call.operation, Operation::Sync));
+        *counted.lock() += u32::from(matches!(call.operation, Operation::Sync));
         CallOutcome::Proceed
     });
     let written = join_all((30..130).map(|number| trail.append(record(number)))).await;
     assert!(written.iter().all(Result::is_ok));
-    assert!(*lock(&syncs) < 10, "{} syncs", lock(&syncs));
+    assert!(*syncs.lock() < 10, "{} syncs", syncs.lock());
     assert_eq!(verify(&trail, &heads).await.1, None);
     assert_eq!(trail.head().records, 130);
 }

@@ -13,11 +13,12 @@ use crate::storage::frame_file::{self, FrameError, FrameFile, FrameFileKind};
 use crate::trail::chain::TrailFrame;
 use crate::trail::files::{TrailFile, TrailSealing, file_name, file_numbers};
 use crate::trail::packer::PackingOrder;
-use crate::trail::{Append, TrailError, TrailState, lock};
+use crate::trail::{Append, TrailError, TrailState};
 use disk::WriteTimer;
 use disk::{BLOCK, Buffer, DiskIo};
+use parking_lot::Mutex;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::{broadcast, mpsc, watch};
 use types::wire::trail::TrailHead;
 use types::{ByteCount, ByteOffset};
@@ -151,7 +152,7 @@ impl TrailWriter {
 
     fn set_head(&mut self, head: TrailHead) {
         self.head = Some(head);
-        lock(&self.shared).head = head;
+        self.shared.lock().head = head;
     }
 
     async fn next_file(&mut self) -> io::Result<OpenTrailFile> {
@@ -181,7 +182,7 @@ impl TrailWriter {
             }
         };
         disk.sync_folder().await?;
-        lock(&self.shared).open_file = Some(number);
+        self.shared.lock().open_file = Some(number);
         self.orders.send_modify(|order| order.open = number);
         Ok(OpenTrailFile {
             file,
@@ -200,7 +201,7 @@ impl TrailWriter {
     /// Finds the end of the trail in the last file that has records.
     async fn recover(&mut self) -> io::Result<TrailHead> {
         let disk = Arc::clone(&self.disk);
-        lock(&self.shared).open_file = None;
+        self.shared.lock().open_file = None;
         for number in file_numbers(disk.as_ref()).await?.into_iter().rev() {
             if let Some(head) = self.end_of(number).await? {
                 self.set_head(head);

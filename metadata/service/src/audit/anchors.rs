@@ -38,7 +38,7 @@ impl MetadataServer {
         let following = follow_settings(self.shared(), self.stop.subscribe());
         let anchoring = anchor_regularly(self.shared(), node, self.stop.subscribe());
         let trimming = trim_regularly(self.shared(), node, self.stop.subscribe());
-        crate::server::lock(&self.tasks).extend([
+        self.tasks.lock().extend([
             tokio::spawn(essential("settings of the audit", following)),
             tokio::spawn(essential("anchors of the audit", anchoring)),
             tokio::spawn(essential("trimming of the audit", trimming)),

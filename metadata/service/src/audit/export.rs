@@ -1,7 +1,7 @@
 //! Hands every record of this server's trail to an [`AuditSink`], once it is durable.
 
 use super::CallAudit;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use futures::future::BoxFuture;
 use std::convert::Infallible;
 use std::error::Error;
@@ -50,7 +50,9 @@ impl MetadataServer {
                 () = export(server, sink) => {}
             }
         };
-        lock(&self.tasks).push(tokio::spawn(essential("export of the audit", exporting)));
+        self.tasks
+            .lock()
+            .push(tokio::spawn(essential("export of the audit", exporting)));
     }
 }
 
@@ -59,7 +61,7 @@ async fn export(server: Arc<MetadataServer>, mut sink: Box<dyn AuditSink>) {
         return;
     };
     let mut outage = Outage::new(sink.name());
-    lock(&audit.exported).insert(sink.name(), 0);
+    audit.exported.lock().insert(sink.name(), 0);
     loop {
         let Err(error) = export_until_error(audit, &mut *sink, &mut outage).await;
         outage.note(&*error);
@@ -85,7 +87,7 @@ async fn export_until_error(
                     next = &mut next => break next?,
                     Ok(()) = closed.changed() => {
                         sink.flush().await?;
-                        lock(&audit.exported).insert(sink.name(), sent);
+                        audit.exported.lock().insert(sink.name(), sent);
                     }
                     () = sleep(CHECK_INTERVAL) => sink.send(0, &[]).await?,
                 }

@@ -9,7 +9,7 @@
 
 use crate::audit::state::{CallAudit, HandoverProgress};
 use crate::peer_calls::{PeerPage, TRAIL_PAGE_PATH, TrailPageRequest};
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_raft::RaftNode;
 use metadata_raft::trail::chain::TrailFrame;
 use metadata_state::tables::TRAIL_ANCHORS;
@@ -134,7 +134,7 @@ impl MetadataServer {
             let until = close.then(|| Instant::now() + CLOSED_FOR);
             audit.closed_until.send_replace(until);
             let records = audit.trail.head().records;
-            is_exported = lock(&audit.exported).values().all(|sent| *sent >= records);
+            is_exported = audit.exported.lock().values().all(|sent| *sent >= records);
         }
         let page = match request.close {
             Some(false) => TrailPage::default(),

@@ -36,13 +36,13 @@ pub use selection::RecordSelection;
 pub(crate) use state::CallAudit;
 pub(crate) use subject::{audit_kind, audit_rule};
 
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use buckets::BucketFinder;
 use ca::{Identity, Role};
 use metadata_raft::trail::{AuditTrail, TrailError};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::HashSet;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use subject::CallSubject;
@@ -267,7 +267,7 @@ impl CallAudit {
         }
         self.append(&records).await?;
         if let Some(disclosure) = disclosure {
-            lock(&self.disclosed).1.insert(disclosure);
+            self.disclosed.lock().1.insert(disclosure);
         }
         Ok(())
     }
@@ -302,7 +302,7 @@ impl CallAudit {
 
     /// Whether it was recorded a while ago that a gateway has got this access key.
     fn has_disclosed(&self, disclosure: &(String, String)) -> bool {
-        let mut disclosed = lock(&self.disclosed);
+        let mut disclosed = self.disclosed.lock();
         if disclosed.0.elapsed() > DISCLOSURE_INTERVAL || disclosed.1.len() >= MAX_DISCLOSURES {
             *disclosed = (Instant::now(), HashSet::new());
         }
@@ -322,7 +322,7 @@ impl MetadataServer {
         body: &'c [u8],
     ) -> Result<PendingRecord<'c>, MetadataError> {
         // A server that has just begun to lead may have missed a change, and a command need not read any row.
-        let is_new_leader = lock(&self.clock).is_none();
+        let is_new_leader = self.clock.lock().is_none();
         if is_new_leader
             && !self.is_audited()
             && audit_kind(audit_rule(path)) == Some(AuditKind::Command)

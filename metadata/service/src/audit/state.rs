@@ -1,8 +1,8 @@
 //! What a server keeps in memory for its audit.
 
 use metadata_raft::trail::AuditTrail;
+use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
-use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -6,7 +6,7 @@
 use super::CallAudit;
 use super::export::Outage;
 use crate::peer_calls::{TRAIL_PATH, TrailEnd};
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_raft::RaftNode;
 use metadata_raft::trail::{Retention, StoredTrail, TrailMover, TrailStore};
 use metadata_state::feature_level;
@@ -38,12 +38,14 @@ impl MetadataServer {
         };
         audit.trail.use_store(store, audit.node);
         let (server, mut stopped) = (self.shared(), self.stop.subscribe());
-        lock(&self.tasks).push(tokio::spawn(essential("moving of the audit", async move {
-            tokio::select! {
-                _ = stopped.wait_for(|stop| *stop) => {}
-                () = server.move_trail_regularly() => {}
-            }
-        })));
+        self.tasks
+            .lock()
+            .push(tokio::spawn(essential("moving of the audit", async move {
+                tokio::select! {
+                    _ = stopped.wait_for(|stop| *stop) => {}
+                    () = server.move_trail_regularly() => {}
+                }
+            })));
     }
 
     /// A page of what a former server has moved. It is empty if this server has no store.

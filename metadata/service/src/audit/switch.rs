@@ -5,7 +5,7 @@
 
 use super::CallAudit;
 use super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART, SWITCHED};
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::feature_level;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ impl MetadataServer {
     pub(crate) async fn active_audit(&self) -> Option<&CallAudit> {
         let audit = self.audit.get()?;
         let (is_on, was_on) = {
-            let mut noted = lock(&audit.noted_on);
+            let mut noted = audit.noted_on.lock();
             let (is_confirmed, is_on) = (self.settings.is_confirmed(), self.is_audited());
             if !is_on && !is_confirmed {
                 return None;

@@ -17,7 +17,7 @@ mod stopping;
 pub(crate) mod troubles;
 mod vitals;
 
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use crate::upkeep::healing::Maintenances;
 use gateways::ExpectedGateway;
 use metadata_state::apply::SESSION_TTL_MS;
@@ -47,7 +47,7 @@ impl MetadataServer {
         let roll_call = pin!(self.roll_call.notified());
         let asked = report.asked;
         let wanted = {
-            let mut sightings = lock(&self.sightings);
+            let mut sightings = self.sightings.lock();
             let away = sightings.gateways.hear(gateway, report, Instant::now());
             sightings.note_interruption(Part::Server(gateway), away);
             sightings.gateways.wanted()
@@ -55,7 +55,7 @@ impl MetadataServer {
         if wanted == asked {
             drop(timeout(gateways::QUESTION_LASTS, roll_call).await);
         }
-        Ok(lock(&self.sightings).gateways.wanted())
+        Ok(self.sightings.lock().gateways.wanted())
     }
 
     pub(crate) async fn checkup(&self, max_age_ms: u64) -> Result<Checkup, MetadataError> {
@@ -83,7 +83,9 @@ impl MetadataServer {
 
     async fn check_gateways(&self, max_age: Duration) -> Result<Vec<GatewayCheck>, MetadataError> {
         let began = Instant::now();
-        let roll_call = lock(&self.sightings)
+        let roll_call = self
+            .sightings
+            .lock()
             .gateways
             .begin(began, max_age, self.log.wall_now().0);
         self.roll_call.notify_waiters();
@@ -91,7 +93,9 @@ impl MetadataServer {
         loop {
             let now = Instant::now();
             let is_over = now >= began + CHECKUP_TIMEOUT;
-            let checks = lock(&self.sightings)
+            let checks = self
+                .sightings
+                .lock()
                 .gateways
                 .checks(&expected, roll_call, now, is_over);
             match checks {
@@ -104,13 +108,15 @@ impl MetadataServer {
     /// The state of each gateway as last known, without a probe.
     pub(crate) async fn known_gateways(&self) -> Result<Vec<GatewayCheck>, MetadataError> {
         let expected = self.expected_gateways().await?;
-        Ok(lock(&self.sightings)
+        Ok(self
+            .sightings
+            .lock()
             .gateways
             .last_known(&expected, Instant::now()))
     }
 
     async fn expected_gateways(&self) -> Result<Vec<ExpectedGateway>, MetadataError> {
-        let heard = lock(&self.sightings).gateways.heard();
+        let heard = self.sightings.lock().gateways.heard();
         self.read(move |store| read_expected(store, &heard)).await
     }
 }

@@ -1,7 +1,7 @@
 //! The leader receives what servers notice in their own work, and advises gateways. It proposes nothing for that.
 
 use super::troubles::Reporter;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_raft::RaftNode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ impl MetadataServer {
         vitals: Vitals,
         disks: Vec<DiskWriteTime>,
     ) -> Result<(), MetadataError> {
-        let (placement, now) = (lock(&self.placement).clone(), Instant::now());
+        let (placement, now) = (self.placement.lock().clone(), Instant::now());
         let own = placement.disks.iter().filter(|disk| disk.node == server);
         let own: BTreeSet<DiskId> = own.map(|disk| disk.id).collect();
-        let mut sightings = lock(&self.sightings);
+        let mut sightings = self.sightings.lock();
         for time in disks.into_iter().filter(|it| own.contains(&it.disk)) {
             sightings.disk_times.hear(time, now);
         }
@@ -41,17 +41,18 @@ impl MetadataServer {
         report: GatewayVitals,
     ) -> Result<Advice, MetadataError> {
         let (silent, now) = (self.silent_servers(), Instant::now());
-        let placement = lock(&self.placement).clone();
+        let placement = self.placement.lock().clone();
         let readable: BTreeSet<_> = report.readable.into_iter().collect();
         for disk in &placement.disks {
             if readable.contains(&disk.id) && silent.contains(&disk.node) {
-                lock(&self.disk_reports).note_readable(disk.id);
-                let mut sightings = lock(&self.sightings);
+                self.disk_reports.lock().note_readable(disk.id);
+                let mut sightings = self.sightings.lock();
                 sightings.note_readable(disk.id);
                 sightings.complaints.hear_second_hand(disk.node, now);
             }
         }
-        lock(&self.sightings)
+        self.sightings
+            .lock()
             .complaints
             .hear(gateway, Reporter::Gateway, report.vitals, now);
         Ok(Advice {
@@ -62,12 +63,14 @@ impl MetadataServer {
 
     /// What is half broken now, as far as this leader has heard. No data depends on a disk without slots.
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
-        let placement = lock(&self.placement).clone();
+        let placement = self.placement.lock().clone();
         let disks = placement
             .disks
             .iter()
             .filter(|disk| !placement.slots_of(disk.id).is_empty());
-        let mut troubles = lock(&self.sightings)
+        let mut troubles = self
+            .sightings
+            .lock()
             .disk_times
             .troubles(disks, Instant::now());
         troubles.extend_from_slice(&self.troubles_of_servers());
@@ -75,7 +78,7 @@ impl MetadataServer {
     }
 
     fn troubles_of_servers(&self) -> Arc<[Trouble]> {
-        let placement = lock(&self.placement).clone();
+        let placement = self.placement.lock().clone();
         let mut known: BTreeSet<NodeId> = placement.disks.iter().map(|disk| disk.node).collect();
         let node = self.raft_node();
         known.extend(
@@ -83,7 +86,7 @@ impl MetadataServer {
                 .flat_map(|it| it.membership().1.into_keys().map(NodeId::new)),
         );
         let members = node.map(RaftNode::vitals);
-        let board = &mut lock(&self.sightings).complaints;
+        let board = &mut self.sightings.lock().complaints;
         if let Some((all, asked)) = members {
             for (member, vitals) in all {
                 board.hear(member, Reporter::Metadata, vitals, asked);
@@ -95,17 +98,18 @@ impl MetadataServer {
     /// Why a gateway is told to report "not ready".
     pub(super) fn stands_aside(&self, gateway: NodeId) -> Option<Trouble> {
         let troubles = self.troubles_of_servers();
-        lock(&self.sightings)
+        self.sightings
+            .lock()
             .complaints
             .reason_to_step_aside(gateway, &troubles, Instant::now())
     }
 
     /// The storage servers that have slots, and of which this leader hears nothing.
     fn silent_servers(&self) -> BTreeSet<NodeId> {
-        let placement = lock(&self.placement).clone();
+        let placement = self.placement.lock().clone();
         let (mut with_slots, mut heard) = (BTreeSet::new(), BTreeSet::new());
         {
-            let reports = lock(&self.disk_reports);
+            let reports = self.disk_reports.lock();
             for disk in &placement.disks {
                 if reports
                     .last_reported(disk.id)
@@ -117,7 +121,7 @@ impl MetadataServer {
                 }
             }
         }
-        let (board, now) = (&lock(&self.sightings).complaints, Instant::now());
+        let (board, now) = (&self.sightings.lock().complaints, Instant::now());
         with_slots.retain(|node| !heard.contains(node) && board.misses_storage_server(*node, now));
         with_slots
     }

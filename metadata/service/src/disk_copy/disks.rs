@@ -1,15 +1,15 @@
 //! Calls to the disks, and which of them have failed lately.
 
 use super::placement::Fleet;
-use crate::server::lock;
 use bytes::Bytes;
 use ca::{Credentials, Identity, Role};
 use futures::{StreamExt, stream};
+use parking_lot::Mutex;
 use rpc::bulk::{BulkRequest, ConnectionPool, PoolLimits};
 use rpc::{AddressBook, Method, StatusCode};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::wire::disk_copy::{
@@ -62,7 +62,7 @@ impl CopyDisks {
 
     /// The disks that may have files, and have not failed lately.
     pub(super) fn usable(&self, fleet: &Fleet) -> BTreeSet<DiskId> {
-        let mut failed = lock(&self.failed);
+        let mut failed = self.failed.lock();
         failed.retain(|_, at| at.elapsed() < AVOIDED_FOR);
         let staying = fleet.staying();
         staying.filter(|disk| !failed.contains_key(disk)).collect()
@@ -70,7 +70,7 @@ impl CopyDisks {
 
     /// Whether the copy could be written if no disk were full, and cannot as they are.
     pub(super) fn lack_only_space(&self, fleet: &Fleet) -> bool {
-        let refusals = lock(&self.refusals);
+        let refusals = self.refusals.lock();
         !fleet.can_keep_copy(|disk| !refusals.contains_key(disk))
             && fleet
                 .can_keep_copy(|disk| refusals.get(disk).is_none_or(|it| *it == CopyError::Full))
@@ -78,7 +78,7 @@ impl CopyDisks {
 
     /// Gives all disks another chance.
     pub(super) fn forget_failures(&self) {
-        lock(&self.failed).clear();
+        self.failed.lock().clear();
     }
 
     pub(crate) async fn list(&self, fleet: &Fleet) -> Listing {
@@ -122,12 +122,12 @@ impl CopyDisks {
         for (disk, answer) in self.call_each(fleet, disks, &call).await {
             match answer {
                 Ok(_) => {
-                    lock(&self.refusals).remove(&disk);
+                    self.refusals.lock().remove(&disk);
                     written.push(disk);
                 }
                 Err(error) => {
                     failure = Some(format!("{disk} does not take it: {error}"));
-                    lock(&self.refusals).insert(disk, error);
+                    self.refusals.lock().insert(disk, error);
                 }
             }
         }
@@ -195,9 +195,9 @@ impl CopyDisks {
         let answer = answer.unwrap_or_else(|why| Err(CopyError::Unavailable(why)));
         match (&answer, call) {
             (Err(CopyError::Unavailable(_) | CopyError::Full), _) => {
-                lock(&self.failed).insert(disk, Instant::now());
+                self.failed.lock().insert(disk, Instant::now());
             }
-            (Ok(_), CopyCall::Write(..)) => drop(lock(&self.failed).remove(&disk)),
+            (Ok(_), CopyCall::Write(..)) => drop(self.failed.lock().remove(&disk)),
             _ => {}
         }
         answer
@@ -224,7 +224,7 @@ impl CopyDisks {
     }
 
     fn pool(&self, node: NodeId) -> Result<Arc<ConnectionPool>, rustls::Error> {
-        match lock(&self.pools).entry(node) {
+        match self.pools.lock().entry(node) {
             Entry::Occupied(pool) => Ok(Arc::clone(pool.get())),
             Entry::Vacant(place) => {
                 let peer = Identity::server(self.cluster, Role::Storage, node);

@@ -5,7 +5,7 @@ use super::format::{AnchorTerms, Catalogue, Piece};
 use super::placement::Fleet;
 use super::progress::{CopyProgress, is_wanted};
 use crate::registrar::{Registrar, RegistrarConfig};
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use bytes::Bytes;
 use ca::Credentials;
 use metadata_raft::{BlockPurpose, BlockSealer, LogPosition, RaftNode, applied_position};
@@ -13,9 +13,10 @@ use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CLOCK, DELETION_HOLD, INCARNATION, RECOVERY, RING_KEY};
+use parking_lot::Mutex;
 use seal::RingKey;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -205,7 +206,7 @@ impl Keeper {
 
     /// The disks as they were last read.
     pub(super) fn fleet(&self) -> Arc<Fleet> {
-        Arc::clone(&lock(&self.fleet))
+        Arc::clone(&self.fleet.lock())
     }
 
     /// Reads the disks and their servers again. Returns whether they have changed.
@@ -216,7 +217,7 @@ impl Keeper {
         self.disks.learn_addresses(registrar.storage());
         let replicas = u32::try_from(fleet.replicas()).unwrap_or(u32::MAX);
         (self.progress()).update(|known| known.told.replicas = replicas);
-        let before = std::mem::replace(&mut *lock(&self.fleet), Arc::new(fleet));
+        let before = std::mem::replace(&mut *self.fleet.lock(), Arc::new(fleet));
         Ok(before != self.fleet())
     }
 

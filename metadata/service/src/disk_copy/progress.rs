@@ -2,10 +2,10 @@
 //! status.
 
 use crate::known_settings::KnownSettings;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::RECOVERY;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 use types::DiskId;
@@ -68,7 +68,7 @@ impl CopyProgress {
         if !was_ever_on || !has_recovery_key(store)? {
             return Ok(Some(Vec::new()));
         }
-        let cleared = (lock(&self.leadership).as_ref()).and_then(|known| known.cleared.clone());
+        let cleared = (self.leadership.lock().as_ref()).and_then(|known| known.cleared.clone());
         Ok(cleared.and_then(|(ring, disks)| (ring >= oldest).then_some(disks)))
     }
 
@@ -85,7 +85,8 @@ impl CopyProgress {
     }
 
     pub(super) fn told(&self) -> Option<DiskCopyProgress> {
-        lock(&self.leadership)
+        self.leadership
+            .lock()
             .as_ref()
             .map(|known| DiskCopyProgress {
                 behind_ms: metadata_raft::time::millis(known.since.elapsed()),
@@ -96,7 +97,7 @@ impl CopyProgress {
     }
 
     pub(super) fn begin(&self) {
-        *lock(&self.leadership) = Some(LeaderProgress {
+        *self.leadership.lock() = Some(LeaderProgress {
             since: Instant::now(),
             told: DiskCopyProgress::default(),
             is_out_of_space: false,
@@ -105,11 +106,11 @@ impl CopyProgress {
     }
 
     pub(super) fn end(&self) {
-        *lock(&self.leadership) = None;
+        *self.leadership.lock() = None;
     }
 
     pub(super) fn update(&self, change: impl FnOnce(&mut LeaderProgress)) {
-        if let Some(known) = &mut *lock(&self.leadership) {
+        if let Some(known) = &mut *self.leadership.lock() {
             change(known);
         }
     }

@@ -10,9 +10,10 @@
 use crate::endpoint::replica::{Replica, ReplicaError};
 use futures::future::BoxFuture;
 use metadata_state::store::describe;
+use parking_lot::Mutex;
 use std::borrow::Borrow;
 use std::error::Error;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -116,11 +117,7 @@ impl<T: Borrow<Replica> + Send + Sync + 'static> ReplicaSupervisor<T> {
     /// Stops it for good, and waits until it has stopped.
     pub async fn stop(&self) {
         self.wanted.send_replace(DesiredState::Ended);
-        let task = self
-            .task
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let task = self.task.lock().take();
         if let Some(task) = task
             && let Err(error) = task.await
         {

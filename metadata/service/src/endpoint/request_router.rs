@@ -35,8 +35,9 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use metadata_raft::{Network, RaftCallHandler};
 use metadata_state::feature_level;
+use parking_lot::Mutex;
 use rpc::{CallResponse, ChannelBinding, Request, Service, StatusCode, make_response};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use types::codec;
 use types::wire::calls::{
@@ -93,18 +94,12 @@ impl RequestRouter {
 
     /// Sets the server that answers from now on, or none.
     pub fn serve(&self, registrar: Option<Arc<Registrar>>) {
-        let mut serving = self
-            .registrar
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut serving = self.registrar.lock();
         *serving = registrar;
     }
 
     fn registrar(&self) -> Option<Arc<Registrar>> {
-        let serving = self
-            .registrar
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let serving = self.registrar.lock();
         serving.clone()
     }
 

@@ -6,7 +6,7 @@
 use crate::checkup::disk_times::DiskTimes;
 use crate::checkup::gateways::GatewayRoll;
 use crate::checkup::troubles::ComplaintBoard;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::tables::{DISK_CONTENTS, DiskContentRow};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -92,8 +92,8 @@ pub(super) struct Sighting {
 
 impl MetadataServer {
     pub(crate) fn note_sightings(&self, notes: &[DiskCapacityReport]) {
-        let placement = lock(&self.placement).clone();
-        let mut sightings = lock(&self.sightings);
+        let placement = self.placement.lock().clone();
+        let mut sightings = self.sightings.lock();
         for note in notes {
             let slots = placement.slots_of(note.disk).len() as u64;
             let sighting = Sighting {
@@ -121,13 +121,13 @@ impl MetadataServer {
         mut health: ClusterHealth,
         away: BTreeSet<DiskId>,
     ) -> Result<ClusterHealth, MetadataError> {
-        health.silent_members = lock(&self.sightings).silent_members.clone();
-        health.row_caches = lock(&self.sightings).row_caches.clone();
+        health.silent_members = self.sightings.lock().silent_members.clone();
+        health.row_caches = self.sightings.lock().row_caches.clone();
         if away.is_empty() {
             return Ok(health);
         }
         let (mut reported, mut others) = (BTreeMap::new(), None::<DiskContentRow>);
-        for (disk, sighting) in &lock(&self.sightings).disks {
+        for (disk, sighting) in &self.sightings.lock().disks {
             match sighting.held {
                 Some(held) if away.contains(disk) => drop(reported.insert(*disk, held)),
                 Some(held) => others = Some(sum(others.unwrap_or_default(), held)),

@@ -6,7 +6,7 @@ use super::checks;
 use super::observations::{DiskPlace, Presence, Scene, layout_events};
 use super::sightings::{Sighting, Sightings};
 use super::transitions::UnsettledStates;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use crate::upkeep::placement_index::PlacementIndex;
 use futures::future::BoxFuture;
 use metadata_raft::RaftNode;
@@ -72,7 +72,7 @@ async fn watch_while_leading(
         let led_in = std::mem::replace(&mut term, leads_in);
         if led_in.is_some() && led_in != leads_in {
             watch = Watch::default();
-            *lock(&server.sightings) = Sightings::default();
+            *server.sightings.lock() = Sightings::default();
         }
         if leads_in.is_some()
             && let Err(error) = watch.round(&server, members).await
@@ -161,11 +161,13 @@ impl Watch {
         let mut scene = Scene {
             slots_move: rows.slots_move,
             deletions_held: rows.deletions_held,
-            backup_fails: lock(&server.backups)
+            backup_fails: server
+                .backups
+                .lock()
                 .as_ref()
                 .is_some_and(|own| own.failure.is_some()),
             ..self.look(
-                &mut lock(&server.sightings),
+                &mut server.sightings.lock(),
                 &places,
                 members,
                 Instant::now(),
@@ -198,7 +200,9 @@ impl Watch {
         let mut observations = scene.observations();
         observations.extend(server.known_gateways().await?.iter().map(checks::gateway));
         observations.extend(checks::flapping(&server.flapping().await?, &rows.states));
-        let is_informed = lock(&server.sightings)
+        let is_informed = server
+            .sightings
+            .lock()
             .complaints
             .is_informed(Instant::now());
         observations.extend(checks::troubles(
@@ -310,7 +314,7 @@ impl Watch {
             .keys()
             .filter(|disk| !scene.disks.contains_key(disk));
         let mut changes: Vec<_> = gone.map(|disk| (*disk, None)).collect();
-        for (disk, sighting) in &lock(&server.sightings).disks {
+        for (disk, sighting) in &server.sightings.lock().disks {
             let (Some(held), Some((_, presence))) = (sighting.held, scene.disks.get(disk)) else {
                 continue;
             };

@@ -9,7 +9,7 @@ use super::destruction_targets::TargetSearch;
 use super::key_rotation::KeyRotationState;
 use crate::named_keys::DueRemovals;
 use crate::remembered::ClockReading;
-use crate::server::{MetadataServer, Pace, lock};
+use crate::server::{MetadataServer, Pace};
 use bytes::Bytes;
 use metadata_state::command::{Command, Proposal, Tick};
 use metadata_state::feature_level;
@@ -62,7 +62,7 @@ async fn tick(server: &MetadataServer, beats: &watch::Sender<Beat>) {
     loop {
         interval.tick().await;
         last = propose_tick(server, last).await;
-        *lock(&server.clock) = last;
+        *server.clock.lock() = last;
         if last.is_some() {
             beat.ticks += 1;
             beats.send_replace(beat);

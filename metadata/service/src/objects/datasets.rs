@@ -1,6 +1,6 @@
 //! Versions of data sets: read-only buckets that show another bucket as it was.
 
-use crate::server::{MetadataServer, lock, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets;
@@ -100,7 +100,7 @@ impl MetadataServer {
             request.delimiter.clone(),
             request.after.clone(),
         );
-        let mut from = lock(&self.dataset_searches).0.get(&listing).cloned();
+        let mut from = self.dataset_searches.lock().0.get(&listing).cloned();
         loop {
             let (list, row) = (request.clone(), dataset.clone());
             let page = self
@@ -109,7 +109,9 @@ impl MetadataServer {
             let Some(reached) = page.reached.clone().filter(|_| page.entries.is_empty()) else {
                 return Ok(page);
             };
-            lock(&self.dataset_searches).note(listing.clone(), reached.clone());
+            self.dataset_searches
+                .lock()
+                .note(listing.clone(), reached.clone());
             if began.elapsed() > SEARCH_BUDGET {
                 let text = "many later objects lie between two of this version: try again";
                 return Err(MetadataError::Unavailable(text.to_owned()));

@@ -11,7 +11,7 @@
 
 use super::conditional_writes::WriteTarget;
 use crate::remembered::{ClockReading, ConfirmedClock};
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_raft::time::millis;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, Command, DeleteVersion, NamespaceCommand};
@@ -136,7 +136,7 @@ impl MetadataServer {
             tracing::error!(%error, "a version cannot be retained until a date");
             return Err(error);
         };
-        let reading = *lock(&self.clock);
+        let reading = *self.clock.lock();
         let clock = self.read(|store| CLOCK.get(store, &())).await?;
         let clock = clock.unwrap_or_default();
         let since_tick = reading.map_or(0, |reading| since(reading, clock.now_ms));
@@ -152,14 +152,14 @@ impl MetadataServer {
     /// the clock was set meanwhile.
     async fn confirmed_clock(&self) -> Option<ConfirmedClock> {
         let now = self.read_clock();
-        let last = *lock(&self.confirmed_clock);
+        let last = *self.confirmed_clock.lock();
         if last.is_some_and(|last| still_confirms(last, now)) {
             return Some(now);
         }
         let is_confirmed =
             self.log.wall_is_confirmed().await && still_confirms(now, self.read_clock());
         let confirmed = is_confirmed.then_some(now);
-        *lock(&self.confirmed_clock) = confirmed;
+        *self.confirmed_clock.lock() = confirmed;
         confirmed
     }
 

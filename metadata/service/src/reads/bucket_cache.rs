@@ -8,14 +8,15 @@
 //! [`BucketCache::relabellings`] then shows whether a label from the cache may have been outdated.
 
 use crate::keyring::{BucketKey, Keyring};
-use crate::server::{MetadataServer, lock, missing_key, report_damaged};
+use crate::server::{MetadataServer, missing_key, report_damaged};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::store::{RowChange, RowObserver, Store};
 use metadata_state::tables::{BUCKETS, BucketRow, DATASETS, KEKS, ReadKey};
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Once};
 use types::wire::metadata::DatasetIdentity;
 use types::wire::metadata::{Bucket, MetadataError};
 use types::{BucketId, Label, codec};
@@ -77,7 +78,7 @@ impl BucketCache {
     }
 
     fn bucket_changed(&self, id: BucketId, change: &RowChange) {
-        lock(&self.rows).remove(&id);
+        self.rows.lock().remove(&id);
         let Some(old) = &change.old else { return };
         let label = |row: &[u8]| {
             codec::decode(row)
@@ -88,7 +89,9 @@ impl BucketCache {
         if old.is_some() && old == new {
             return;
         }
-        lock(&self.names).retain(|_, named| named.id != id && named.dataset_of != Some(id));
+        self.names
+            .lock()
+            .retain(|_, named| named.id != id && named.dataset_of != Some(id));
         // A deleted bucket shows nothing, under whichever label.
         if change.new.is_some() {
             self.relabellings.fetch_add(1, Ordering::SeqCst);
@@ -110,13 +113,13 @@ impl RowObserver for BucketCache {
                 None => self.keys.forget_all(),
             }
         } else if change.new.is_none() {
-            lock(&self.names).remove(&id);
+            self.names.lock().remove(&id);
         }
     }
 
     fn rows_replaced(&self) {
-        lock(&self.rows).clear();
-        lock(&self.names).clear();
+        self.rows.lock().clear();
+        self.names.lock().clear();
         self.keys.forget_all();
         self.relabellings.fetch_add(1, Ordering::SeqCst);
     }
@@ -125,13 +128,13 @@ impl RowObserver for BucketCache {
 impl MetadataServer {
     /// A bucket, as far as this server has applied the log. Whether a command fits it is up to `apply`.
     pub(crate) async fn bucket_row(&self, id: BucketId) -> Result<Arc<BucketRow>, MetadataError> {
-        if let Some(row) = lock(&self.buckets.rows).get(&id) {
+        if let Some(row) = self.buckets.rows.lock().get(&id) {
             return Ok(row.clone());
         }
         let cache = Arc::clone(&self.buckets);
         let read = move |store: &Store| {
             let row = BUCKETS.get(store, &id)?.map(Arc::new);
-            lock(&cache.rows).extend(row.clone().map(|row| (id, row)));
+            cache.rows.lock().extend(row.clone().map(|row| (id, row)));
             Ok(row)
         };
         let row = self.read_to_keep(read).await?;
@@ -143,13 +146,13 @@ impl MetadataServer {
         &self,
         id: BucketId,
     ) -> Result<Option<Arc<NamedBucket>>, MetadataError> {
-        if let Some(known) = lock(&self.buckets.names).get(&id) {
+        if let Some(known) = self.buckets.names.lock().get(&id) {
             return Ok(Some(Arc::clone(known)));
         }
         let cache = Arc::clone(&self.buckets);
         let read = move |store: &Store| {
             let named = shown_bucket(store, id)?.map(|bucket| Arc::new(NamedBucket::from(bucket)));
-            let mut names = lock(&cache.names);
+            let mut names = cache.names.lock();
             if names.len() >= MAX_NAMES {
                 names.clear();
             }

@@ -3,8 +3,7 @@
 //! A read on another server costs a round trip to the leader. So gateways spread their reads only while the leader says
 //! that it is busy. A lone reader never makes it busy, however fast it asks.
 
-use crate::server::lock;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -69,11 +68,11 @@ impl ReadLoad {
     }
 
     pub(crate) fn is_busy(&self) -> bool {
-        self.crowd == 0 || lock(&self.crowding).busy_until > Some(Instant::now())
+        self.crowd == 0 || self.crowding.lock().busy_until > Some(Instant::now())
     }
 
     fn note_crowded(&self) {
-        let (mut crowding, now) = (lock(&self.crowding), Instant::now());
+        let (mut crowding, now) = (self.crowding.lock(), Instant::now());
         let open = crowding.window.filter(|(began, _)| now < *began + WINDOW);
         let (began, calls) = open.unwrap_or((now, 0));
         crowding.window = Some((began, calls + 1));

@@ -18,8 +18,9 @@ use metadata_raft::{BackupAttachments, BackupDescription, BackupError, RaftNode,
 use metadata_state::feature_level;
 use metadata_state::store::describe;
 use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY};
+use parking_lot::{Mutex, MutexGuard};
 use seal::RingKey;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
@@ -56,7 +57,7 @@ impl Drop for BackupJob {
 
 impl LastBackup {
     fn last(&self) -> MutexGuard<'_, Option<BackupJob>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// The backup that this server is writing.

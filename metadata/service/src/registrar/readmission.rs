@@ -7,8 +7,8 @@
 use ca::{Identity, Role};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{NODES, READMISSION};
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError, RwLock};
 use types::NodeId;
 
 /// The rule that this server follows, as far as it has applied the log.
@@ -42,7 +42,7 @@ impl ReadmissionGate {
                 servers.insert(node);
             }
         }
-        let mut rule = self.rule.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rule = self.rule.write();
         *rule = Some(ReadmissionRule { below, servers });
         Ok(())
     }
@@ -54,11 +54,11 @@ impl ReadmissionGate {
         else {
             return false;
         };
-        let rule = self.rule.read().unwrap_or_else(PoisonError::into_inner);
+        let rule = self.rule.read();
         let is_out = |rule: &ReadmissionRule| node < rule.below && !rule.servers.contains(&node);
         let is_out = rule.as_ref().is_some_and(is_out);
         if is_out {
-            let mut told = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut told = self.warned.lock();
             if told.insert(node) {
                 tracing::warn!(
                     %caller,

@@ -8,7 +8,8 @@ use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use parking_lot::MutexGuard;
+use std::sync::Arc;
 use types::cluster_settings::{Setting, SettingValue};
 use types::id::BucketId;
 use types::name::ObjectKey;
@@ -23,7 +24,7 @@ const FIRST_OPERATOR: u64 = 1;
 impl MetadataServer {
     /// The state of this server's backups. `None` if it has no folder for them.
     pub(super) fn own_backups(&self) -> MutexGuard<'_, Option<ServerBackups>> {
-        self.backups.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backups.lock()
     }
 
     /// Whether the cluster could be restored. `None` if this server writes no backups.

@@ -1,9 +1,10 @@
 //! The key file of a running server. It can get more ring keys, and they prove that the server belongs to the cluster.
 
 use super::{KeyFiles, SecretsError, SecretsOwner, ServerSecrets};
+use parking_lot::{Mutex, MutexGuard};
 use seal::{Provider, RingKey};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The version of a cluster's first ring key.
 pub(crate) const FIRST: u32 = 1;
@@ -139,7 +140,7 @@ impl SecretsFile {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<RingKey>> {
-        self.rings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rings.lock()
     }
 }
 

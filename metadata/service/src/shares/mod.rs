@@ -12,14 +12,14 @@ mod division;
 mod ledger;
 mod traffic;
 
-use crate::server::{MetadataServer, lock, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use ledger::{Ledger, RuledReport};
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, ROLES, SHARE_RULES, USERS};
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use traffic::Traffic;
 use types::NodeId;
@@ -84,13 +84,13 @@ impl MetadataServer {
         let ruled = self.read(with_rules).await?;
         let (now, wall) = (Instant::now(), self.log.wall_now());
         let reports = ruled.iter().map(|ruled| &ruled.report);
-        lock(&self.shares.traffic).record(reports, now, wall);
-        Ok(lock(&self.shares.ledger).answer(gateway, &ruled, now))
+        self.shares.traffic.lock().record(reports, now, wall);
+        Ok(self.shares.ledger.lock().answer(gateway, &ruled, now))
     }
 
     pub(crate) async fn shares(&self, rows: u32) -> Result<ShareOverview, MetadataError> {
         let most = rows.min(MAX_SHOWN_ROWS) as usize;
-        let (mut rows, left_out) = lock(&self.shares.traffic).busiest(most, Instant::now());
+        let (mut rows, left_out) = self.shares.traffic.lock().busiest(most, Instant::now());
         let overview = move |store: &Store| {
             rows.iter_mut().try_for_each(|row| add_names(store, row))?;
             Ok(ShareOverview {

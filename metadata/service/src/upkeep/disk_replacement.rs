@@ -8,7 +8,7 @@
 //! healing. The leader then ends the replacement, and the successor gets only the slots that healing cannot move. It
 //! gets its share as any new disk does (`following.rs`).
 
-use crate::server::{MetadataServer, lock, run_to_completion, unexpected_reply};
+use crate::server::{MetadataServer, run_to_completion, unexpected_reply};
 use metadata_state::apply::MAX_SWAPS;
 use metadata_state::command::{ClusterCommand, Command, MemberSwap, NamespaceCommand};
 use metadata_state::placement::replacement_planner;
@@ -59,9 +59,9 @@ impl MetadataServer {
         lost: DiskId,
         _turn: OwnedMutexGuard<()>,
     ) -> Result<(), MetadataError> {
-        lock(&self.disk_reports).healing.swapping.insert(lost);
+        self.disk_reports.lock().healing.swapping.insert(lost);
         let swapped = self.move_slots_to_successor(lost).await;
-        lock(&self.disk_reports).healing.swapping.remove(&lost);
+        self.disk_reports.lock().healing.swapping.remove(&lost);
         swapped
     }
 

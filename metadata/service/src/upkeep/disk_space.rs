@@ -4,7 +4,7 @@
 //! nothing. Its slots are as large as the other slots of their groups, so their sizes are taken from the other disks.
 
 use super::healing::ABSENT_AFTER;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use crate::upkeep::placement_index::PlacementIndex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use tokio::time::Instant;
@@ -47,7 +47,7 @@ impl MetadataServer {
             let text = format!("{} reports more than {MAX_SLOT_SIZES} slots", long.disk);
             return Err(MetadataError::Malformed(text));
         }
-        let space = &mut lock(&self.disk_reports).space;
+        let space = &mut self.disk_reports.lock().space;
         for SlotSizes { disk, slots } in disks {
             let sizes = slots.iter().map(|(_, size)| size.get());
             let sum = sizes.fold(0, u64::saturating_add);

@@ -8,7 +8,7 @@
 //!
 //! Each class of disks is judged on its own. All of it is decided from the rows and from what disks report, so a new leader continues it.
 
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use crate::upkeep::disk_reports::{DiskReports, MoveGoals};
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::feature_level;
@@ -190,7 +190,7 @@ impl MetadataServer {
             return;
         }
         let (ready, heard, calm) = {
-            let mut reports = lock(&self.disk_reports);
+            let mut reports = self.disk_reports.lock();
             let takers = reports.takers(&wanted.takers);
             let heard = &takers.ready | &takers.full;
             // A dead disk that has no slot left is no place for groups to spread to.
@@ -244,7 +244,7 @@ impl MetadataServer {
     ) -> Option<Vec<PlannedMove>> {
         let (heard, nobody) = (ready | full, BTreeSet::new());
         let mut weights = self.weights(&wanted.disks);
-        let reports = lock(&self.disk_reports);
+        let reports = self.disk_reports.lock();
         let bytes = reports.space.counted_slots(placement, &heard);
         let calm = reports.layout.calm.iter();
         let calm = calm.flat_map(|class| wanted.disks_of(*class));
@@ -274,7 +274,7 @@ impl MetadataServer {
         }
         let layout: SlotLayout<'_> = wanted.layout(placement, ready, balanced, &weights);
         let planned = move_planner::plan_moves(&layout, rules);
-        let memory = &mut lock(&self.disk_reports).layout;
+        let memory = &mut self.disk_reports.lock().layout;
         if is_automatic && planned.is_empty() && placement.moving.is_empty() {
             // A full disk may get room without any other change.
             memory.settled = full.is_empty().then_some((placement.version, weights));

@@ -12,15 +12,15 @@ use super::wanted_chunks::chunks_with;
 use crate::disk_copy::disks::CopyDisks;
 use crate::disk_copy::placement::Fleet;
 use crate::registrar::Registrar;
-use crate::server::lock;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::versions::VersionCursor;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{GROUPS, REPLACEMENTS, UploadKey};
+use parking_lot::Mutex;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::manifest::ChunkRun;
@@ -73,7 +73,7 @@ impl RunJudge for Suspects<'_> {
                     parity: group.profile.parity_shards(),
                 }
             });
-            lock(&self.1).extend(chunks);
+            self.1.lock().extend(chunks);
         }
         Ok(true)
     }
@@ -253,7 +253,7 @@ impl Search<'_> {
         let suspects = self.registrar.server().read(move |store| {
             let suspects = Suspects(&groups, Mutex::default());
             walk(store, &suspects)?;
-            Ok(std::mem::take(&mut *lock(&suspects.1)))
+            Ok(std::mem::take(&mut *suspects.1.lock()))
         });
         for SuspectChunk { shards, parity } in suspects.await? {
             let (mut lost, mut is_needed) = (0, false);

@@ -14,7 +14,7 @@
 //! be read. The slots of a disk that stays away move first (`healing/`).
 
 use super::placement_index::PlacementIndex;
-use crate::server::{MetadataServer, lock, unexpected_reply};
+use crate::server::{MetadataServer, unexpected_reply};
 use crate::upkeep::disk_reports::{DiskReports, MoveGoals, TargetDisks};
 use futures::future::join_all;
 use metadata_state::apply::MAX_MOVES;
@@ -57,11 +57,11 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
             tokio::time::sleep(ROUND).await;
             if !server.log.leads() {
                 (leads_since, last_round) = (None, None);
-                *lock(&server.disk_reports) = DiskReports::default();
+                *server.disk_reports.lock() = DiskReports::default();
                 continue;
             }
             let since = *leads_since.get_or_insert_with(Instant::now);
-            lock(&server.disk_reports).leads_since = Some(since);
+            server.disk_reports.lock().leads_since = Some(since);
             if server.is_round_due(&mut last_round).await
                 && let Err(error) = server.move_round(since).await
             {
@@ -109,7 +109,7 @@ impl MetadataServer {
         };
         let rest = Duration::from_secs((groups / GROUPS_PER_ROUND) as u64).min(LONGEST_REST);
         let rests = last.is_some_and(|(at, known)| known == version && at.elapsed() < rest)
-            && lock(&self.disk_reports).arrived.is_empty();
+            && self.disk_reports.lock().arrived.is_empty();
         if !rests {
             *last = Some((Instant::now(), version));
         }
@@ -119,13 +119,14 @@ impl MetadataServer {
     /// Continues the moves under way, ends those that are complete or no longer wanted, and begins new ones.
     async fn move_round(&self, leads_since: Instant) -> Result<(), MetadataError> {
         let healing = self.healing_round().await?;
-        let dying = lock(&self.disk_reports).dying();
-        let looks = lock(&self.disk_reports).layout.takes_a_look();
+        let dying = self.disk_reports.lock().dying();
+        let looks = self.disk_reports.lock().layout.takes_a_look();
         let read = move |store: &Store, placement: &PlacementIndex| {
             read_wanted(store, placement, &dying, looks)
         };
         let (placement, wanted) = self.read_with_placement(read).await?;
-        lock(&self.disk_reports)
+        self.disk_reports
+            .lock()
             .arrived
             .retain(|group, _| placement.moving.binary_search(group).is_ok());
         let Some((mut wanted, moving)) = wanted else {
@@ -134,7 +135,7 @@ impl MetadataServer {
         self.follow_cluster(&placement, &mut wanted).await;
         let (mut open, mut ends) = (Vec::new(), Vec::new());
         {
-            let movers = lock(&self.disk_reports);
+            let movers = self.disk_reports.lock();
             for (id, seen) in &moving {
                 let group = &placement.groups[id];
                 let Some(moving) = group.moving else { continue };
@@ -183,7 +184,7 @@ impl MetadataServer {
             ready,
             full,
             silent,
-        } = lock(&self.disk_reports).takers(&wanted.takers);
+        } = self.disk_reports.lock().takers(&wanted.takers);
         let Some(mut planned) = self.plan_moves(placement, wanted, &ready, &full) else {
             return Ok(());
         };
@@ -263,7 +264,7 @@ impl MetadataServer {
     ) -> Result<(), MetadataError> {
         super::bounded(notes.len())?;
         self.note_sightings(&notes);
-        let mut movers = lock(&self.disk_reports);
+        let mut movers = self.disk_reports.lock();
         for note in notes {
             let disk = note.disk;
             if let Some(now) = note.capacity {
@@ -285,7 +286,7 @@ impl MetadataServer {
 
     /// The weights of disks, by their known capacities.
     pub(crate) fn weights(&self, disks: &[Disk]) -> DiskWeights {
-        DiskWeights::by_class(disks, &lock(&self.disk_reports).capacities)
+        DiskWeights::by_class(disks, &self.disk_reports.lock().capacities)
     }
 
     /// The slots that a disk has to take over. The namespace has already closed them.
@@ -294,7 +295,8 @@ impl MetadataServer {
         disk: DiskId,
         room: u32,
     ) -> Result<Vec<MoveTask>, MetadataError> {
-        lock(&self.disk_reports)
+        self.disk_reports
+            .lock()
             .heard
             .insert(disk, (Instant::now(), room));
         let tasks = self.read_placed(move |store, placement| {
@@ -315,14 +317,14 @@ impl MetadataServer {
             Ok(tasks)
         });
         let mut tasks = tasks.await?;
-        let reports = lock(&self.disk_reports);
+        let reports = self.disk_reports.lock();
         tasks.sort_by_key(|task| reports.healing.urgency(task.group));
         Ok(tasks)
     }
 
     /// Records that a disk has copied a slot completely. It gets the slot in the next round.
     pub(crate) async fn moved(&self, disk: DiskId, done: MoveTask) -> Result<(), MetadataError> {
-        let mut movers = lock(&self.disk_reports);
+        let mut movers = self.disk_reports.lock();
         movers.arrived.insert(done.group, (disk, done));
         Ok(())
     }
@@ -352,7 +354,7 @@ impl MetadataServer {
                 MoveGoals::read(store, placement, &BTreeSet::new())
             };
             let (placement, mut wanted) = self.read_with_placement(read).await?;
-            wanted.takers = &wanted.takers - &lock(&self.disk_reports).dying();
+            wanted.takers = &wanted.takers - &self.disk_reports.lock().dying();
             wanted.drained.insert(disk);
             wanted.takers.remove(&disk);
             let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
@@ -419,7 +421,7 @@ impl MetadataServer {
     /// # Errors
     /// When the service does not answer.
     pub async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
-        let dying = lock(&self.disk_reports).dying();
+        let dying = self.disk_reports.lock().dying();
         let read = move |store: &Store, placement: &PlacementIndex| {
             let drains = DRAINS.entries(store, &[]).map(|row| Ok(row?.0));
             let drains: BTreeSet<DiskId> = drains.collect::<Result<_, StoreError>>()?;
@@ -429,7 +431,7 @@ impl MetadataServer {
         let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
         let dispensable_racks =
             dispensable_racks(&wanted.layout(&placement, &nobody, &nobody, &weights));
-        let movers = lock(&self.disk_reports);
+        let movers = self.disk_reports.lock();
         let of_disk = |disk: &Disk| DiskSlots {
             disk: disk.id,
             node: disk.node,

@@ -3,7 +3,7 @@
 //! The tally says which groups may lack too much. Only objects with a run in one of these are checked closely. The
 //! search goes page by page, since there may be many millions of objects.
 
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use crate::upkeep::disks_of_servers::{disks_in, disks_of_removed_servers};
 use crate::upkeep::repair_tally::{SlotSet, slot_bit};
 use crate::upkeep::unreadable_uploads;
@@ -197,7 +197,7 @@ impl MetadataServer {
         without: Option<NodeId>,
     ) -> Result<DegradedGroups, MetadataError> {
         let tally = self.tally().await?;
-        let heard = lock(&self.disk_reports).reached();
+        let heard = self.disk_reports.lock().reached();
         self.read_placed(move |store, placement| {
             let mut away = disks_of_removed_servers(store)?;
             away.extend(disks_in(store, |node| Some(node) == without)?);

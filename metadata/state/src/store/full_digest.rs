@@ -13,8 +13,8 @@
 use super::digest::RowsDigest;
 use super::key_range::KeyRange;
 use super::{Store, StoreError};
+use parking_lot::{Mutex, MutexGuard};
 use rayon::{Scope, ThreadPoolBuilder};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// More threads than two processors need, because most of them wait for the disk.
 const THREADS: usize = 8;
@@ -43,10 +43,7 @@ pub(super) fn digest(store: &Store, share: usize) -> Result<RowsDigest, StoreErr
             }
         }
     }
-    total
-        .sum
-        .into_inner()
-        .unwrap_or_else(PoisonError::into_inner)
+    total.sum.into_inner()
 }
 
 struct DigestJob<'s> {
@@ -89,6 +86,6 @@ impl DigestJob<'_> {
     }
 
     fn sum(&self) -> MutexGuard<'_, Result<RowsDigest, StoreError>> {
-        self.sum.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sum.lock()
     }
 }

@@ -15,9 +15,10 @@ use super::lsm::LsmTree;
 use super::row_cache::RowCacheConfig;
 use super::sled_engine::SledTree;
 use crate::store::txn::{Row, RowIter};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 use types::wire::row_cache::RowEngine;
 
 /// One set of an engine's files. The methods are those of [`Engine`].
@@ -117,7 +118,7 @@ impl Generations {
             sync_all(&self.folder.path_of(next.id))?;
         }
         self.folder.set_current(next.id)?;
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.write();
         let old = std::mem::replace(&mut *current, Arc::new(next));
         Ok(Rewrite::Removing(old))
     }
@@ -134,11 +135,11 @@ impl Generations {
     }
 
     fn current(&self) -> RwLockReadGuard<'_, Arc<Generation>> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner)
+        self.current.read()
     }
 
     fn rewrite(&self) -> MutexGuard<'_, Option<Rewrite>> {
-        self.rewrite.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rewrite.lock()
     }
 }
 

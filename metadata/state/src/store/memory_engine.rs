@@ -4,10 +4,10 @@ use super::engine::{Engine, StartEngine, WriteBatch};
 use super::error::StoreError;
 use super::row_cache::RowCacheConfig;
 use crate::store::txn::RowIter;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use types::wire::row_cache::RowEngine;
 
@@ -31,7 +31,7 @@ pub(super) struct Map(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
 impl Map {
     fn rows(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Vec<u8>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

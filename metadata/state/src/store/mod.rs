@@ -47,6 +47,7 @@ mod write_buffer;
 use crate::store::txn::{Row, RowIter, Rows, Txn};
 use change_journal::ChangeJournal;
 use digest::RowsDigest;
+use parking_lot::{Mutex, MutexGuard};
 use read_rows::ReadRows;
 use row_format::{
     FRAME_BYTES, MARK, ROW, add_frame, continuation_key, count_continuations, insert_row, row_key,
@@ -56,7 +57,7 @@ use row_walks::RowWalks;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use verification::VerificationScan;
 use views::{Access, Readers};
 
@@ -145,7 +146,7 @@ impl Store {
     }
 
     fn journal(&self) -> MutexGuard<'_, ChangeJournal> {
-        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
+        self.journal.lock()
     }
 
     /// How many rows were looked up or scanned since the store was opened.
@@ -392,7 +393,7 @@ impl Store {
     }
 
     fn head(&self) -> MutexGuard<'_, StoreHead> {
-        self.head.lock().unwrap_or_else(PoisonError::into_inner)
+        self.head.lock()
     }
 }
 

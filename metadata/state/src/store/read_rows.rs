@@ -7,9 +7,9 @@
 use super::row_threads::side_by_side;
 use super::txn::{RowAge, Rows};
 use super::{Store, StoreError};
+use parking_lot::MutexGuard;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
-use std::sync::{MutexGuard, PoisonError};
 
 #[derive(Default)]
 pub(super) struct ReadRows {
@@ -80,6 +80,5 @@ impl ReadRows {
 }
 
 fn left_in(store: &Store) -> MutexGuard<'_, ReadRows> {
-    let left = store.last_read.lock();
-    left.unwrap_or_else(PoisonError::into_inner)
+    store.last_read.lock()
 }

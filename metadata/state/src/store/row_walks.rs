@@ -1,7 +1,7 @@
 //! How far the walks over all rows have come, for operators.
 
 use super::{SLICE_BYTES, Store, StoreError};
-use std::sync::{MutexGuard, PoisonError};
+use parking_lot::MutexGuard;
 use std::time::{Duration, Instant};
 use types::ByteCount;
 use types::wire::usage::WalkProgress;
@@ -53,7 +53,7 @@ impl Store {
     }
 
     pub(super) fn progress(&self) -> MutexGuard<'_, RowWalks> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 }
 

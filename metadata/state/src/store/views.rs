@@ -18,8 +18,9 @@ use super::row_counts::RowCounts;
 use super::txn::{Row, RowIter, Rows};
 use super::{ChangeSet, Store, StoreError, StoreState};
 use earlier_rows::{EarlierRows, OldValues};
+use parking_lot::{Mutex, MutexGuard};
 use std::ops::{Bound, Deref};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 /// What is kept in memory of some tables, and has to change with them.
 pub trait RowObserver: Send + Sync {
@@ -101,7 +102,7 @@ impl Store {
             let keys = changes.0.keys();
             let old = keys.map(|key| Ok((key.clone(), read.get(self, key)?)));
             let old = Arc::new(OldValues::new(old.collect::<Result<_, StoreError>>()?));
-            views.iter().for_each(|view| lock(view).add(&old));
+            views.iter().for_each(|view| view.lock().add(&old));
         }
         let existed = |key: &[u8]| Ok(read.get(self, key)?.is_some());
         readers.counts.follow(&changes, existed)?;
@@ -126,7 +127,7 @@ impl Store {
     pub(super) fn dismiss_readers(&self) {
         let mut readers = self.readers();
         for view in readers.views.drain(..).filter_map(|view| view.upgrade()) {
-            lock(&view).end();
+            view.lock().end();
         }
         for cache in readers.caches.iter().filter_map(|(_, it)| it.upgrade()) {
             cache.rows_replaced();
@@ -137,7 +138,7 @@ impl Store {
     /// present position, and has not seen them.
     pub(super) fn note_unseen_changes(&self) {
         if let Access::View(view) = &self.access {
-            let keys = lock(&view.earlier).keys();
+            let keys = view.earlier.lock().keys();
             let mut journal = self.journal();
             keys.iter().for_each(|key| journal.note(key));
         }
@@ -149,7 +150,7 @@ impl Store {
     }
 
     pub(super) fn readers(&self) -> MutexGuard<'_, Readers> {
-        lock(&self.readers)
+        self.readers.lock()
     }
 }
 
@@ -157,7 +158,7 @@ impl View {
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let stored = self.tentative.get(key);
         let stored = stored.or_else(|_| self.between_batches(|store| store.get(key)))?;
-        Ok(lock(&self.earlier).get(key)?.unwrap_or(stored))
+        Ok(self.earlier.lock().get(key)?.unwrap_or(stored))
     }
 
     pub(super) fn scan(&self, from: Bound<Vec<u8>>, to: Bound<Vec<u8>>) -> RowIter<'_> {
@@ -177,7 +178,7 @@ impl View {
         read: impl FnOnce(&Store) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let _no_batch = self.tentative.readers();
-        lock(&self.earlier).check_open()?;
+        self.earlier.lock().check_open()?;
         read(&self.tentative.with(Access::Present))
     }
 }
@@ -205,7 +206,7 @@ impl ViewScan<'_> {
                 Some((key, _)) => Bound::Included(key.as_slice()),
                 None => self.to.as_ref().map(Vec::as_slice),
             };
-            let changed = lock(&self.view.earlier).first_between(from, to)?;
+            let changed = self.view.earlier.lock().first_between(from, to)?;
             let Some((key, old)) = changed else {
                 match &stored {
                     Some((key, _)) => self.from = Bound::Excluded(key.clone()),
@@ -236,10 +237,6 @@ impl ViewScan<'_> {
         }
         Ok(row)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

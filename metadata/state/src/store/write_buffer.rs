@@ -11,9 +11,10 @@ use super::engine::{Engine, WriteBatch};
 use super::error::StoreError;
 use super::row_cache::RowCacheConfig;
 use super::txn::{RowIter, is_empty_range, with_changes};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Batches are passed on when they have this many bytes. Readers wait meanwhile, for some milliseconds.
@@ -59,18 +60,18 @@ impl<E: Engine> WriteBuffer<E> {
             let all = all.iter().map(|(key, value)| (key.clone(), value.clone()));
             self.engine.apply(all.collect())?;
         }
-        *self.changes.write().unwrap_or_else(PoisonError::into_inner) = Arc::default();
+        *self.changes.write() = Arc::default();
         backlog.bytes = 0;
         backlog.passed_on = Some(Instant::now());
         Ok(())
     }
 
     fn read_changes<T>(&self, read: impl FnOnce(&Arc<Changes>) -> T) -> T {
-        read(&self.changes.read().unwrap_or_else(PoisonError::into_inner))
+        read(&self.changes.read())
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backlog.lock()
     }
 }
 
@@ -105,7 +106,7 @@ impl<E: Engine> Engine for WriteBuffer<E> {
     fn apply(&self, batch: WriteBatch) -> Result<(), StoreError> {
         let mut backlog = self.backlog();
         backlog.bytes += batch.bytes();
-        let mut changes = self.changes.write().unwrap_or_else(PoisonError::into_inner);
+        let mut changes = self.changes.write();
         Arc::make_mut(&mut changes).extend(batch);
         drop(changes);
         let is_recent = |at: Instant| at.elapsed() < self.delay;

@@ -1,8 +1,7 @@
 //! Health of one disk: serving, failed or stalled. Also when it was last compared with the metadata.
 
 use crate::disks::open_disk::OpenDisk;
-use crate::lock;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -15,7 +14,7 @@ pub(crate) struct Watchdog(Mutex<Option<Instant>>);
 impl Watchdog {
     /// Marks the start. Returns `false` if an operation is already running.
     pub(crate) fn begin(&self) -> bool {
-        let mut since = lock(&self.0);
+        let mut since = self.0.lock();
         let idle = since.is_none();
         since.get_or_insert_with(Instant::now);
         idle
@@ -23,12 +22,14 @@ impl Watchdog {
 
     /// Marks the end.
     fn end(&self) {
-        *lock(&self.0) = None;
+        *self.0.lock() = None;
     }
 
     /// How long the operation has been running. Zero if none is.
     pub(crate) fn elapsed(&self) -> Duration {
-        lock(&self.0).map_or(Duration::ZERO, |since| since.elapsed())
+        self.0
+            .lock()
+            .map_or(Duration::ZERO, |since| since.elapsed())
     }
 }
 
@@ -40,32 +41,32 @@ pub(crate) struct ReconcileStatus(Mutex<(Option<Instant>, bool)>);
 impl ReconcileStatus {
     /// Whether another comparison is due.
     pub(crate) fn is_due(&self, every: Duration) -> bool {
-        let (last, _) = *lock(&self.0);
+        let (last, _) = *self.0.lock();
         last.is_none_or(|at| at.elapsed() >= every)
     }
 
     /// Makes a comparison due now.
     pub(crate) fn request(&self) {
-        lock(&self.0).0 = None;
+        self.0.lock().0 = None;
     }
 
     pub(crate) fn mark_done(&self) {
-        lock(&self.0).0 = Some(Instant::now());
+        self.0.lock().0 = Some(Instant::now());
     }
 
     /// Marks the findings as reported. Does nothing before the first comparison.
     pub(crate) fn mark_reported(&self) {
-        let mut comparison = lock(&self.0);
+        let mut comparison = self.0.lock();
         comparison.1 = comparison.0.is_some();
     }
 
     pub(crate) fn is_reported(&self) -> bool {
-        lock(&self.0).1
+        self.0.lock().1
     }
 
     /// Forgets the last comparison. A disk that serves again may lack what was written meanwhile.
     fn reset(&self) {
-        *lock(&self.0) = (None, false);
+        *self.0.lock() = (None, false);
     }
 }
 
@@ -75,7 +76,7 @@ impl OpenDisk {
         if let Some(why) = self.read_failure.get() {
             return DiskState::Failed(why.to_string());
         }
-        match (&*lock(&self.stalled), self.write_failure.get()) {
+        match (&*self.stalled.lock(), self.write_failure.get()) {
             (Some(_), _) => DiskState::Stalled("a call to it does not return".to_owned()),
             (None, Some(why)) => DiskState::Failed(why.to_string()),
             (None, None) => DiskState::Serving,
@@ -92,7 +93,7 @@ impl OpenDisk {
 
     /// Whether the disk answers reads.
     pub(crate) fn check_readable(&self) -> Result<(), ReadError> {
-        match self.read_failure.get().is_none() && lock(&self.stalled).is_none() {
+        match self.read_failure.get().is_none() && self.stalled.lock().is_none() {
             true => Ok(()),
             false => Err(ReadError::DiskUnavailable { disk: self.id }),
         }
@@ -101,14 +102,14 @@ impl OpenDisk {
     /// Marks the disk as stalled if a call to it has not returned for this long. Returns whether that has changed since
     /// the last check.
     pub(crate) fn update_stall(&self, patience: Duration) -> bool {
-        self.judge_stall(&mut lock(&self.stalled), patience);
+        self.judge_stall(&mut self.stalled.lock(), patience);
         self.has_stall_changed.swap(false, Ordering::Relaxed)
     }
 
     /// Ends a call that a watchdog has timed. A stall ends with it, so that no request is refused until the next check.
     pub(crate) fn end_call(&self, watchdog: &Watchdog) {
         watchdog.end();
-        let mut stalled = lock(&self.stalled);
+        let mut stalled = self.stalled.lock();
         if let Some(patience) = *stalled {
             self.judge_stall(&mut stalled, patience);
         }

@@ -10,8 +10,7 @@
 //! A slow disk gets few reads, because readers avoid it. Then the latency of the stamp check, once a second, stands
 //! in (`watch`).
 
-use crate::lock;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -71,13 +70,13 @@ pub(crate) struct DiskLatencies {
 impl DiskLatencies {
     /// Why the disk is slow. `None` if it is not.
     pub(crate) fn slow_reason(&self) -> Option<String> {
-        let slow = lock(&self.slow_reasons);
+        let slow = self.slow_reasons.lock();
         let why: Vec<&str> = slow.iter().flatten().map(String::as_str).collect();
         (!why.is_empty()).then(|| why.join("; "))
     }
 
     pub(crate) fn sample(&self, kind: IoKind) -> LatencySample {
-        let slow = lock(&self.slow_reasons)[kind as usize].is_some();
+        let slow = self.slow_reasons.lock()[kind as usize].is_some();
         let median = match kind {
             IoKind::Writes => self.writes.median(MIN_OPERATIONS),
             // What made the disk slow remains the measure as long as there are any such reads.
@@ -91,7 +90,7 @@ impl DiskLatencies {
     }
 
     pub(crate) fn set_slow_reason(&self, kind: IoKind, why: Option<String>) {
-        lock(&self.slow_reasons)[kind as usize] = why;
+        self.slow_reasons.lock()[kind as usize] = why;
     }
 }
 
@@ -120,14 +119,14 @@ impl LatencyWindow {
     pub(crate) fn record(&self, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1);
         let bucket = (micros.ilog2() as usize).min(BUCKETS - 1);
-        let mut window = lock(&self.0);
+        let mut window = self.0.lock();
         window.rotate();
         window.now[bucket] += 1;
     }
 
     /// The median, exact to a factor of two. `None` if there were fewer than `enough` operations.
     fn median(&self, enough: u32) -> Option<Duration> {
-        let mut window = lock(&self.0);
+        let mut window = self.0.lock();
         window.rotate();
         let counts = window.now.iter().zip(&window.before);
         let counts: Vec<u32> = counts.map(|(now, before)| now + before).collect();

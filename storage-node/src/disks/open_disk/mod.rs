@@ -29,7 +29,6 @@ use crate::disks::open_disk::queue::{MAX_QUEUED, QueuedRequest};
 use crate::disks::open_disk::read_errors::ReadErrors;
 use crate::disks::open_disk::reclaim::{ReclaimState, STOP_TIMEOUT};
 use crate::format::volume::VolumeId;
-use crate::lock;
 use crate::volumes::damage::{Damage, OpenError};
 use crate::volumes::error::DiskError;
 use crate::volumes::plan::{AccessMode, AcknowledgedEnd, VolumeLimits};
@@ -38,9 +37,10 @@ use crate::volumes::recovery::OpenedVolumes;
 use crate::volumes::store::VolumeStore;
 use disk::{DiskIo, File, MeteredDisk};
 use metrics::Histogram;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
@@ -233,7 +233,7 @@ impl DiskHandle {
 
     /// Sets how many orphans wait for an operator. The disk's report shows it.
     pub(crate) fn set_waiting_orphans(&self, waiting: Option<u64>) {
-        *lock(&self.open_disk.waiting_orphans) = waiting;
+        *self.open_disk.waiting_orphans.lock() = waiting;
     }
 
     pub(crate) fn shared(&self) -> &Arc<OpenDisk> {
@@ -254,7 +254,7 @@ impl DiskHandle {
                 false => String::new(),
             },
             slow: open_disk.latencies.slow_reason(),
-            orphans: *lock(&open_disk.waiting_orphans),
+            orphans: *open_disk.waiting_orphans.lock(),
             uncompared: answers && !open_disk.reconciliation.is_reported(),
             readable: answers && !serves && !open_disk.is_retired(),
             full: serves && state.store.is_full(),
@@ -291,8 +291,8 @@ impl DiskHandle {
 
     /// Accepts no more writes. Returns when the queue is answered and nothing uses the disk any more.
     pub(crate) async fn shutdown(&self) {
-        drop(lock(&self.requests).take());
-        let writer = lock(&self.writer).take();
+        drop(self.requests.lock().take());
+        let writer = self.writer.lock().take();
         if let Some(writer) = writer
             && let Err(error) = writer.await
         {
@@ -313,11 +313,11 @@ impl DiskHandle {
 
 impl OpenDisk {
     pub(crate) fn state(&self) -> RwLockReadGuard<'_, OpenDiskState> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read()
     }
 
     pub(crate) fn state_mut(&self) -> RwLockWriteGuard<'_, OpenDiskState> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write()
     }
 
     /// The file of a volume that is in the store.

@@ -5,7 +5,6 @@ use crate::disks::open_disk::{DiskHandle, OpenDisk};
 use crate::format::record;
 use crate::format::record_buffer::FilledRecordBuffer;
 use crate::format::tombstone::Tombstone;
-use crate::lock;
 use crate::volumes::index::RecordLocation;
 use crate::volumes::plan::{Batch, DeletedShards, RequestDecision, WriteRequest};
 use bytes::Bytes;
@@ -170,7 +169,7 @@ impl DiskHandle {
     }
 
     fn send(&self, request: QueuedRequest) -> Result<(), QueueError> {
-        let requests = lock(&self.requests);
+        let requests = self.requests.lock();
         let requests = requests.as_ref().ok_or(QueueError::Stopped)?;
         requests.try_send(request).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => QueueError::Busy,

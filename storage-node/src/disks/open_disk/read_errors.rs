@@ -12,9 +12,8 @@
 //! A disk that was pulled out fails its reads, too, and may come back. It is not judged here: `watch` asks only
 //! after it has found the disk's stamp.
 
-use crate::lock;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -50,12 +49,12 @@ impl ReadErrors {
 
     /// Why the disk must be stopped, if it must.
     pub(crate) fn stop_reason(&self) -> Option<String> {
-        lock(&self.stop_reason).clone()
+        self.stop_reason.lock().clone()
     }
 
     /// Counts a failed read of that shard.
     pub(crate) fn count_failure(&self, key: ShardKey) {
-        let mut recent = lock(&self.recent);
+        let mut recent = self.recent.lock();
         // Read under the lock. Otherwise they could be lower than what an earlier failure recorded.
         let (now, reads) = (Instant::now(), self.reads.load(Ordering::Relaxed));
         let counts = |failure: &FailedRead| {
@@ -73,7 +72,7 @@ impl ReadErrors {
         let since = now.duration_since(recent[0].at).as_secs();
         if recent.len() >= MAX_FAILED_SHARDS {
             let why = format!("{MAX_FAILED_SHARDS} shards could not be read within {since} s");
-            lock(&self.stop_reason).get_or_insert(why);
+            self.stop_reason.lock().get_or_insert(why);
         }
     }
 }

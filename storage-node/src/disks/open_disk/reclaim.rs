@@ -18,15 +18,14 @@
 use crate::disks::open_disk::DiskHandle;
 use crate::disks::open_disk::throttle::BackgroundThrottle;
 use crate::format::volume::VolumeId;
-use crate::lock;
 use crate::volumes::accounts::ByteRange;
 use crate::volumes::error::DiskError;
 use crate::volumes::index::RecordLocation;
 use crate::volumes::store::VolumeStore;
 use futures::StreamExt;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -98,7 +97,7 @@ impl DiskHandle {
         if self.reclaim_state().is_stopped() {
             return None;
         }
-        let unmovable = lock(&self.reclaim_state().unmovable);
+        let unmovable = self.reclaim_state().unmovable.lock();
         let open_disk = self.shared();
         let state = open_disk.state();
         let volumes = state.store.volumes();
@@ -142,7 +141,7 @@ impl DiskHandle {
                 .map_or(0, |account| account.live_shards)
         };
         tracing::debug!(disk = %self.id(), %volume, left, "a volume was compacted");
-        let mut unmovable = lock(&self.reclaim_state().unmovable);
+        let mut unmovable = self.reclaim_state().unmovable.lock();
         match left {
             0 => drop(unmovable.remove(&volume)),
             left => drop(unmovable.insert(volume, left)),

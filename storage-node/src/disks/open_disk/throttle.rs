@@ -11,9 +11,8 @@
 //!
 //! Pauses have a maximum, so that background work makes progress under any load.
 
-use crate::lock;
+use parking_lot::Mutex;
 use std::pin::pin;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -156,7 +155,7 @@ impl BackgroundThrottle {
     /// Pauses after a piece of work that took as much time as this in all lanes.
     async fn pause_after(&self, took: Duration) {
         let due = {
-            let mut due = lock(&self.next_start);
+            let mut due = self.next_start.lock();
             let now = Instant::now();
             // Corrects for pauses that were too short for a timer, or that took longer than planned.
             let ideal = *due + took * (1 + self.pause_factor.load(Ordering::Relaxed));
@@ -170,7 +169,7 @@ impl BackgroundThrottle {
     }
 
     fn is_foreground_active(&self) -> bool {
-        let mut seen = lock(&self.last_foreground);
+        let mut seen = self.last_foreground.lock();
         let (count, now) = (
             self.foreground_requests.load(Ordering::Relaxed),
             Instant::now(),

@@ -16,12 +16,12 @@ mod progress;
 mod slot_sizes;
 
 use super::{RETRY_INTERVAL, UpkeepWorker};
-use crate::lock;
 use crate::node::Node;
 use crate::upkeep::reconcile::compare::{InventoryDifference, compare_inventory};
+use parking_lot::Mutex;
 use progress::{DiskProgress, first_unsettled};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::{Group, Slot};
@@ -136,7 +136,7 @@ impl UpkeepWorker {
         // Without room for more suspects, the findings would be lost.
         if due && !self.node.suspects().is_full() {
             let period = self.config.scrub_period.unwrap_or(WHOLE_INTERVAL);
-            let known = lock(compared).get(&disk).cloned();
+            let known = compared.lock().get(&disk).cloned();
             // Progress also passes over shards that are known to be missing.
             let known = known.filter(|_| !has_partly_read);
             let known = known.filter(|(_, whole_at)| !is_requested && whole_at.elapsed() < period);
@@ -152,7 +152,7 @@ impl UpkeepWorker {
                 let mut state = open_disk.state_mut();
                 state.store.volumes_mut().release_partly_read();
             }
-            lock(compared).insert(disk, (Arc::new(progress), whole_at));
+            compared.lock().insert(disk, (Arc::new(progress), whole_at));
             all_noted = self.queue_repairs(disk, &findings.missing);
         }
         let Some(open_disk) = opened.upgrade() else {

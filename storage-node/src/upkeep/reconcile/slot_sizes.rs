@@ -2,7 +2,6 @@
 
 use super::ComparedDisks;
 use super::progress::DiskProgress;
-use crate::lock;
 use crate::upkeep::UpkeepWorker;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +20,8 @@ impl UpkeepWorker {
         let mut reported: BTreeMap<DiskId, Arc<DiskProgress>> = BTreeMap::new();
         let mut leader = None;
         loop {
-            let due: Vec<(DiskId, Arc<DiskProgress>)> = lock(compared)
+            let due: Vec<(DiskId, Arc<DiskProgress>)> = compared
+                .lock()
                 .iter()
                 .filter(|(disk, (now, _))| {
                     reported

@@ -2,11 +2,11 @@
 
 use super::decode::shard_key;
 use super::vote::is_well_formed;
-use crate::lock;
 use bytes::Bytes;
 use futures::future::join_all;
+use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::placement::Group;
@@ -48,11 +48,11 @@ impl Peers {
     }
 
     pub(crate) fn set_away(&self, disks: Vec<DiskId>) {
-        *lock(&self.away) = disks.into_iter().collect();
+        *self.away.lock() = disks.into_iter().collect();
     }
 
     pub(crate) fn is_away(&self, disk: DiskId) -> bool {
-        lock(&self.away).contains(&disk)
+        self.away.lock().contains(&disk)
     }
 
     /// The slots of a group whose disks are away.
@@ -62,12 +62,13 @@ impl Peers {
     }
 
     pub(super) fn note_unresponsive(&self, disk: DiskId) {
-        lock(&self.unresponsive).insert(disk, Instant::now());
+        self.unresponsive.lock().insert(disk, Instant::now());
     }
 
     /// Whether a disk did not answer recently. Its shards are rebuilt instead of copied.
     pub(super) fn is_unresponsive(&self, disk: DiskId) -> bool {
-        lock(&self.unresponsive)
+        self.unresponsive
+            .lock()
             .get(&disk)
             .is_some_and(|at| at.elapsed() < UNRESPONSIVE_PERIOD)
     }

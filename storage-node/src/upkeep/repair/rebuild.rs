@@ -9,14 +9,14 @@ use super::peers::{Peers, Presence};
 use super::vote::{elect_description, is_well_formed};
 use crate::disks::open_disk::disk_metrics::disk_label;
 use crate::disks::open_disk::throttle::BackgroundThrottle;
-use crate::lock;
 use bytes::Bytes;
 use erasure::ErasureCoder;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use types::block;
 use types::placement::Group;
@@ -353,7 +353,7 @@ impl ShardRebuilder {
     }
 
     fn coder(&self, profile: Profile) -> Arc<ErasureCoder> {
-        let mut coders = lock(&self.coders);
+        let mut coders = self.coders.lock();
         let coder = coders.entry(profile);
         Arc::clone(coder.or_insert_with(|| Arc::new(ErasureCoder::new(profile))))
     }

@@ -21,13 +21,13 @@ mod schedule;
 use super::{POLL_INTERVAL, UpkeepWorker};
 use crate::disks::open_disk::disk_metrics::disk_label;
 use crate::format::record;
-use crate::lock;
 use bookmark::{ScrubBookmark, ScrubPhase};
 use futures::StreamExt;
 use metrics::{Counter, counter, gauge};
+use parking_lot::Mutex;
 use schedule::{ScrubSchedule, ScrubStep, ShardAmount, visit_order};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -55,7 +55,7 @@ pub(super) struct DiskScrubTasks(Mutex<BTreeMap<DiskId, Arc<ScrubTask>>>);
 
 impl DiskScrubTasks {
     fn of(&self, disk: DiskId) -> Arc<ScrubTask> {
-        let mut scrubs = lock(&self.0);
+        let mut scrubs = self.0.lock();
         let scrub = scrubs.entry(disk);
         Arc::clone(scrub.or_insert_with(|| Arc::new(ScrubTask::of(disk))))
     }
@@ -163,25 +163,25 @@ impl UpkeepWorker {
         while !self.node.is_retired(disk) {
             let slots = self.node.slots(disk).unwrap_or_default();
             let shards = slots.into_iter().map(|(_, _, shards)| shards).sum();
-            let step = lock(&scrub.schedule).next_step(clock.now(), period, shards);
+            let step = scrub.schedule.lock().next_step(clock.now(), period, shards);
             match step {
                 ScrubStep::Rest(until) => {
                     let wait = until.map_or(MAX_WAIT, |until| self.duration_until(until));
                     let wait = wait.clamp(POLL_INTERVAL, MAX_WAIT);
                     let _either = timeout(wait, scrub.round_requested.notified()).await;
-                    if lock(&scrub.schedule).is_held_back() {
+                    if scrub.schedule.lock().is_held_back() {
                         self.save_bookmark(disk, scrub).await;
                     }
                 }
                 ScrubStep::Begin(phase) => {
-                    lock(&scrub.schedule).begin_round(clock.now(), phase);
+                    scrub.schedule.lock().begin_round(clock.now(), phase);
                     self.save_bookmark(disk, scrub).await;
                 }
                 ScrubStep::Visit => match self.visit_all(disk, scrub).await {
                     VisitResult::Done => self.end_round(disk, scrub).await,
                     VisitResult::Replan => {}
                     VisitResult::Away => {
-                        lock(&scrub.schedule).clear_remaining();
+                        scrub.schedule.lock().clear_remaining();
                         sleep(POLL_INTERVAL).await;
                     }
                 },
@@ -191,14 +191,14 @@ impl UpkeepWorker {
 
     async fn end_round(&self, disk: DiskId, scrub: &ScrubTask) {
         let now = self.config.clock.now();
-        let was_requested = lock(&scrub.schedule).bookmark.phase == ScrubPhase::Hurried;
+        let was_requested = scrub.schedule.lock().bookmark.phase == ScrubPhase::Hurried;
         let ScrubBookmark {
             shards,
             bytes,
             damaged: found,
             ..
         } = {
-            let mut schedule = lock(&scrub.schedule);
+            let mut schedule = scrub.schedule.lock();
             schedule.end_round(now);
             schedule.bookmark
         };
@@ -233,7 +233,7 @@ impl UpkeepWorker {
         let Ok(slots) = self.node.slots(disk) else {
             return VisitResult::Away;
         };
-        let next = lock(&scrub.schedule).bookmark.next;
+        let next = scrub.schedule.lock().bookmark.next;
         let is_left =
             |&(group, slot, _): &(GroupId, Slot, u64)| (group, slot.0) >= (next.group, next.index);
         let mut measure = true;
@@ -242,7 +242,7 @@ impl UpkeepWorker {
                 return VisitResult::Away;
             }
             match self.visit_slot(disk, group, slot, scrub).await {
-                VisitResult::Done => measure = lock(&scrub.schedule).needs_measuring(),
+                VisitResult::Done => measure = scrub.schedule.lock().needs_measuring(),
                 other => return other,
             }
         }
@@ -251,7 +251,7 @@ impl UpkeepWorker {
 
     /// Measures how much is left after the bookmark.
     async fn measure_remaining(&self, disk: DiskId, scrub: &ScrubTask) -> Result<(), ReadError> {
-        let next = lock(&scrub.schedule).bookmark.next;
+        let next = scrub.schedule.lock().bookmark.next;
         let mut amount = ShardAmount::default();
         for (group, slot, _) in self.node.slots(disk)? {
             for (_, bytes) in self.shards(disk, group, slot, next)? {
@@ -261,7 +261,7 @@ impl UpkeepWorker {
             tokio::task::yield_now().await;
         }
         let (now, period) = (self.config.clock.now(), self.config.scrub_period);
-        lock(&scrub.schedule).set_remaining(now, period, amount);
+        scrub.schedule.lock().set_remaining(now, period, amount);
         Ok(())
     }
 
@@ -295,7 +295,7 @@ impl UpkeepWorker {
         scrub: &ScrubTask,
     ) -> VisitResult {
         let (next, phase) = {
-            let schedule = lock(&scrub.schedule);
+            let schedule = scrub.schedule.lock();
             (schedule.bookmark.next, schedule.bookmark.phase)
         };
         let Ok(shards) = self.shards(disk, group, slot, next) else {
@@ -324,19 +324,23 @@ impl UpkeepWorker {
                 Ok(found) => found,
                 Err(reason) => return reason,
             };
-            lock(&scrub.schedule).count_visit(key, bytes, found);
+            scrub.schedule.lock().count_visit(key, bytes, found);
             let meters = &scrub.meters;
             if found {
                 self.node.suspects().add([(disk, key)]);
                 meters.found.increment(1);
-                let is_first = lock(&scrub.schedule).bookmark.damaged == 1;
+                let is_first = scrub.schedule.lock().bookmark.damaged == 1;
                 if is_first {
                     self.tell(disk, ScrubNews::Damage).await;
                 }
             }
             meters.shards.increment(1);
             meters.bytes.increment(bytes);
-            if lock(&scrub.bookmark_saved_at).is_none_or(|at| at.elapsed() >= BOOKMARK_INTERVAL) {
+            if scrub
+                .bookmark_saved_at
+                .lock()
+                .is_none_or(|at| at.elapsed() >= BOOKMARK_INTERVAL)
+            {
                 self.save_bookmark(disk, scrub).await;
             }
         }
@@ -347,7 +351,7 @@ impl UpkeepWorker {
     /// round.
     async fn until_due(&self, bytes: u64, scrub: &ScrubTask) -> VisitResult {
         let due = {
-            let schedule = lock(&scrub.schedule);
+            let schedule = scrub.schedule.lock();
             if schedule.is_requested {
                 return VisitResult::Replan;
             }
@@ -376,7 +380,10 @@ impl UpkeepWorker {
         let read = open_disk.read_state(bookmark::FILE_NAME, decode, |half| half.sequence);
         let read = read.await;
         let bookmark = read.map_err(|error| error.to_string())?.unwrap_or_default();
-        lock(&scrub.schedule).resume(bookmark, self.config.clock.now());
+        scrub
+            .schedule
+            .lock()
+            .resume(bookmark, self.config.clock.now());
         if bookmark.ended.0 > 0 {
             record_round_end(disk, bookmark.ended);
         }
@@ -389,16 +396,16 @@ impl UpkeepWorker {
         let Ok(open_disk) = self.node.readable_disk(disk) else {
             return;
         };
-        let begun = lock(&scrub.schedule).bookmark.round > 0;
+        let begun = scrub.schedule.lock().bookmark.round > 0;
         if !begun || open_disk.shared().check_writable().is_err() {
             return;
         }
         let all_reported = !self.node.suspects().has_any_on(disk);
-        let bookmark = lock(&scrub.schedule).next_bookmark(all_reported);
+        let bookmark = scrub.schedule.lock().next_bookmark(all_reported);
         let half = bookmark.encode(disk);
         open_disk
             .write_state(bookmark::FILE_NAME, bookmark.sequence, half)
             .await;
-        *lock(&scrub.bookmark_saved_at) = Some(Instant::now());
+        *scrub.bookmark_saved_at.lock() = Some(Instant::now());
     }
 }

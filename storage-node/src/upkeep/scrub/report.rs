@@ -2,7 +2,6 @@
 
 use super::bookmark::{ScrubBookmark, ScrubPhase};
 use super::schedule::{ScrubProgress, ScrubSchedule, ScrubStep};
-use crate::lock;
 use crate::upkeep::UpkeepWorker;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -18,7 +17,7 @@ impl ScrubService for UpkeepWorker {
         async move {
             for disk in self.disks_to_scrub(disk).await? {
                 let scrub = self.scrubs.of(disk);
-                let mut schedule = lock(&scrub.schedule);
+                let mut schedule = scrub.schedule.lock();
                 if schedule.bookmark.phase != ScrubPhase::Hurried {
                     schedule.is_requested = true;
                     scrub.round_requested.notify_one();
@@ -35,7 +34,7 @@ impl ScrubService for UpkeepWorker {
             let reports = self.node.report().await;
             let statuses = reports.iter().map(|report| {
                 let scrub = self.scrubs.of(report.disk);
-                let schedule = lock(&scrub.schedule);
+                let schedule = scrub.schedule.lock();
                 schedule.report(report, now, period)
             });
             statuses.collect()

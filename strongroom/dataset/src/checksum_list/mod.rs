@@ -23,17 +23,17 @@ mod tests;
 use super::findings::{Findings, Kind};
 use super::source::Source;
 use super::spool::{Sorted, Spool};
-use super::workers::lock;
 use algorithm::{ALGORITHMS, parse_sum};
 use anyhow::{Context, Result, ensure};
 use bag::Bag;
 use gateway::{BodyHasher, TextReader};
 use lines::Dialect;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Seek};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use types::attributes::ChecksumAlgorithm::Sha256;
 
 pub(super) use algorithm::{Algorithm, ListHasher};
@@ -107,7 +107,7 @@ impl ChecksumList {
                 }
             }
         };
-        *lock(&self.last_reading) = Some(reading);
+        *self.last_reading.lock() = Some(reading);
         Ok(())
     }
 
@@ -154,7 +154,8 @@ impl ChecksumList {
 
     fn with_reading<T>(&self, take: impl FnOnce(&Reading) -> T) -> T {
         take(
-            lock(&self.last_reading)
+            self.last_reading
+                .lock()
                 .as_ref()
                 .expect("a round has read the list"),
         )

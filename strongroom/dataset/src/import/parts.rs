@@ -6,19 +6,19 @@
 
 use super::target::{CRC, SOURCE_STAMP, Target, borrowed, crc_of, of_object, stamp_of};
 use crate::findings::FileProblem;
-use crate::workers::{lock, run_all};
+use crate::workers::run_all;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use cli::client::s3_client::{S3Request, refusal};
 use gateway::BodyDigests;
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
 use s3_endpoint::element;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use types::attributes::ChecksumAlgorithm::Crc64Nvme;
 use types::size::MIB;
@@ -152,10 +152,10 @@ impl<'a> PartUpload<'a> {
                 }
             };
             done.fetch_add(length, Relaxed);
-            lock(&etags).insert(number, etag);
+            etags.lock().insert(number, etag);
             Ok(())
         })?;
-        self.etags = std::mem::take(&mut lock(&etags));
+        self.etags = std::mem::take(&mut etags.lock());
         Ok(sent.into_inner())
     }
 

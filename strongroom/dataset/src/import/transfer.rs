@@ -11,13 +11,12 @@ use crate::findings::{Findings, Kind};
 use crate::source::{FileReader, Piece, Source, SourceFile};
 use crate::spool::{Sorted, Spool};
 use crate::tags;
-use crate::workers::lock;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gateway::BodyDigests;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use types::attributes::ChecksumAlgorithm::{Crc64Nvme, Sha256};
 use types::size::{KIB, MIB};
 
@@ -99,10 +98,7 @@ impl<'a> Transfer<'a> {
     }
 
     pub(super) fn finish(self) -> Result<(Totals, Sorted<String>)> {
-        let (totals, arrived) = self
-            .results
-            .into_inner()
-            .unwrap_or_else(PoisonError::into_inner);
+        let (totals, arrived) = self.results.into_inner();
         Ok((totals, arrived.finish()?))
     }
 
@@ -161,7 +157,7 @@ impl<'a> Transfer<'a> {
                 );
                 self.findings.add(Kind::Erased, name, detail)?;
                 self.done_bytes.fetch_add(job.file.length, Relaxed);
-                let (totals, arrived) = &mut *lock(&self.results);
+                let (totals, arrived) = &mut *self.results.lock();
                 totals.erased_files += 1;
                 // What the bucket has under this key stays.
                 return stored
@@ -344,7 +340,7 @@ impl<'a> Transfer<'a> {
     }
 
     fn note(&self, name: &str, sha256: String, outcome: Outcome) -> Result<()> {
-        let (totals, arrived) = &mut *lock(&self.results);
+        let (totals, arrived) = &mut *self.results.lock();
         match outcome {
             Outcome::Unchanged => totals.unchanged_files += 1,
             Outcome::Retagged => totals.retagged_files += 1,

@@ -5,12 +5,11 @@
 
 use super::SourceFile;
 use crate::findings::{FileProblem, Kind};
-use crate::workers::lock;
 use anyhow::Result;
 use cli::client::s3_client::{MAX_OUTAGE, refusal};
+use parking_lot::Mutex;
 use s3_endpoint::{CredentialError, S3Refusal};
 use std::collections::HashSet;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -69,13 +68,13 @@ impl Failures {
         }
         ask().inspect_err(|error| {
             if file.version.is_some() && error.is::<FileProblem>() {
-                lock(&self.broken_histories).insert(file.name.clone());
+                self.broken_histories.lock().insert(file.name.clone());
             }
         })
     }
 
     pub(super) fn has_broken_history(&self, key: &str) -> bool {
-        lock(&self.broken_histories).contains(key)
+        self.broken_histories.lock().contains(key)
     }
 }
 

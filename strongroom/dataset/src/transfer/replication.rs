@@ -8,16 +8,16 @@ use super::round::{Link, Round};
 use super::sides::{self, Consent};
 use crate::location::Location;
 use crate::pace;
-use crate::workers::{lock, run_all};
+use crate::workers::run_all;
 use anyhow::{Context, Result, bail, ensure};
 use cli::arguments::quota;
 use cli::client::s3_client::{S3Client, refusal};
+use parking_lot::Mutex;
 use reqwest::{Method, Url};
 use s3_endpoint::{ForeignStore, S3Endpoint, parse_document};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Mutex;
 use std::thread::ScopedJoinHandle;
 use std::time::Duration;
 use types::BucketName;
@@ -134,10 +134,12 @@ fn once(link: &Link<'_>, options: &Options) -> Result<()> {
     );
     run_all(buckets.into_iter().map(Ok), BUCKETS_AT_ONCE, |bucket| {
         let error = round(link, options, &bucket).err();
-        lock(&errors).extend(error.map(|error| format!("{error:#}")));
+        errors
+            .lock()
+            .extend(error.map(|error| format!("{error:#}")));
         Ok(())
     })?;
-    match &lock(&errors)[..] {
+    match &errors.lock()[..] {
         [] => Ok(()),
         errors => bail!("{}", errors.join("\n")),
     }
@@ -150,7 +152,7 @@ fn for_ever(link: &Link<'_>, options: &Options) -> Result<()> {
     );
     let carry = |bucket: String| {
         let mut news = News::default();
-        while lock(wanted).contains(&bucket) {
+        while wanted.lock().contains(&bucket) {
             news.tell(
                 &format!("replication of {bucket}"),
                 round(link, options, &bucket),
@@ -161,7 +163,7 @@ fn for_ever(link: &Link<'_>, options: &Options) -> Result<()> {
     std::thread::scope(|scope| {
         let (mut running, mut news) = (BTreeMap::new(), News::default());
         loop {
-            let found = chosen(link, options).map(|buckets| *lock(wanted) = buckets);
+            let found = chosen(link, options).map(|buckets| *wanted.lock() = buckets);
             news.tell("the search for buckets", found);
             // The scope would keep a panic until it ends, which it never does.
             for (_, thread) in
@@ -171,7 +173,7 @@ fn for_ever(link: &Link<'_>, options: &Options) -> Result<()> {
                     host::process_end::at_once(101);
                 }
             }
-            for bucket in lock(wanted).clone() {
+            for bucket in wanted.lock().clone() {
                 running
                     .entry(bucket.clone())
                     .or_insert_with(|| scope.spawn(move || carry(bucket)));

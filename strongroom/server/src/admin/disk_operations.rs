@@ -7,7 +7,8 @@ use cluster_status::disk_check::DiskCheck;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use gateway::{CheckRequest, ClusterSetup, RemoveOrphansRequest, ReplaceRequest, ScrubRequest};
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use storage_node::Node;
 use storage_node::upkeep::UpkeepWorker;
@@ -134,8 +135,8 @@ impl DiskOperations {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Option<DiskCheck>> {
-        self.check.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Option<DiskCheck>> {
+        self.check.lock()
     }
 
     /// Ends a check that runs.

@@ -1,6 +1,7 @@
 //! The names of the servers, as this process last heard them. They outlast an outage of the metadata servers.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::NodeId;
@@ -26,7 +27,7 @@ impl NameCache {
     /// The present names, or the last ones if the metadata servers do not say them.
     pub(crate) async fn current(&self) -> ServerNames {
         let asked = timeout(NAMES_TIMEOUT, self.servers.server_names()).await;
-        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut heard = self.heard.lock();
         if let Ok(Ok(names)) = asked {
             *heard = Some((Instant::now(), names));
         }
@@ -35,11 +36,7 @@ impl NameCache {
 
     /// The same, but without a call if the last names are recent and have that of `own`.
     pub(crate) async fn recent(&self, own: NodeId) -> ServerNames {
-        let heard = self
-            .heard
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let heard = self.heard.lock().clone();
         match heard {
             Some((at, names)) if at.elapsed() < KEPT && names.name(own).is_some() => names,
             _ => self.current().await,

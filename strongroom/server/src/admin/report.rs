@@ -20,8 +20,9 @@ use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusRep
 use host::listen_address::optional_listen_address;
 use metadata::raft::RaftNode;
 use metadata::shared_servers::SharedServers;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use storage_node::upkeep::UpkeepWorker;
 use tokio::time::timeout;
@@ -199,7 +200,7 @@ impl Report {
 
     /// The cluster's profile as in this group table, else as last known.
     fn known_profile(&self, table: Option<&GroupTable>) -> Profile {
-        let mut known = self.profile.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.profile.lock();
         *known = table.and_then(cluster_profile).unwrap_or(*known);
         *known
     }
@@ -305,11 +306,7 @@ fn ensure_member(node: &RaftNode) -> Result<()> {
 
 impl DiskSources {
     async fn table(&self) -> Result<GroupTable> {
-        let held = || {
-            self.known_table
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
+        let held = || self.known_table.lock();
         let known = Arc::clone(&held());
         let Some(update) = UpkeepNews::since(known.version, &*self.upkeep).await?.table else {
             return Ok(GroupTable::clone(&known));

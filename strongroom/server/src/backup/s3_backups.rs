@@ -384,7 +384,8 @@ mod tests {
     use super::*;
     use axum::extract::Request;
     use axum::http::StatusCode;
-    use std::sync::{Arc, Mutex};
+    use parking_lot::Mutex;
+    use std::sync::Arc;
 
     /// A place is a bucket, with or without a prefix.
     #[test]
@@ -428,7 +429,7 @@ mod tests {
         let answer = move |request: Request| async move {
             let (head, body) = request.into_parts();
             let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
-            let mut objects = objects.lock().unwrap();
+            let mut objects = objects.lock();
             if head.method == Method::PUT {
                 let declared = head.headers.get("content-md5");
                 if declared.is_none_or(|declared| declared != "kAFQmDzST7DWlj99KOF/cg==") {
@@ -465,7 +466,7 @@ mod tests {
             .upload(folder.path(), "monday", &BTreeMap::new())
             .await
             .unwrap();
-        assert_eq!(stored.lock().unwrap()[2].0, "away/monday/about");
+        assert_eq!(stored.lock()[2].0, "away/monday/about");
         let files = file_lengths(folder.path()).unwrap();
         assert_eq!(
             bucket.list().await.unwrap(),
@@ -487,7 +488,7 @@ mod tests {
         let seen = Arc::new(Mutex::new(Vec::<String>::new()));
         let noted = Arc::clone(&seen);
         let answer = move |request: Request| async move {
-            let (path, mut noted) = (request.uri().path(), noted.lock().unwrap());
+            let (path, mut noted) = (request.uri().path(), noted.lock());
             let file = path.rsplit('/').next().unwrap();
             match request.headers().get("x-amz-copy-source") {
                 _ if request.method() == Method::GET && file != "about" => {
@@ -543,11 +544,7 @@ mod tests {
                 .flat_map(str::split_whitespace)
                 .chain(["rows-2", "snapshot", "about"])
                 .collect();
-            assert_eq!(
-                std::mem::take(&mut *seen.lock().unwrap()),
-                expected,
-                "{copies:?}"
-            );
+            assert_eq!(std::mem::take(&mut *seen.lock()), expected, "{copies:?}");
         }
     }
 }

@@ -8,11 +8,11 @@ use crate::disk_folders::configured::ConfiguredFolders;
 use crate::disk_folders::mounts;
 use anyhow::{Context, Result, bail};
 use host::files::{self, FileAccess};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use storage_node::DiskFolder;
 use storage_node::stamp;
 use storage_node::volume::VolumeId;
@@ -144,7 +144,7 @@ impl DiskFolders {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<(PathBuf, DiskId)>> {
-        self.disks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.disks.lock()
     }
 }
 

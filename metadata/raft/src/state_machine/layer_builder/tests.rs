@@ -245,11 +245,12 @@ async fn snapshots_and_merges_go_on_beside_changes() {
         snapshots,
         ..
     } = &server.builder;
-    let digests = std::sync::Mutex::new(BTreeMap::from([(server.entry(), store.running_digest())]));
+    let digests =
+        parking_lot::Mutex::new(BTreeMap::from([(server.entry(), store.running_digest())]));
     let changing = async {
         for n in 0.. {
             server.change([n * 7 % 700, 700 + n], [n * 11 % 700]).await;
-            (digests.lock().unwrap()).insert(server.entry(), store.running_digest());
+            (digests.lock()).insert(server.entry(), store.running_digest());
             tokio::task::yield_now().await;
         }
     };
@@ -279,7 +280,7 @@ async fn snapshots_and_merges_go_on_beside_changes() {
             tokio::task::yield_now().await;
             file.verify().await.unwrap();
             let digest = file.manifest.as_ref().unwrap().digest;
-            assert_eq!(digest, digests.lock().unwrap()[&at]);
+            assert_eq!(digest, digests.lock()[&at]);
             drop(file);
             for _ in 0..5 {
                 tokio::task::yield_now().await;

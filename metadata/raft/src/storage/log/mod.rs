@@ -40,11 +40,12 @@ use crate::type_config::{LogPosition, StoredVote};
 use disk::WriteTimer;
 use disk::{BLOCK, DiskIo};
 use memory::{InMemoryLog, LogGapError};
+use parking_lot::{Mutex, MutexGuard};
 use record::Checkpoint;
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use types::ByteCount;
@@ -165,13 +166,13 @@ pub(crate) struct VerifiedSnapshot(Mutex<Option<u64>>);
 impl VerifiedSnapshot {
     /// A snapshot up to `index` is durable and was read back.
     pub(crate) fn raise(&self, index: u64) {
-        let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.0.lock();
         *held = (*held).max(Some(index));
     }
 
     /// Whether entries up to `index` may be purged.
     pub(crate) fn covers(&self, index: u64) -> bool {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) >= Some(index)
+        *self.0.lock() >= Some(index)
     }
 }
 
@@ -189,11 +190,11 @@ struct SharedLog {
 
 impl SharedLog {
     fn memory(&self) -> MutexGuard<'_, InMemoryLog> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+        self.memory.lock()
     }
 
     fn files(&self) -> MutexGuard<'_, BTreeMap<u32, Arc<FrameFile>>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+        self.files.lock()
     }
 
     fn failure(&self) -> io::Error {

@@ -12,10 +12,11 @@ use super::temporary_files::{AbandonedFiles, TemporaryFile};
 use super::{Manifest, RowFileId, SnapshotError, SnapshotFile, SnapshotParts, SnapshotWriter};
 use crate::storage::frame_file::{FrameFile, FrameFileKind, FrameSealer};
 use disk::{DiskIo, FileEntry};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
 
 const PREFIX: &str = "rows-";
@@ -131,7 +132,7 @@ impl RowFiles {
 
     /// The claims of the manifests that may be on the disk.
     pub(super) fn pinned(&self) -> MutexGuard<'_, Vec<RowFileClaim>> {
-        lock(&self.pinned)
+        self.pinned.lock()
     }
 
     pub(super) async fn remove_unused(&self) {
@@ -141,7 +142,7 @@ impl RowFiles {
                 continue;
             }
             claims.remove(&name);
-            lock(&self.damaged).remove(&name);
+            self.damaged.lock().remove(&name);
             match self.disk.remove(&name).await {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     tracing::warn!(%error, name, "an unused snapshot file stays until the next start");
@@ -172,7 +173,7 @@ impl RowFiles {
         let claim = self.claim(vec![name.clone()]).await.remove(0);
         self.disk.rename(&writer.unfinished.name, &name).await?;
         writer.unfinished.published();
-        lock(&self.damaged).remove(&name);
+        self.damaged.lock().remove(&name);
         Ok((RowFileId { name, digest }, writer.at, claim))
     }
 
@@ -200,24 +201,26 @@ impl RowFiles {
     }
 
     pub(super) fn is_verified_spare(&self, id: &RowFileId) -> bool {
-        let spares = lock(&self.spares);
+        let spares = self.spares.lock();
         (spares.get(&id.name)).is_some_and(|spare| spare.digest == Some(id.digest))
     }
 
     /// Gives up all spares but these.
     pub(crate) fn keep_spares(&self, names: &[String]) {
         let names: BTreeSet<&String> = names.iter().collect();
-        lock(&self.spares).retain(|name, _| names.contains(name));
+        self.spares.lock().retain(|name, _| names.contains(name));
     }
 
     /// Gives up the spares that a start has found, and that no transfer has asked for since.
     pub(crate) fn drop_unverified_spares(&self) {
-        lock(&self.spares).retain(|_, spare| spare.digest.is_some());
+        self.spares.lock().retain(|_, spare| spare.digest.is_some());
     }
 
     fn spare(&self, claim: RowFileClaim, digest: Option<[u8; 32]>) {
         let (name, _claim) = (claim.name.clone(), claim);
-        lock(&self.spares).insert(name, SpareFile { _claim, digest });
+        self.spares
+            .lock()
+            .insert(name, SpareFile { _claim, digest });
     }
 
     async fn verify(&self, name: &str) -> Result<[u8; 32], SnapshotError> {
@@ -238,7 +241,7 @@ impl RowFiles {
             SnapshotError::Disk(error) => disk::is_unreadable(error) || is_missing(error),
             _ => true,
         };
-        if is_damage && lock(&self.damaged).insert(name.to_owned()) {
+        if is_damage && self.damaged.lock().insert(name.to_owned()) {
             let error: &dyn std::error::Error = error;
             let error = metadata_state::store::describe(error);
             tracing::error!(
@@ -266,7 +269,7 @@ impl RowFiles {
     }
 
     pub(super) fn has_damage_in(&self, manifest: &Manifest) -> bool {
-        let damaged = lock(&self.damaged);
+        let damaged = self.damaged.lock();
         !damaged.is_empty() && manifest.files().any(|file| damaged.contains(&file.id.name))
     }
 }
@@ -279,8 +282,4 @@ pub(super) fn name_part(name: &str) -> Vec<u8> {
 pub(super) fn is_missing(error: &io::Error) -> bool {
     use io::ErrorKind::{NotFound, UnexpectedEof};
     matches!(error.kind(), NotFound | UnexpectedEof)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

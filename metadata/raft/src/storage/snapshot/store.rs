@@ -14,8 +14,8 @@ use crate::storage::throttle::Throttle;
 use crate::type_config::AppliedMark;
 use disk::{BLOCK, DiskIo};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use tokio::sync::Mutex;
 use types::{ByteCount, ByteOffset};
 
@@ -34,7 +34,7 @@ pub(crate) struct SnapshotStore {
     /// Held from a look at the current snapshot until its successor has replaced it.
     publishing: Mutex<()>,
     /// Why the current snapshot could not be opened, if there is one.
-    unread: std::sync::Mutex<Option<SnapshotError>>,
+    unread: parking_lot::Mutex<Option<SnapshotError>>,
     leftovers: Arc<AbandonedFiles>,
     written: AtomicU64,
     /// The received parts of a snapshot whose transfer broke off.
@@ -75,7 +75,7 @@ impl SnapshotStore {
             building: Mutex::default(),
             merging: Mutex::default(),
             publishing: Mutex::default(),
-            unread: std::sync::Mutex::new(unread),
+            unread: parking_lot::Mutex::new(unread),
             leftovers: Arc::default(),
             written: AtomicU64::new(0),
             kept: InterruptedSnapshot::default(),
@@ -96,8 +96,8 @@ impl SnapshotStore {
         self.unread().is_some()
     }
 
-    fn unread(&self) -> std::sync::MutexGuard<'_, Option<SnapshotError>> {
-        self.unread.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unread(&self) -> parking_lot::MutexGuard<'_, Option<SnapshotError>> {
+        self.unread.lock()
     }
 
     /// The current snapshot's size. Zero if there is none.

@@ -5,10 +5,11 @@
 //! files that a process has left behind.
 
 use super::{Manifest, SnapshotStore, UNFINISHED, is_row_file};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::ByteCount;
 
 impl SnapshotStore {
@@ -58,7 +59,7 @@ impl AbandonedFiles {
     }
 
     fn names(&self) -> MutexGuard<'_, Vec<String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::trail::samples::*;
-use crate::trail::{StoreFuture, TrailStore, lock};
+use crate::trail::{StoreFuture, TrailStore};
 use bytes::Bytes;
 use disk::BLOCK;
 use disk::sim::SimDisk;
 use futures::FutureExt;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::future::ready;
-use std::sync::Mutex;
 use types::ByteCount;
 use types::wire::trail::{AuditFilter, TrailPiece, WantedRecords};
 
@@ -32,7 +32,7 @@ struct MemoryStore {
 
 impl MemoryStore {
     fn answer<T: Send + 'static>(&self, answer: T) -> StoreFuture<'_, T> {
-        let is_there = *lock(&self.fault) != Fault::Away;
+        let is_there = *self.fault.lock() != Fault::Away;
         ready(
             is_there
                 .then_some(answer)
@@ -44,7 +44,7 @@ impl MemoryStore {
 
 impl TrailStore for MemoryStore {
     fn list<'a>(&'a self, prefix: &'a str) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
-        let files = lock(&self.files);
+        let files = self.files.lock();
         let files = files.iter().filter(|(name, _)| name.starts_with(prefix));
         let files = files.map(|(name, (it, _))| (name.clone(), ByteCount::new(it.len() as u64)));
         self.answer(files.collect())
@@ -57,24 +57,27 @@ impl TrailStore for MemoryStore {
         length: ByteCount,
     ) -> StoreFuture<'a, Bytes> {
         let at = usize::try_from(at.get()).unwrap();
-        self.answer(lock(&self.files)[name].0.slice(at..at + length.as_usize()))
+        self.answer(self.files.lock()[name].0.slice(at..at + length.as_usize()))
     }
 
     fn put<'a>(&'a self, name: &'a str, content: Bytes, until: WallTime) -> StoreFuture<'a, ()> {
         let mut content = content.to_vec();
-        content[BLOCK + 50] ^= u8::from(*lock(&self.fault) == Fault::FlipsABit);
-        let replaced = lock(&self.files).insert(name.to_owned(), (content.into(), until));
+        content[BLOCK + 50] ^= u8::from(*self.fault.lock() == Fault::FlipsABit);
+        let replaced = self
+            .files
+            .lock()
+            .insert(name.to_owned(), (content.into(), until));
         assert_eq!(replaced, None);
         self.answer(())
     }
 
     fn locked_until<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<WallTime>> {
-        let locks = *lock(&self.fault) != Fault::IgnoresLocks;
-        self.answer(locks.then_some(lock(&self.files)[name].1))
+        let locks = *self.fault.lock() != Fault::IgnoresLocks;
+        self.answer(locks.then_some(self.files.lock()[name].1))
     }
 
     fn lock<'a>(&'a self, name: &'a str, until: WallTime) -> StoreFuture<'a, ()> {
-        lock(&self.files).get_mut(name).unwrap().1 = until;
+        self.files.lock().get_mut(name).unwrap().1 = until;
         self.answer(())
     }
 }
@@ -107,7 +110,7 @@ async fn moved_files_are_read() {
         .move_files(&trail, at_day(0, None))
         .await
         .unwrap();
-    assert!(!has_segment(&disk) && lock(&store.files)[FIRST].0 == written);
+    assert!(!has_segment(&disk) && store.files.lock()[FIRST].0 == written);
     assert_eq!(verify(&trail, &[head]).await, (reads(0..8), None));
 
     let stored = trail.stored_trail_of(OWN, trail.key().clone()).unwrap();
@@ -127,7 +130,7 @@ async fn moved_files_are_read() {
         .pieces;
     assert!(!pieces.is_empty() && pieces.iter().all(|it| matches!(it, TrailPiece::Damage(_))));
 
-    *lock(&store.fault) = Fault::Away;
+    *store.fault.lock() = Fault::Away;
     assert!(trail.read(None).await.is_err());
     let filter = AuditFilter {
         user: Some("nobody".into()),
@@ -138,8 +141,8 @@ async fn moved_files_are_read() {
         label: None,
     };
     assert_eq!(search(&trail, wanted, &[head]).await, (reads(6..8), None));
-    *lock(&store.fault) = Fault::None;
-    lock(&store.files).remove(FIRST);
+    *store.fault.lock() = Fault::None;
+    store.files.lock().remove(FIRST);
     let broken = verify(&trail, &[head]).await.1.unwrap();
     assert!(
         broken.record == 1 && broken.what.ends_with("is not at audit_s3"),
@@ -158,7 +161,7 @@ async fn only_verified_files_leave() {
     ] {
         let (disk, store) = (SimDisk::new(2), Arc::<MemoryStore>::default());
         write(&disk, 0..5, true).await;
-        *lock(&store.fault) = fault;
+        *store.fault.lock() = fault;
         if fault == Fault::None {
             disk.corrupt_byte(&file_name(1), ByteOffset::new(BLOCK as u64 + 50), 1);
         }
@@ -169,7 +172,7 @@ async fn only_verified_files_leave() {
         for _ in 0..2 {
             mover.move_files(&trail, at_day(0, None)).await.unwrap_err();
         }
-        assert!(has_segment(&disk) && (fault != Fault::None || lock(&store.files).is_empty()));
+        assert!(has_segment(&disk) && (fault != Fault::None || store.files.lock().is_empty()));
     }
 }
 
@@ -183,7 +186,7 @@ async fn locks_last_as_long_as_the_records() {
         open_with_store(&disk, &store).await.unwrap(),
         TrailMover::default(),
     );
-    let locked_day = || (lock(&store.files)[FIRST].1.0 - read(0).time.0) / DAY_MS;
+    let locked_day = || (store.files.lock()[FIRST].1.0 - read(0).time.0) / DAY_MS;
     for (day, days, expected) in [
         (1, Some(30), 30),
         (2, Some(90), 90),
@@ -230,7 +233,7 @@ async fn power_cuts_while_moving_lose_nothing() {
             .await
             .unwrap();
         assert_eq!(verify(&trail, &[head]).await, (reads(0..8), None));
-        assert!(!has_segment(&disk) && lock(&store.files).len() == 2);
+        assert!(!has_segment(&disk) && store.files.lock().len() == 2);
         if moved.is_ok() {
             assert!(round >= 16, "{round} rounds");
             break;

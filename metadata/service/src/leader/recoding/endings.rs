@@ -1,6 +1,6 @@
 //! Records the end of each recoding in the log of events. One that ends just as the leader changes has no event.
 
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{RECODINGS, RecodingRow};
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use types::wire::metadata::MetadataError;
 impl MetadataServer {
     /// Recodings that end in the same round share an event.
     pub(super) async fn note_ended_recodings(&self) -> Result<(), MetadataError> {
-        let known = lock(&self.recoding.running).clone();
+        let known = self.recoding.running.lock().clone();
         let read = |store: &Store| {
             RECODINGS
                 .entries(store, &[])
@@ -24,7 +24,7 @@ impl MetadataServer {
             .map(|(id, _)| *id)
             .collect();
         {
-            let mut remembered = lock(&self.recoding.running);
+            let mut remembered = self.recoding.running.lock();
             remembered.retain(|id| !known.contains(id));
             remembered.extend(running);
         }

@@ -1,7 +1,7 @@
 //! Begins and stops recodings.
 
 use crate::registrar::bootstrap::BootstrapError;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::feature_level;
@@ -150,7 +150,10 @@ impl MetadataServer {
             let buckets = some.iter().map(|(id, _)| *id).collect();
             self.propose_recode(RecodeCommand::Start { buckets, goal })
                 .await?;
-            lock(&self.recoding.running).extend(some.iter().map(|(id, _)| *id));
+            self.recoding
+                .running
+                .lock()
+                .extend(some.iter().map(|(id, _)| *id));
         }
         self.recoding.changed.notify_one();
         Ok(())

@@ -5,7 +5,7 @@
 //! then. If any server or the off-site bucket does not answer, nothing is released.
 
 use super::rows_from;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use futures::future::BoxFuture;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
@@ -52,7 +52,7 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
             sleep(delay.clamp(MIN_INTERVAL, interval)).await;
             interval = IDLE_INTERVAL;
             if !server.log.leads() {
-                *lock(&server.recoding.retention) = Retention::default();
+                *server.recoding.retention.lock() = Retention::default();
                 continue;
             }
             match server.retention_round().await {
@@ -74,7 +74,7 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
 impl MetadataServer {
     /// Sets who lists the backups of the cluster. Until then, the old shards of recoded blobs all stay.
     pub fn list_backups_by(&self, census: Arc<dyn BackupCensus>) {
-        *lock(&self.recoding.census) = Some(census);
+        *self.recoding.census.lock() = Some(census);
     }
 
     /// Returns whether it has looked at all retired blobs, and may rest.
@@ -87,10 +87,10 @@ impl MetadataServer {
         let (retired, revision, is_held) = self.read(read).await?;
         metrics::gauge!("strongroom_recoding_retired_bytes").set(retired.bytes.get() as f64);
         if retired.blobs == 0 {
-            *lock(&self.recoding.retention) = Retention::default();
+            *self.recoding.retention.lock() = Retention::default();
             return Ok(false);
         }
-        let census = lock(&self.recoding.census).clone();
+        let census = self.recoding.census.lock().clone();
         let listed = match census {
             _ if is_held => Err("deletions are held since a restore".to_owned()),
             None => Err("this server does not list backups".to_owned()),
@@ -99,7 +99,7 @@ impl MetadataServer {
         match listed {
             Ok(backups) => self.release_unnamed(revision, &backups).await,
             Err(why) => {
-                lock(&self.recoding.retention).unknown = Some(why);
+                self.recoding.retention.lock().unknown = Some(why);
                 Ok(false)
             }
         }
@@ -112,7 +112,7 @@ impl MetadataServer {
         revision: u64,
         backups: &[KeptBackup],
     ) -> Result<bool, MetadataError> {
-        let mut retention = lock(&self.recoding.retention).clone();
+        let mut retention = self.recoding.retention.lock().clone();
         retention.unknown = None;
         if !retention.kept_for.iter().all(|it| backups.contains(it)) {
             retention = Retention::default();
@@ -137,7 +137,7 @@ impl MetadataServer {
                     .await?;
             }
         }
-        *lock(&self.recoding.retention) = retention;
+        *self.recoding.retention.lock() = retention;
         Ok(began.elapsed() < INTERVAL)
     }
 }

@@ -3,7 +3,7 @@
 
 use super::rows_from;
 use super::tasks::{DiskOutlook, Dispatcher};
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use crate::upkeep::healing::MAX_FILL_PERCENT;
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
@@ -61,8 +61,8 @@ pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receive
             }
             interval = BUSY_INTERVAL;
             if !server.log.leads() {
-                *lock(&server.recoding.dispatcher) = Dispatcher::default();
-                lock(&server.recoding.running).clear();
+                *server.recoding.dispatcher.lock() = Dispatcher::default();
+                server.recoding.running.lock().clear();
                 continue;
             }
             match server.recoding_round(&mut cursors).await {
@@ -103,7 +103,10 @@ impl MetadataServer {
             0 => None,
             _ => Some(self.disk_outlook().await?),
         };
-        lock(&self.recoding.dispatcher).update(outlook, sums.queued.blobs > 0);
+        self.recoding
+            .dispatcher
+            .lock()
+            .update(outlook, sums.queued.blobs > 0);
         Ok(!steps.is_empty() || sums.queued.blobs > 0 || has_pruned)
     }
 

@@ -1,7 +1,7 @@
 //! What operators see of recoding: bytes, rate and time left, what it waits for, and what is kept for backups.
 
 use super::rows_from;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::queries::recoding::totals;
 use metadata_state::store::{Store, StoreError};
@@ -73,7 +73,7 @@ impl MetadataServer {
             Ok((sums, left, ByteCount::new(bytes), pace.paused))
         };
         let (sums, left, bytes, is_paused) = self.read(read).await?;
-        let dispatcher = lock(&self.recoding.dispatcher);
+        let dispatcher = self.recoding.dispatcher.lock();
         let waits = match is_paused {
             true => Some(RecodingWait::Paused),
             false => dispatcher.wait(),
@@ -87,7 +87,7 @@ impl MetadataServer {
             ..RecodingSummary::default()
         };
         if sums.retired.blobs > 0 {
-            let retention = lock(&self.recoding.retention).clone();
+            let retention = self.recoding.retention.lock().clone();
             (summary.kept_for, summary.backups_unknown) = (retention.kept_for, retention.unknown);
             let for_ever = WallTime(u64::MAX);
             let kept_for = &mut summary.kept_for;

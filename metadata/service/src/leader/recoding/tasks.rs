@@ -4,7 +4,7 @@
 //! are from then on.
 
 use super::rows_from;
-use crate::server::{MetadataServer, Pace, lock};
+use crate::server::{MetadataServer, Pace};
 use crate::upkeep::healing::MAX_FILL_PERCENT;
 use metadata_raft::time::millis;
 use metadata_state::command::RecodeCommand;
@@ -125,7 +125,7 @@ impl MetadataServer {
             let text = format!("a gateway recodes at most {MAX_RECODE_TASKS} blobs at a time");
             return Err(MetadataError::Malformed(text));
         }
-        let blobs = lock(&self.recoding.dispatcher).note(&request);
+        let blobs = self.recoding.dispatcher.lock().note(&request);
         if !blobs.is_empty() {
             self.propose_recode(RecodeCommand::Fail { blobs }).await?;
         }
@@ -145,7 +145,7 @@ impl MetadataServer {
                     most: room.min(request.most as usize),
                     tasks: Vec::new(),
                 };
-                let mut dispatcher = lock(&dispatcher);
+                let mut dispatcher = dispatcher.lock();
                 dispatcher.search(&mut search)?;
                 (orders.tasks, orders.away) = (search.tasks, dispatcher.outlook.away.clone());
             }
@@ -190,7 +190,7 @@ impl MetadataServer {
         self.propose_recode(RecodeCommand::Switch(recoded)).await?;
         if let Some(length) = length.filter(|_| is_covered) {
             metrics::counter!("strongroom_recoded_bytes_total").increment(length.get());
-            lock(&self.recoding.dispatcher).note_switch(blob, length);
+            self.recoding.dispatcher.lock().note_switch(blob, length);
         }
         Ok(())
     }

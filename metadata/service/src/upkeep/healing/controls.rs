@@ -2,7 +2,7 @@
 //! is healed.
 
 use super::outages::Outages;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command, HealingCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
@@ -94,7 +94,7 @@ impl MetadataServer {
             return Ok(false);
         };
         let slots = placement.slots_of(lost);
-        let reports = lock(&self.disk_reports);
+        let reports = self.disk_reports.lock();
         let memory = &reports.healing;
         let is_healing = slots.iter().any(|(it, _)| memory.spare.contains_key(it));
         let is_large = reports.space.bytes_left_on(lost, &placement) >= TOO_MUCH_FOR_ONE_DISK;

@@ -6,7 +6,7 @@
 use super::brakes::{LARGE_SHARE, MAX_FILL_PERCENT};
 use super::flap_pattern::{FlapPattern, is_forgotten};
 use super::outages::{Maintenances, Outages};
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use crate::upkeep::disk_space::DiskSpace;
 use crate::upkeep::placement_index::PlacementIndex;
 use metadata_raft::time::millis;
@@ -39,7 +39,7 @@ impl MetadataServer {
             Ok(found)
         };
         let (placement, found) = self.read_with_placement(read).await?;
-        let reports = lock(&self.disk_reports);
+        let reports = self.disk_reports.lock();
         let shown = found.into_iter().map(|(part, node, pattern)| Flapping {
             part,
             node,
@@ -64,13 +64,13 @@ impl MetadataServer {
         outages: &Outages,
     ) -> Result<(), MetadataError> {
         let (mut absences, now) = (
-            std::mem::take(&mut lock(&self.sightings).interruptions),
+            std::mem::take(&mut self.sightings.lock().interruptions),
             Instant::now(),
         );
         let may_excuse = !outages.absent.is_empty() && !outages.maintenance.is_empty();
         let is_calm = absences.is_empty() && outages.histories.is_empty() && !may_excuse;
         if !outages.keeps_histories || is_calm {
-            lock(&self.disk_reports).healing.flapping.clear();
+            self.disk_reports.lock().healing.flapping.clear();
             return Ok(());
         }
         let maintenances = self.read(Maintenances::read).await?;
@@ -87,7 +87,7 @@ impl MetadataServer {
             });
         let due: BTreeSet<DiskId> = due.collect();
         {
-            let reports = &mut *lock(&self.disk_reports);
+            let reports = &mut *self.disk_reports.lock();
             reports.healing.flapping = unbraked(&due, placement, &reports.space);
             let excused = &mut reports.healing.excused;
             absences.retain(|(part, _)| !matches!(part, Part::Disk(disk) if excused.remove(disk)));

@@ -27,7 +27,7 @@ mod status;
 
 use super::disk_reports::{DiskReports, MoveGoals};
 use super::placement_index::PlacementIndex;
-use crate::server::{MetadataServer, lock};
+use crate::server::MetadataServer;
 use metadata_state::apply::MAX_ABSENCES;
 use metadata_state::command::{ClusterCommand, HealingCommand};
 use metadata_state::placement::move_planner::SlotLayout;
@@ -109,7 +109,7 @@ impl MetadataServer {
         let has_changed = self.note_absences(&placement, &mut outages).await?;
         self.flapping_round(&placement, &outages).await?;
         let is_needed = {
-            let reports = &mut *lock(&self.disk_reports);
+            let reports = &mut *self.disk_reports.lock();
             let memory = &mut reports.healing;
             let has_no_slots = |disk: &DiskId| placement.slots_of(*disk).is_empty();
             memory.away = outages.absent.keys().copied().collect();
@@ -140,7 +140,7 @@ impl MetadataServer {
         outages: &mut Outages,
     ) -> Result<bool, MetadataError> {
         let (mut away, mut back): (Vec<DiskId>, Vec<DiskId>) = {
-            let reports = lock(&self.disk_reports);
+            let reports = self.disk_reports.lock();
             let absent = outages.absent.keys().copied();
             let back = absent.filter(|disk| reports.is_present(*disk));
             let away = reports.silent_disks(placement).into_iter().collect();
@@ -181,7 +181,7 @@ impl MetadataServer {
         let weights = self.weights(&goals.disks);
         let away: BTreeSet<DiskId> = outages.absent.keys().copied().collect();
         let (verdicts, takers, sole_copies) = {
-            let reports = lock(&self.disk_reports);
+            let reports = self.disk_reports.lock();
             let mut verdicts = self.judge_absences(&reports, placement, outages, &goals);
             let swapping = &reports.healing.swapping;
             verdicts.states.retain(|disk, _| !swapping.contains(disk));
@@ -213,7 +213,7 @@ impl MetadataServer {
             is_paused: outages.pace.paused,
         });
         {
-            let memory = &mut lock(&self.disk_reports).healing;
+            let memory = &mut self.disk_reports.lock().healing;
             if memory.spare.is_empty() && !plan.begins.is_empty() {
                 tracing::info!(slots = plan.begins.len(), "healing moves slots");
             }
@@ -237,7 +237,7 @@ impl MetadataServer {
     }
 
     async fn move_goals(&self) -> Result<MoveGoals, MetadataError> {
-        let dying = lock(&self.disk_reports).dying();
+        let dying = self.disk_reports.lock().dying();
         self.read_placed(move |store, placement| MoveGoals::read(store, placement, &dying))
             .await
     }

@@ -8,7 +8,8 @@ use super::files::{Sizes, guarded};
 use crate::store::error::{StoreError, describe};
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, AnyTree, SequenceNumberCounter};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use types::background::run_essential;
 
@@ -171,8 +172,8 @@ impl Shared {
         holds: impl Fn(&Backlog) -> bool,
     ) -> Result<MutexGuard<'_, Backlog>, StoreError> {
         let must_wait = |backlog: &mut Backlog| backlog.failure.is_none() && !holds(backlog);
-        let backlog = self.changed.wait_while(self.backlog(), must_wait);
-        let backlog = backlog.unwrap_or_else(PoisonError::into_inner);
+        let mut backlog = self.backlog();
+        self.changed.wait_while(&mut backlog, must_wait);
         match &backlog.failure {
             None => Ok(backlog),
             Some(Failure::Damage) => Err(StoreError::Damaged),
@@ -194,6 +195,6 @@ impl Shared {
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backlog.lock()
     }
 }

@@ -7,9 +7,9 @@
 //! Invariant: no gap contains a row. A batch splits gaps before it writes, and a scan adds a gap only if no batch was
 //! written while it read that range. Forgetting a gap only costs time.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Fewer deleted rows are passed faster than a scan seeks.
 pub(super) const MIN_DELETED: u64 = 64;
@@ -116,7 +116,7 @@ impl Gaps {
     }
 
     fn known(&self) -> MutexGuard<'_, KnownGaps> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -26,10 +26,11 @@ use background::Background;
 use files::{Sizes, guarded};
 use gaps::{CUT_OUT, Gaps};
 use lsm_tree::{AbstractTree, AnyTree, Guard, SeqNo};
+use parking_lot::{Mutex, MutexGuard};
 use scan::LsmScan;
 use std::ops::{Bound, Range};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use types::ByteCount;
 
 /// Reads see the newest version of each row, and merges keep no other. A scan holds on to the files of its beginning.
@@ -70,9 +71,7 @@ impl LsmTree {
     }
 
     fn last_batch(&self) -> MutexGuard<'_, SeqNo> {
-        self.last_batch
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.last_batch.lock()
     }
 }
 

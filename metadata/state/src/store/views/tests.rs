@@ -100,7 +100,7 @@ fn a_view_ends_with_a_snapshot_or_too_many_changes() {
         let old = Arc::new(OldValues::new(old.into()));
         let views = store.readers().views.clone();
         for view in views.iter().filter_map(Weak::upgrade) {
-            lock(&view).add(&old);
+            view.lock().add(&old);
         }
     };
     for end in [&replace as &dyn Fn(), &flood] {

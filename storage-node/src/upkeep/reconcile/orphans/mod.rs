@@ -10,14 +10,14 @@
 
 pub mod limiter;
 
-use crate::lock;
 use crate::node::Node;
 use crate::upkeep::UpkeepWorker;
 use crate::upkeep::reconcile::ReconcileReport;
 use futures::future::join_all;
 use limiter::OrphanLimiter;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::time::Instant;
 use types::placement::Slot;
 use types::{DiskId, Epoch, GroupId, ShardKey};
@@ -31,7 +31,7 @@ pub(in crate::upkeep) struct OrphanCollectors(Mutex<BTreeMap<DiskId, Arc<OrphanC
 
 impl OrphanCollectors {
     pub(in crate::upkeep) fn of(&self, disk: DiskId) -> Arc<OrphanCollector> {
-        Arc::clone(lock(&self.0).entry(disk).or_default())
+        Arc::clone(self.0.lock().entry(disk).or_default())
     }
 }
 
@@ -47,13 +47,13 @@ pub(in crate::upkeep) struct OrphanCollector {
 impl OrphanCollector {
     /// Changes the limiter, if it has been read.
     fn update_limiter<T>(&self, change: impl FnOnce(&mut OrphanLimiter) -> T) -> Option<T> {
-        let mut known = lock(&self.limiter);
+        let mut known = self.limiter.lock();
         known.as_mut().map(|(limiter, _)| change(limiter))
     }
 
     /// Counts the time since the last call. Returns whether the limiter must be saved.
     fn add_elapsed_time(&self) -> bool {
-        let mut known = lock(&self.limiter);
+        let mut known = self.limiter.lock();
         known.as_mut().is_some_and(|(limiter, at)| {
             let since = std::mem::replace(at, Instant::now());
             limiter.add_time(since.elapsed())
@@ -116,7 +116,7 @@ impl UpkeepWorker {
             match read.await {
                 Ok(limiter) => {
                     let limiter = limiter.unwrap_or_default();
-                    *lock(&collector.limiter) = Some((limiter, Instant::now()));
+                    *collector.limiter.lock() = Some((limiter, Instant::now()));
                 }
                 Err(error) => {
                     tracing::warn!(%disk, %error, "orphans are not deleted: the count of earlier deletions cannot be read");

@@ -9,13 +9,14 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::FutureExt;
-use metadata::raft::trail::{StoreFuture, TrailStore};
+use metadata::trail::{StoreFuture, TrailStore};
+use parking_lot::Mutex;
 use reqwest::{Method, StatusCode};
 use s3_endpoint::{S3Answer, S3Endpoint, S3Refusal, element};
 use seal::md5::Md5;
 use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use types::wire::metadata::WallTime;
 use types::wire::trail::{parse_time, shown_time};
@@ -82,7 +83,7 @@ impl S3TrailStore {
             );
             after = next;
         }
-        let mut versions = lock(&self.versions);
+        let mut versions = self.versions.lock();
         if versions.len() >= MAX_VERSIONS {
             versions.clear();
         }
@@ -103,7 +104,7 @@ impl S3TrailStore {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<S3Answer> {
-        let known = lock(&self.versions).get(name).cloned();
+        let known = self.versions.lock().get(name).cloned();
         let version = match known {
             Some(version) => version,
             None => {
@@ -123,7 +124,7 @@ impl S3TrailStore {
     }
 
     fn endpoint(&self) -> Result<Arc<S3Endpoint>> {
-        let mut known = lock(&self.endpoint);
+        let mut known = self.endpoint.lock();
         if let Some((_, endpoint)) = known
             .as_ref()
             .filter(|(made, _)| made.elapsed() < ENDPOINT_LASTS)
@@ -242,8 +243,4 @@ fn md5(bytes: &[u8]) -> String {
     let mut md5 = Md5::new();
     md5.update(bytes);
     STANDARD.encode(md5.finalize())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
