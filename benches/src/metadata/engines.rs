@@ -1,13 +1,8 @@
-//! Compares sled, the LSM tree and redb as the engine of the row store: the same names, the same `apply`, frames,
-//! checksums and digest. There is no log.
-//!
-//! Estimate: a B-tree that is updated in place needs less space than sled's log of pages, which takes 2.5 times the
-//! size of the rows. But each batch has to write the pages above its rows. The LSM tree writes only in sequence, and
-//! compresses. Each has 128 MiB of memory, and each step has its own process.
+//! Compares sled and the LSM tree as the engine of the row store: the same names, the same `apply`, frames, checksums
+//! and digest. There is no log. Each engine has 128 MiB of memory, and each step has its own process.
 
 use crate::fill::Filler;
 use crate::fixed::prefix_of;
-use crate::redb::Redb;
 use crate::world::{cache, clean, filled, random, rows_of, size, whole};
 use crate::{FEW, Options, child, file_reads};
 use anyhow::{Context, Result, bail, ensure};
@@ -25,16 +20,13 @@ use types::wire::metadata::ListObjects;
 pub(crate) const CHILD: &str = "engines-child";
 const LOOKUPS: u64 = 50_000;
 const PAGES: u64 = 50;
-pub(crate) const ENGINES: [&str; 3] = ["sled", "lsm", "redb"];
+pub(crate) const ENGINES: [&str; 2] = ["sled", "lsm"];
 
 fn engine(name: &str) -> Result<Box<dyn StartEngine>> {
-    match name {
-        "redb" => Ok(Box::new(Redb)),
-        name => Ok(Box::new(RowCacheConfig {
-            engine: name.parse()?,
-            ..RowCacheConfig::default()
-        })),
-    }
+    Ok(Box::new(RowCacheConfig {
+        engine: name.parse()?,
+        ..RowCacheConfig::default()
+    }))
 }
 
 /// The task of a child process.

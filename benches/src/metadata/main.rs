@@ -2,14 +2,14 @@
 //!
 //! ```text
 //! cargo xtask bench metadata [--engine sled|lsm] [--cache-mib N] [--level N] [--names N] [--rounds N]
-//!                            [--largest-only] [--compare sled,lsm,redb] [--json FILE] [--folder DIR] [--keep] [QUESTION…]
+//!                            [--largest-only] [--compare sled,lsm] [--json FILE] [--folder DIR] [--keep] [QUESTION…]
 //!
 //! world.rs      a single metadata server in a folder
 //! child.rs      child processes, to measure a start or to be killed
 //! fill.rs       creates millions of names through the log
 //! commits.rs    commits while a sync takes 2 ms                            estimate: 0.25 of the writers share a sync
 //! gateway.rs    lookups of one gateway over mutual TLS, and their cost     estimate: 50 000 per second
-//! engines.rs    sled, the LSM tree and redb (redb.rs) in the same store
+//! engines.rs    sled and the LSM tree in the same store
 //! names.rs      commits, disk space, memory, starts, reads of a lookup     goals: see there
 //! list.rs       a page of 1000 with many names and with 100 000            estimate: at most 1.3 times as long
 //! datasets.rs   versions of data sets, and pages of them                estimate: a commit; at most 1.2 times as long
@@ -40,7 +40,6 @@ mod list;
 mod lookup;
 mod names;
 mod reclaim;
-mod redb;
 mod snapshot;
 mod versions;
 mod world;
@@ -179,7 +178,7 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
             other => {
                 let names: Vec<&str> = QUESTIONS.iter().map(|(name, _)| *name).collect();
                 bail!(
-                    "{other:?} is not known; usage: [--engine sled|lsm] [--cache-mib N] [--level N] [--folder DIR] [--names N] [--largest-only] [--compare sled,lsm,redb] [--rounds N] [--json FILE] [--keep] [{}]",
+                    "{other:?} is not known; usage: [--engine sled|lsm] [--cache-mib N] [--level N] [--folder DIR] [--names N] [--largest-only] [--compare sled,lsm] [--rounds N] [--json FILE] [--keep] [{}]",
                     names.join(" | ")
                 );
             }
