@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use types::NodeId;
+use types::wire::jobs::JobRecord;
 use types::wire::metadata::MetadataError;
 use types::wire::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
 use types::wire::{MetadataService, UpkeepService};
@@ -21,17 +22,24 @@ pub struct VitalsReporter {
     node: NodeId,
     metadata: Arc<RemoteMetadata>,
     storage: Arc<StorageNodes>,
+    jobs: Box<dyn Fn() -> Vec<JobRecord> + Send + Sync>,
 }
 
 /// Whether clients should use a gateway, as far as the leader's answers show.
 pub struct GatewayFitness(Mutex<(Instant, Option<Trouble>)>);
 
 impl VitalsReporter {
-    pub fn new(node: NodeId, metadata: Arc<RemoteMetadata>, storage: Arc<StorageNodes>) -> Self {
+    pub fn new(
+        node: NodeId,
+        metadata: Arc<RemoteMetadata>,
+        storage: Arc<StorageNodes>,
+        jobs: impl Fn() -> Vec<JobRecord> + Send + Sync + 'static,
+    ) -> Self {
         Self {
             node,
             metadata,
             storage,
+            jobs: Box::new(jobs),
         }
     }
 
@@ -84,6 +92,7 @@ impl VitalsReporter {
         let mut vitals = self.metadata.0.vitals();
         vitals.complaints.extend(self.storage.complaints());
         vitals.complaints.extend(rpc::pulse::complaint());
+        vitals.jobs = (self.jobs)();
         vitals
     }
 }

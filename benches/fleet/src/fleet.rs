@@ -45,7 +45,7 @@ impl Fleet {
         let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
         let log = MemoryLog(Machine::raised(), Outage::default());
         let server = MetadataServer::start(log, keys, config);
-        tokio::spawn(server.watch_without_peers());
+        server.start_events();
         // The service's rounds are at whole seconds, and the calls between them.
         tokio::time::sleep(Duration::from_millis(500)).await;
         let service = RemoteServices(Wire::new(server));

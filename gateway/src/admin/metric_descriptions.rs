@@ -16,6 +16,14 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "Panics that the process has survived, such as one in a request",
     ),
     (
+        "strongroom_job_failures_total",
+        "Failed steps of a background job of this process",
+    ),
+    (
+        "strongroom_job_failing_seconds",
+        "For how long a background job of a server has kept failing",
+    ),
+    (
         "strongroom_data_spare_disks",
         "How many more disks can fail before objects become unreadable; below 0: some are unreadable now",
     ),
@@ -433,6 +441,7 @@ mod tests {
             "disk",
             "storage-node",
             "metadata/state",
+            "jobs",
             "metadata/raft",
             "metadata/service",
             "client",

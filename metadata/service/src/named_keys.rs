@@ -11,6 +11,7 @@ pub(crate) use removal::DueRemovals;
 use crate::keyring::named_keys::NamedKeyContext;
 use crate::server::{MetadataServer, report_damaged};
 use bytes::Bytes;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{ClusterCommand, Command, NamedKeyCommand};
 use metadata_state::queries::datasets::{KeptObject, kept_objects, storing_bucket};
 use metadata_state::queries::removals::removals_are_held;
@@ -21,6 +22,7 @@ use metadata_state::tables::{
     BUCKETS, BucketRow, DATASETS, KeptVersion, LockRow, NAMED_KEYS, NamedKeyRow, TableKey,
 };
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::attributes::Attributes;
@@ -262,14 +264,16 @@ impl MetadataServer {
             _ => false,
         })
     }
+}
 
-    /// Seals named keys again after the ring key was replaced, and removes those whose waiting period is over.
-    /// Returns whether a removal is unfinished.
-    pub(crate) async fn named_key_round(
-        &self,
-        removals: &mut DueRemovals,
-    ) -> Result<bool, MetadataError> {
-        let (held, now_ms, is_held) = self
+/// Seals named keys again after the ring key was replaced, and removes those whose waiting period is over.
+impl Job<MetadataServer> for DueRemovals {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        let (held, now_ms, is_held) = server
             .read(|store| {
                 let now_ms = cluster_time_ms(store)?;
                 Ok((held_keys(store)?, now_ms, removals_are_held(store)?))
@@ -284,16 +288,17 @@ impl MetadataServer {
             {
                 due.push((name.clone(), due_ms));
             }
-            if !self.keys.is_current(&secret)
-                && let Ok(opened) = self.keys.open_named_key(context(&key), &secret)
+            if !server.keys.is_current(&secret)
+                && let Ok(opened) = server.keys.open_named_key(context(&key), &secret)
             {
-                let to = self.keys.seal_named_key(context(&key), &opened);
+                let to = server.keys.seal_named_key(context(&key), &opened);
                 let from = secret;
-                self.propose(propose(NamedKeyCommand::Reseal { name, from, to }))
+                server
+                    .propose(propose(NamedKeyCommand::Reseal { name, from, to }))
                     .await?;
             }
         }
-        self.remove_due_keys(removals, due).await
+        Ok(server.remove_due_keys(self, due, turn.deadline()).await?)
     }
 }
 

@@ -8,6 +8,7 @@
 //! | `/raft/trail-page` | [`TrailPageRequest`] | [`PeerPage`], from every server |
 //! | `/raft/settings` | nothing | the values in the server's file, once it has the cluster's; from every server |
 //! | `/raft/erased` | [`RingErasure`] | nothing, once it is in the log |
+//! | `/raft/jobs` | nothing | the records of its background jobs; from every server |
 //! | `/raft/backups` | nothing | the backups that the server has or finds off site, or why it cannot list them; from every server |
 
 use bytes::Bytes;
@@ -30,8 +31,10 @@ pub(crate) const TRAIL_PAGE_PATH: &str = "/raft/trail-page";
 pub(crate) const ERASED_PATH: &str = "/raft/erased";
 pub(crate) const SETTINGS_PATH: &str = "/raft/settings";
 pub(crate) const BACKUPS_PATH: &str = "/raft/backups";
+pub(crate) const JOBS_PATH: &str = "/raft/jobs";
 /// All of them.
-pub(crate) const PEER_PATHS: [&str; 8] = [
+pub(crate) const PEER_PATHS: [&str; 9] = [
+    JOBS_PATH,
     BACKUPS_PATH,
     RING_PATH,
     KEY_DISCLOSURE_PATH,

@@ -21,6 +21,7 @@ mod downtime;
 mod enrolment;
 mod event_calls;
 mod findings;
+mod job_calls;
 mod kept_backups;
 mod label_names;
 mod lag_metrics;
@@ -38,11 +39,11 @@ pub use backup_folder::BackupFolder;
 pub(crate) use enrolment::CallerEnrolment;
 pub use kept_backups::OffSiteBackups;
 
-use crate::events;
 use crate::server::MetadataServer;
 use crate::server_secrets::SecretsFile;
 use backups::LastBackup;
 use ca::{Authority, Identity, Role, TrustList};
+use jobs::Schedule;
 use metadata_raft::RaftNode;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::reply::Reply;
@@ -53,8 +54,6 @@ use rpc::{AddressBook, AddressResolver};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-use tokio::task::JoinHandle;
-use types::background::essential;
 use types::wire::admin::{ServerInfo, ServerRole, ServerSettings};
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::ServerBackups;
@@ -93,11 +92,6 @@ pub struct Registrar {
     off_site: OnceLock<Option<Arc<dyn OffSiteBackups>>>,
     trust: TrustList,
     gate: Arc<ReadmissionGate>,
-    watch_task: JoinHandle<()>,
-    ring_task: JoinHandle<()>,
-    lag_task: JoinHandle<()>,
-    copy_task: JoinHandle<()>,
-    events_task: JoinHandle<()>,
     this: Weak<Self>,
 }
 
@@ -147,13 +141,6 @@ impl Registrar {
         if let Err(error) = gate.learn(&node.applied_rows()) {
             tracing::debug!(%error, "the servers cannot be read now");
         }
-        let look = applied_rows::watch_applied_rows(
-            Arc::downgrade(&node),
-            trust.clone(),
-            config.is_some(),
-            Arc::clone(&gate),
-        );
-        let events = events::watch::run(Arc::downgrade(&server), Arc::downgrade(&node));
         let registrar = Arc::new_cyclic(|registrar| Self {
             server,
             node,
@@ -162,27 +149,38 @@ impl Registrar {
             off_site: OnceLock::new(),
             trust: trust.clone(),
             gate,
-            watch_task: tokio::spawn(essential("admission of servers", look)),
-            ring_task: tokio::spawn(essential(
-                "rotation of the ring key",
-                ring_key_rotation::follow(Weak::clone(registrar)),
-            )),
-            lag_task: tokio::spawn(essential(
-                "lag of replication",
-                lag_metrics::follow(Weak::clone(registrar)),
-            )),
-            copy_task: tokio::spawn(essential(
-                "copy on the data disks",
-                crate::disk_copy::keeper::follow(Weak::clone(registrar)),
-            )),
-            events_task: tokio::spawn(essential("events", events)),
             this: Weak::clone(registrar),
         });
         if registrar.config.is_some() {
             let census = kept_backups::MemberCensus(Arc::downgrade(&registrar));
             registrar.server.list_backups_by(Arc::new(census));
         }
+        registrar.start_jobs();
         registrar
+    }
+
+    fn start_jobs(self: &Arc<Self>) {
+        let (jobs, each_second) = (&self.server.jobs, Schedule::every(POLL_INTERVAL));
+        jobs.start(
+            "admission of servers",
+            each_second,
+            self,
+            applied_rows::AppliedRows::new(),
+        );
+        if self.config.is_some() {
+            let rotation = ring_key_rotation::RingKeys::default();
+            jobs.start(
+                "rotation of the ring key",
+                each_second.pause_first(),
+                self,
+                rotation,
+            );
+        }
+        let seldom = Schedule::every(10 * POLL_INTERVAL).first_after(POLL_INTERVAL);
+        jobs.start("lag of replication", seldom, self, lag_metrics::LagMetrics);
+        let copy = crate::disk_copy::keeper::follow(Arc::downgrade(self));
+        jobs.run_beside("copy on the data disks", Box::pin(copy));
+        self.server.start_events();
     }
 
     /// The service behind it.
@@ -263,16 +261,6 @@ impl Registrar {
         let row = row.await?;
         let row = row.filter(|row| row.removed.is_none() && !row.held);
         row.ok_or(MetadataError::NoSuchServer)
-    }
-}
-
-impl Drop for Registrar {
-    fn drop(&mut self) {
-        self.watch_task.abort();
-        self.ring_task.abort();
-        self.lag_task.abort();
-        self.copy_task.abort();
-        self.events_task.abort();
     }
 }
 

@@ -20,6 +20,7 @@ use crate::upkeep::disk_reports::DiskReports;
 use crate::upkeep::placement_index::PlacementIndex;
 use crate::upkeep::repair_tally::RepairTally;
 use ca::Credentials;
+use jobs::{Jobs, Leader};
 use metadata_raft::RaftNode;
 use metadata_raft::replicated_log::{LogError, ReplicatedLog};
 use metadata_state::command::{Command, Proposal};
@@ -34,13 +35,14 @@ use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::id::{BucketId, NodeId, SessionId};
 use types::profile::Profile;
 use types::wire::metadata::{CallRepetition, MetadataError};
 use types::wire::recovery::ServerBackups;
+
+/// Why jobs that delete have to wait.
+pub(crate) const DELETIONS_HELD: &str = "deletions are held since a restore or a crash";
 
 /// What a server's file says. Settings of the cluster may replace it: the service goes by [`KnownSettings`].
 #[derive(Clone, Debug)]
@@ -80,6 +82,14 @@ pub enum Pace {
 impl Pace {
     /// In cluster time.
     pub const TRIAL_OLD_KEYS_LAST: Duration = Duration::from_secs(15);
+
+    /// Between two looks for work on keys.
+    pub(crate) fn look_interval(self) -> Duration {
+        Duration::from_secs(match self {
+            Self::Normal => 10,
+            Self::Trial => 1,
+        })
+    }
 }
 
 impl ServerConfig {
@@ -153,13 +163,12 @@ pub struct MetadataServer {
     pub(crate) audit: OnceLock<CallAudit>,
     /// Held while the slots of a lost disk move to another one.
     pub(crate) replacing: Arc<tokio::sync::Mutex<()>>,
-    pub(crate) stop: watch::Sender<bool>,
-    pub(crate) tasks: Mutex<Vec<JoinHandle<()>>>,
+    pub(crate) jobs: Jobs,
     this: Weak<Self>,
 }
 
 impl MetadataServer {
-    /// A server whose periodic tasks do not run yet.
+    /// A server whose jobs do not run yet.
     pub(crate) fn new(
         log: Arc<dyn ReplicatedLog>,
         keys: Keyring,
@@ -195,8 +204,7 @@ impl MetadataServer {
             credentials: OnceLock::new(),
             audit: OnceLock::new(),
             replacing: Arc::default(),
-            stop: watch::Sender::new(false),
-            tasks: Mutex::default(),
+            jobs: Jobs::default(),
             this: Weak::clone(this),
         })
     }
@@ -227,15 +235,14 @@ impl MetadataServer {
         let _already_set = self.credentials.set(credentials);
     }
 
-    /// Stops the periodic tasks. The log goes on until its owner stops it.
+    /// Its background jobs. The program adds its own.
+    pub fn jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+
+    /// Stops the jobs. The log goes on until its owner stops it.
     pub async fn shutdown(&self) {
-        self.stop.send_replace(true);
-        let tasks = std::mem::take(&mut *self.tasks.lock());
-        for task in tasks {
-            if let Err(error) = task.await {
-                tracing::error!(%error, "a task of the metadata server failed");
-            }
-        }
+        self.jobs.shutdown().await;
     }
 
     /// Proposes a command. A refusal becomes an error.
@@ -289,6 +296,13 @@ pub(crate) async fn run_to_completion<T: Send + 'static>(
 }
 
 types::metadata_calls!(answered by MetadataServer);
+
+impl Leader for MetadataServer {
+    fn term(&self) -> Option<u64> {
+        let term = || self.raft_node().map_or(0, |node| node.leadership().term);
+        self.log.leads().then(term)
+    }
+}
 
 impl CallRepetition for MetadataServer {
     fn repeats_calls(&self) -> bool {

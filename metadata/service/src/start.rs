@@ -1,44 +1,56 @@
-//! Starts the service and its periodic tasks.
+//! Starts the service and its jobs. The registrar and the audit start further ones.
 
 use crate::keyring::Keyring;
+use crate::leader::clock::Clock;
+use crate::leader::destruction::Destruction;
+use crate::leader::destruction_targets::CopyRecords;
+use crate::leader::key_rotation::KeyRotation;
+use crate::leader::lifecycle::Lifecycles;
+use crate::leader::recoding::{self, RecodingQueue, RetiredShards};
+use crate::leader::sweep::Sweep;
+use crate::named_keys::DueRemovals;
+use crate::objects::key_destruction::LeftoverKeys;
 use crate::server::{MetadataServer, ServerConfig};
-use crate::{leader, upkeep};
+use crate::temporary_keys::TokenKeys;
+use crate::transfers::TransferUpkeep;
+use crate::upkeep::slot_moves::SlotMoves;
+use jobs::{Job, Schedule};
 use metadata_raft::replicated_log::ReplicatedLog;
 use std::sync::Arc;
-use types::background::essential;
+use std::time::Duration;
 
 impl MetadataServer {
     /// Starts the service on a running log. Cluster time moves on while this server leads.
     pub fn start(log: impl ReplicatedLog, keys: Keyring, config: ServerConfig) -> Arc<Self> {
-        Self::start_on(Arc::new(log), keys, config)
+        let server = Self::new(Arc::new(log), keys, config);
+        server.start_leader_jobs();
+        server
     }
 
-    /// This is not generic, so that the tasks are compiled once.
-    fn start_on(log: Arc<dyn ReplicatedLog>, keys: Keyring, config: ServerConfig) -> Arc<Self> {
-        let server = Self::new(log, keys, config);
-        let stopped = server.stop.subscribe();
-        server.tasks.lock().extend([
-            tokio::spawn(essential(
-                "cluster time",
-                leader::clock::run(server.clone(), stopped.clone()),
-            )),
-            tokio::spawn(essential(
-                "lifecycle rules",
-                leader::lifecycle::run(server.clone(), stopped.clone()),
-            )),
-            tokio::spawn(essential(
-                "recoding",
-                leader::recoding::run(server.clone(), stopped.clone()),
-            )),
-            tokio::spawn(essential(
-                "retention of recoded shards",
-                leader::recoding::run_retention(server.clone(), stopped.clone()),
-            )),
-            tokio::spawn(essential(
-                "moves of slots",
-                upkeep::slot_moves::run(server.clone(), stopped),
-            )),
-        ]);
-        server
+    /// This is not generic, so that the jobs are compiled once.
+    fn start_leader_jobs(self: &Arc<Self>) {
+        let every = |seconds| Schedule::every(Duration::from_secs(seconds));
+        let seldom = Schedule::every(self.config.pace.look_interval());
+        let ms = Duration::from_millis;
+        self.lead::<Clock>("cluster time", every(1));
+        self.lead::<Sweep>("reclaiming", every(1).bulk(ms(750)));
+        self.lead::<SlotMoves>("moves of slots", every(1).pause_first());
+        self.lead::<Lifecycles>("lifecycle rules", every(60).pause_first().bulk(ms(200)));
+        self.lead::<RecodingQueue>(
+            recoding::JOB,
+            every(10).bulk(ms(500)).retry_after(ms(1000), ms(1000)),
+        );
+        self.lead::<RetiredShards>("retention of recoded shards", every(10).bulk(ms(750)));
+        self.lead::<KeyRotation>("rotation of bucket keys", seldom.bulk(ms(750)));
+        self.lead::<LeftoverKeys>("keys of deleted buckets", seldom);
+        self.lead::<TokenKeys>("keys of session tokens", seldom);
+        self.lead::<DueRemovals>("named keys", seldom.bulk(ms(250)));
+        self.lead::<Destruction>("destruction", seldom.bulk(ms(250)));
+        self.lead::<CopyRecords>("records of copies", seldom);
+        self.lead::<TransferUpkeep>("leftovers of transfers", seldom);
+    }
+
+    fn lead<J: Job<Self> + Default>(self: &Arc<Self>, name: &'static str, schedule: Schedule) {
+        self.jobs.start_on_leader(name, schedule, self, J::default);
     }
 }

@@ -6,6 +6,8 @@
 
 mod tokens;
 
+pub(crate) use tokens::TokenKeys;
+
 use crate::server::MetadataServer;
 use metadata_state::feature_level;
 use metadata_state::queries::policies::{AppliedPolicy, policies_for_user, policies_of};

@@ -1,39 +1,44 @@
 //! Deletes the shards of dead blobs, and reports it. The metadata service says which.
 
-use super::{POLL_INTERVAL, UpkeepWorker};
+use super::UpkeepWorker;
 use crate::disks::open_disk::queue::DeleteError;
 use crate::volumes::plan::DeletedShards;
+use jobs::{Failure, Job, Outcome, Turn};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use types::DiskId;
+use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{DeleteTask, RunSlot};
 
-impl UpkeepWorker {
-    pub(super) async fn run_deletions(&self) {
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            if !self.hints.deletes.is_time_to_ask() {
-                continue;
-            }
-            for disk in self.serving_disks().await {
-                self.while_serving(disk, self.run_delete_tasks(disk)).await;
+pub(super) struct Deletions;
+
+impl Job<UpkeepWorker> for Deletions {
+    async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
+        if worker.hints.deletes.is_time_to_ask() || turn.is_retry() {
+            for disk in worker.serving_disks().await {
+                if let Some(Err(error)) = worker
+                    .while_serving(disk, worker.run_delete_tasks(disk, turn))
+                    .await
+                {
+                    turn.fail(format!("{disk}: {error}"));
+                }
             }
         }
+        Ok(Outcome::Idle)
     }
+}
 
+impl UpkeepWorker {
     /// Works through the delete tasks of a disk.
-    async fn run_delete_tasks(&self, disk: DiskId) {
+    async fn run_delete_tasks(&self, disk: DiskId, turn: &Turn) -> Result<(), MetadataError> {
         let mut after: Option<RunSlot> = None;
         loop {
-            let tasks = match self.upkeep.deletes(disk, after).await {
-                Ok(tasks) => tasks,
-                Err(error) => {
-                    tracing::debug!(%disk, %error, "delete tasks are fetched again later");
-                    return;
-                }
+            let tasks = self.upkeep.deletes(disk, after).await?;
+            let Some(last) = tasks.last() else {
+                return Ok(());
             };
-            let Some(last) = tasks.last() else { return };
             after = Some(last.at);
-            let removals = tasks.iter().map(|task| self.delete_run(disk, task));
+            let removals = tasks.iter().map(|task| self.delete_run(disk, task, turn));
             let removals = futures::future::join_all(removals);
             let removed = self.node.throttle().run_piece(removals).await;
             let done: Vec<RunSlot> = removed.into_iter().flatten().collect();
@@ -41,12 +46,12 @@ impl UpkeepWorker {
                 continue;
             }
             if let Err(error) = self.upkeep.deleted(disk, done).await {
-                tracing::debug!(%disk, %error, "deletes are reported again later");
+                turn.fail(format!("{disk}: {error}"));
             }
         }
     }
 
-    async fn delete_run(&self, disk: DiskId, task: &DeleteTask) -> Option<RunSlot> {
+    async fn delete_run(&self, disk: DiskId, task: &DeleteTask, turn: &Turn) -> Option<RunSlot> {
         let RunSlot {
             group,
             first_chunk,
@@ -54,7 +59,12 @@ impl UpkeepWorker {
         } = task.at;
         let chunks = first_chunk..=first_chunk.plus(u64::from(task.chunks).max(1) - 1);
         let deleted = self.node.delete(disk, group, slot, chunks, task.epoch);
-        self.count_deletion(disk, deleted.await).map(|_| task.at)
+        let deleted = deleted.await;
+        // The other refusals pass by themselves, or the disk's state shows them.
+        if let Err(error @ DeleteError::Full { .. }) = &deleted {
+            turn.fail(error);
+        }
+        self.count_deletion(disk, deleted).map(|_| task.at)
     }
 
     /// Counts deleted shards. `None` means that the delete must be tried again.

@@ -8,12 +8,14 @@
 //! it with a restore.
 
 use super::UpkeepWorker;
+use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use std::error::Error;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::GroupTable;
+use types::wire::metadata::MetadataError;
 use types::wire::upkeep::SealedAccess;
 
 /// Time between copies while slots move.
@@ -21,8 +23,8 @@ const COPY_INTERVAL: Duration = Duration::from_secs(5);
 /// The list of who has access is copied again after this time even if it is unchanged, because the copy says
 /// until when it is valid.
 const ACCESS_RENEWAL_INTERVAL: Duration = Duration::from_secs(600);
-/// Time before a failed copy is tried again.
-const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// Longest time before a failed copy is tried again.
+const LONGEST_RETRY: Duration = Duration::from_secs(15);
 
 /// Where the copies are stored.
 pub trait GroupTableCopyStore: Debug + Send + Sync {
@@ -47,53 +49,76 @@ impl UpkeepWorker {
         }
     }
 
-    /// Copies each new table. If several follow each other quickly, only the last one.
-    pub(super) async fn copy_tables(&self) {
-        let Some(store) = &self.config.table_copies else {
-            return;
-        };
-        let (mut access, mut renewed): (Option<Arc<SealedAccess>>, _) = (None, Instant::now());
-        loop {
-            tokio::time::sleep(COPY_INTERVAL).await;
-            let known = access
-                .as_ref()
-                .filter(|_| renewed.elapsed() < ACCESS_RENEWAL_INTERVAL);
-            let newer = match self.upkeep.access(known.map(|access| access.version)).await {
-                Ok(newer) => newer,
-                Err(error) => {
-                    tracing::debug!(%error, "the list of who has access is copied later");
-                    None
-                }
+    pub(super) fn start_table_copies(self: &Arc<Self>) {
+        if let Some(store) = self.config.table_copies.clone() {
+            let schedule = Schedule::every(COPY_INTERVAL)
+                .pause_first()
+                .retry_after(COPY_INTERVAL, LONGEST_RETRY);
+            let job = TableCopies {
+                store,
+                access: None,
+                renewed: Instant::now(),
             };
-            let table = self.table();
-            // No table has been learnt yet.
-            if table.version == 0 || newer.is_none() && table.version == self.copied_table().version
-            {
-                continue;
-            }
-            if let Some(newer) = newer {
-                (access, renewed) = (Some(Arc::new(newer)), Instant::now());
-            }
-            let (store, new_table, who_has_access) =
-                (Arc::clone(store), Arc::clone(&table), access.clone());
-            let written = tokio::task::spawn_blocking(move || {
-                store.write_copy(&new_table, who_has_access.as_deref())
-            });
-            let written = written.await;
-            match written.unwrap_or_else(|broken| Err(broken.into())) {
-                Ok(copy) => {
-                    (self.node.keep_group_table(table.incarnation(), copy.into())).await;
-                    *self.copied_table.lock() = table;
-                }
-                Err(error) => {
-                    tracing::warn!(
-                        error,
-                        "the copy of the group table was not written; disks keep the shards of slots that have moved away"
-                    );
-                    access = None;
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                }
-            }
+            self.jobs
+                .start("copies of the group table", schedule, self, job);
         }
+    }
+}
+
+/// Copies each new table. If several follow each other quickly, only the last one.
+struct TableCopies {
+    store: Arc<dyn GroupTableCopyStore>,
+    access: Option<Arc<SealedAccess>>,
+    renewed: Instant,
+}
+
+impl Job<UpkeepWorker> for TableCopies {
+    async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
+        let known = self
+            .access
+            .as_ref()
+            .filter(|_| self.renewed.elapsed() < ACCESS_RENEWAL_INTERVAL);
+        let newer = match worker
+            .upkeep
+            .access(known.map(|access| access.version))
+            .await
+        {
+            Ok(newer) => newer,
+            Err(MetadataError::NoSuchCall) => None,
+            Err(error) => {
+                turn.fail(format!("the list of who has access is not copied: {error}"));
+                None
+            }
+        };
+        let table = worker.table();
+        // No table has been learnt yet.
+        if table.version == 0 || newer.is_none() && table.version == worker.copied_table().version {
+            return Ok(Outcome::Idle);
+        }
+        if let Some(newer) = newer {
+            (self.access, self.renewed) = (Some(Arc::new(newer)), Instant::now());
+        }
+        let (store, new_table, access) = (
+            Arc::clone(&self.store),
+            Arc::clone(&table),
+            self.access.clone(),
+        );
+        let written =
+            tokio::task::spawn_blocking(move || store.write_copy(&new_table, access.as_deref()));
+        let written = written.await.unwrap_or_else(|broken| Err(broken.into()));
+        let copy = written.map_err(|error| {
+            self.access = None;
+            let cause = error
+                .source()
+                .map(|cause| format!(": {cause}"))
+                .unwrap_or_default();
+            format!("{error}{cause}; disks keep the shards of slots that have moved away")
+        })?;
+        worker
+            .node
+            .keep_group_table(table.incarnation(), copy.into())
+            .await;
+        *worker.copied_table.lock() = table;
+        Ok(Outcome::Idle)
     }
 }

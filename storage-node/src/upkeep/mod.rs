@@ -32,18 +32,17 @@ use crate::upkeep::repair::rebuild::ShardRebuilder;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use jobs::{Jobs, Schedule};
 use metrics::{Counter, counter};
 use pace::RepairPacer;
 use parking_lot::{Mutex, RwLock};
 use recent_rate::RecentRate;
+use reconcile::ComparedDisks;
 use scrub::DiskScrubTasks;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use task_hints::TaskHints;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
-use types::background::essential;
 use types::placement::GroupTable;
 use types::shard::ChunkDescription;
 use types::wire::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
@@ -62,6 +61,15 @@ pub use wall_clock::WallClock;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time before work is tried again that could not be done.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Time between reports to the leader while nothing changes.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The jobs that are woken when a disk begins or ceases to serve.
+const COMPARISON: &str = "comparison with the metadata";
+const SCRUBS: &str = "scrubs";
+
+/// Why moves and repairs wait.
+const PAUSED: &str = "an operator has paused them: strongroom repair resume";
 
 /// Intervals and limits of background work.
 #[derive(Clone, Debug)]
@@ -130,8 +138,8 @@ pub struct UpkeepWorker {
     config: UpkeepConfig,
     scrubs: DiskScrubTasks,
     collectors: OrphanCollectors,
-    stop: watch::Sender<bool>,
-    tasks: Mutex<Vec<JoinHandle<()>>>,
+    compared: ComparedDisks,
+    jobs: Jobs,
 }
 
 /// Work since the process started.
@@ -214,59 +222,65 @@ impl UpkeepWorker {
             config,
             scrubs: DiskScrubTasks::default(),
             collectors: OrphanCollectors::default(),
-            stop: watch::Sender::new(false),
-            tasks: Mutex::default(),
+            compared: ComparedDisks::default(),
+            jobs: Jobs::default(),
         });
-        let spawn = |name, work: fn(Arc<Self>) -> BoxFuture<'static, ()>| {
-            let (worker, mut stopped) = (Arc::clone(&worker), worker.stop.subscribe());
-            tokio::spawn(essential(name, async move {
-                tokio::select! {
-                    () = work(worker) => {}
-                    _ = stopped.wait_for(|stop| *stop) => {}
-                }
-            }))
-        };
-        let tasks = vec![
-            spawn("deletions", |worker| {
-                Box::pin(async move { worker.run_deletions().await })
-            }),
-            spawn("repairs", |worker| {
-                Box::pin(async move { worker.run_repairs().await })
-            }),
-            spawn("moves", |worker| {
-                Box::pin(async move { worker.run_moves().await })
-            }),
-            spawn("reports of capacity", |worker| {
-                Box::pin(async move { worker.report_capacities().await })
-            }),
-            spawn("reports of progress", |worker| {
-                Box::pin(async move { worker.report_progress().await })
-            }),
-            spawn("copies of the group table", |worker| {
-                Box::pin(async move { worker.copy_tables().await })
-            }),
-            spawn("comparison with the metadata", |worker| {
-                Box::pin(async move { worker.run_reconciliation().await })
-            }),
-            // Ends by itself, after it has saved its bookmarks.
-            tokio::spawn(essential(
-                "scrubs",
-                Arc::clone(&worker).run_scrubs(worker.stop.subscribe()),
-            )),
-        ];
-        *worker.tasks.lock() = tasks;
+        worker.start_jobs();
         worker
+    }
+
+    fn start_jobs(self: &Arc<Self>) {
+        let (jobs, each_second) = (&self.jobs, Schedule::every(POLL_INTERVAL));
+        let report = Schedule::every(REPORT_INTERVAL);
+        jobs.start(
+            "deletions",
+            each_second.pause_first(),
+            self,
+            deletions::Deletions,
+        );
+        jobs.start("repairs", each_second.pause_first(), self, repair::Repairs);
+        jobs.start(
+            "moves",
+            Schedule::every(Duration::ZERO),
+            self,
+            moves::Moves::default(),
+        );
+        let comparing = Schedule::every(RETRY_INTERVAL.min(self.config.reconcile_interval));
+        jobs.start(COMPARISON, comparing, self, reconcile::Comparison);
+        jobs.start(SCRUBS, report, self, scrub::Scrubs::default());
+        jobs.start(
+            "reports of capacity",
+            each_second,
+            self,
+            moves::CapacityReports::default(),
+        );
+        jobs.start("reports of progress", report, self, pace::ProgressReports);
+        jobs.start(
+            "reports of slot sizes",
+            report.while_busy(Duration::ZERO),
+            self,
+            reconcile::SlotSizeReports::default(),
+        );
+        self.start_table_copies();
+        let (worker, mut changes) = (Arc::clone(self), self.node.changes());
+        let follow = async move {
+            while changes.changed().await.is_ok() {
+                worker.jobs.wake(COMPARISON);
+                worker.jobs.wake(SCRUBS);
+            }
+        };
+        jobs.run_beside("changes of disks", follow.boxed());
+    }
+
+    /// Its jobs. The program adds its own.
+    pub fn jobs(&self) -> &Jobs {
+        &self.jobs
     }
 
     /// Stops all background work. A shard that is being stored is stored completely or not at all.
     pub async fn shutdown(&self) {
-        self.stop.send_replace(true);
-        let tasks = std::mem::take(&mut *self.tasks.lock());
-        for task in tasks {
-            if let Err(error) = task.await {
-                tracing::error!(%error, "a background task ended unexpectedly");
-            }
-        }
+        self.jobs.shutdown().await;
+        self.save_bookmarks().await;
     }
 
     /// Work that was done so far.

@@ -10,12 +10,16 @@
 
 use super::pace::CONCURRENT_SHARDS;
 use super::repair::peers::Presence;
-use super::{POLL_INTERVAL, UpkeepWorker};
+use super::{PAUSED, POLL_INTERVAL, REPORT_INTERVAL, UpkeepWorker};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use jobs::{Failure, Job, Outcome, Turn};
 use parking_lot::Mutex;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -44,69 +48,86 @@ struct CopyProgress {
     has_left_out: AtomicBool,
 }
 
-impl UpkeepWorker {
-    /// Every disk works on its own. So one that copies for hours, or hangs, does not hold up others.
-    pub(super) async fn run_moves(&self) {
-        let find_disks = async || {
+/// Every disk works on its own. So one that copies for hours, or hangs, does not hold up others. A step drives them all
+/// for a second, so the job has no pauses.
+#[derive(Default)]
+pub(super) struct Moves {
+    served: BTreeSet<DiskId>,
+    disks: FuturesUnordered<BoxFuture<'static, DiskId>>,
+}
+
+impl Job<UpkeepWorker> for Moves {
+    async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
+        let mut look = pin!(async {
             tokio::time::sleep(POLL_INTERVAL).await;
-            self.refresh_table().await;
-            self.serving_disks().await
-        };
-        let mut served = BTreeSet::new();
-        let mut disks = FuturesUnordered::new();
-        let mut next_disks = Box::pin(find_disks());
-        loop {
+            (worker.refresh_table().await, worker.serving_disks().await)
+        });
+        let (table, serving) = loop {
             tokio::select! {
-                serving = &mut next_disks => {
-                    for disk in serving {
-                        if served.insert(disk) {
-                            disks.push(async move {
-                                self.while_serving(disk, self.run_disk_moves(disk)).await;
-                                disk
-                            });
-                        }
-                    }
-                    next_disks = Box::pin(find_disks());
-                }
-                Some(ended) = disks.next() => {
-                    served.remove(&ended);
+                biased;
+                found = &mut look => break found,
+                Some(ended) = self.disks.next() => {
+                    self.served.remove(&ended);
                 }
             }
-        }
-    }
-
-    /// Reports the sizes and failures of the disks. The metadata leader distributes slots accordingly.
-    pub(super) async fn report_capacities(&self) {
-        let shards = async || -> u64 {
-            self.node
-                .report()
-                .await
-                .iter()
-                .map(|disk| disk.shards)
-                .sum()
         };
-        loop {
-            let reported = shards().await;
-            for notes in self.node.capacity_reports().chunks(MAX_TASKS as usize) {
-                match self.upkeep.note_disks(notes.to_vec()).await {
-                    // The metadata server runs an older build, which distributes slots without regard to
-                    // size.
-                    Ok(()) | Err(MetadataError::NoSuchCall) => {}
-                    Err(error) => {
-                        tracing::debug!(%error, "the capacities of the disks are reported later")
-                    }
-                }
-            }
-            // The last report says what is lost with a disk, so changes are reported sooner.
-            for _ in 0..TASK_INTERVAL.as_secs() {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-                if shards().await != reported {
-                    break;
-                }
+        for disk in serving {
+            if self.served.insert(disk) {
+                let worker = Arc::clone(worker);
+                self.disks.push(Box::pin(async move {
+                    worker
+                        .while_serving(disk, worker.run_disk_moves(disk))
+                        .await;
+                    disk
+                }));
             }
         }
+        let moving = table.groups.iter().filter_map(|group| group.moving);
+        let coming = moving.filter(|slot| self.served.contains(&slot.to)).count();
+        turn.report(format!("slots to copy: {coming}"));
+        Ok(match worker.pacer.is_paused() {
+            true => Outcome::waiting(PAUSED),
+            false => Outcome::more_if(coming > 0),
+        })
     }
+}
 
+/// Reports the sizes and failures of the disks. The metadata leader distributes slots accordingly.
+#[derive(Default)]
+pub(super) struct CapacityReports {
+    /// When the last report was sent, and how many shards the disks had.
+    last: Option<(Instant, u64)>,
+}
+
+impl Job<UpkeepWorker> for CapacityReports {
+    async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
+        let shards: u64 = worker
+            .node
+            .report()
+            .await
+            .iter()
+            .map(|disk| disk.shards)
+            .sum();
+        // The last report says what is lost with a disk, so changes are reported sooner.
+        if self
+            .last
+            .is_some_and(|(at, reported)| reported == shards && at.elapsed() < REPORT_INTERVAL)
+        {
+            return Ok(Outcome::NotDue);
+        }
+        for notes in worker.node.capacity_reports().chunks(MAX_TASKS as usize) {
+            match worker.upkeep.note_disks(notes.to_vec()).await {
+                // The metadata server runs an older build, which distributes slots without regard to size.
+                Ok(()) | Err(MetadataError::NoSuchCall) => {}
+                Err(error) => turn.fail(error),
+            }
+        }
+        self.last = Some((Instant::now(), shards));
+        Ok(Outcome::Idle)
+    }
+}
+
+impl UpkeepWorker {
     /// Copies the slots that a disk takes over, and cleans up those that it has given away.
     async fn run_disk_moves(&self, disk: DiskId) {
         let tasks = Mutex::default();

@@ -5,6 +5,7 @@
 
 use super::recent_rate::RecentRate;
 use super::{POLL_INTERVAL, UpkeepWorker, serves};
+use jobs::{Failure, Job, Outcome, Turn};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,8 +21,6 @@ use types::{ByteCount, DiskId, GroupId};
 
 /// Shards that are rebuilt or copied for one disk at once, while there are no client requests. One sync covers several.
 pub(super) const CONCURRENT_SHARDS: usize = 8;
-/// Time between reports while nothing is written.
-const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// Work that was slower than the limit may catch up by this much.
 const MAX_CATCH_UP: Duration = Duration::from_millis(500);
 
@@ -56,31 +55,29 @@ struct Written {
     rate: RecentRate,
 }
 
-impl UpkeepWorker {
-    /// Reports the progress of each disk, and learns the pace and which disks are away.
-    pub(super) async fn report_progress(&self) {
-        loop {
-            let reports = self.node.report().await;
-            let serving = reports.iter().filter(|report| serves(report));
-            let disks: Vec<_> = serving.map(|disk| self.pacer.progress(disk)).collect();
-            for some in disks.chunks(MAX_TASKS as usize) {
-                match self.upkeep.note_progress(some.to_vec()).await {
-                    Ok(orders) => {
-                        self.pacer.set(orders.pace);
-                        self.rebuilder.peers.set_away(orders.away);
-                    }
-                    // The metadata server runs an older build, which has no orders.
-                    Err(MetadataError::NoSuchCall) => {}
-                    Err(error) => tracing::debug!(%error, "the progress is reported later"),
+/// Reports the progress of each disk, and learns the pace and which disks are away.
+pub(super) struct ProgressReports;
+
+impl Job<UpkeepWorker> for ProgressReports {
+    async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
+        let reports = worker.node.report().await;
+        let serving = reports.iter().filter(|report| serves(report));
+        let disks: Vec<_> = serving.map(|disk| worker.pacer.progress(disk)).collect();
+        for some in disks.chunks(MAX_TASKS as usize) {
+            match worker.upkeep.note_progress(some.to_vec()).await {
+                Ok(orders) => {
+                    worker.pacer.set(orders.pace);
+                    worker.rebuilder.peers.set_away(orders.away);
                 }
+                // The metadata server runs an older build, which has no orders.
+                Err(MetadataError::NoSuchCall) => {}
+                Err(error) => turn.fail(error),
             }
-            let works = disks.iter().any(|it| it.move_rate + it.repair_rate > 0);
-            tokio::time::sleep(match works {
-                true => POLL_INTERVAL,
-                false => IDLE_REPORT_INTERVAL,
-            })
-            .await;
         }
+        if disks.iter().any(|it| it.move_rate + it.repair_rate > 0) {
+            turn.pause_for(POLL_INTERVAL);
+        }
+        Ok(Outcome::Idle)
     }
 }
 

@@ -37,9 +37,9 @@ pub use shares::unseal;
 pub use vault::VaultKey;
 
 use anyhow::{Context, Result, ensure};
-use host::background_task::BackgroundTask;
 use host::files::{self, FileAccess};
 use host::server_folder::ServerFolder;
+use jobs::Jobs;
 use metadata::server_secrets::{KeyFiles, ServerSecrets};
 use seal::RootKey;
 use serde::{Deserialize, Serialize};
@@ -130,14 +130,11 @@ pub fn keeper(home: &ServerFolder) -> Result<Option<Keeper>> {
 }
 
 /// Starts to renew the token of a running server, if Vault keeps its root key.
-pub fn start_token_renewal(home: &ServerFolder) -> Result<Option<BackgroundTask>> {
-    Ok(match keeper(home)? {
-        Some(Keeper::Vault(vault)) => Some(BackgroundTask::spawn(
-            "token for Vault",
-            vault_token::keep_alive(vault),
-        )),
-        _ => None,
-    })
+pub fn start_token_renewal(home: &ServerFolder, jobs: &Jobs) -> Result<()> {
+    if let Some(Keeper::Vault(vault)) = keeper(home)? {
+        vault_token::start(vault, jobs);
+    }
+    Ok(())
 }
 
 /// The key files of a metadata server, with its root key if that is kept outside. Changes none of them: the server may be

@@ -4,10 +4,13 @@
 
 use super::vault::VaultKey;
 use anyhow::{Context, Result};
+use jobs::{Failure, Job, Jobs, Outcome, Schedule, Turn};
 use reqwest::Method;
 use serde_json::Value;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
+use zeroize::Zeroizing;
 
 /// How often the token's file is read. No renewal follows another one sooner.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -16,34 +19,44 @@ const LONGEST_RETRY: Duration = Duration::from_secs(60);
 /// A token is renewed at least so often, so the log soon shows that it was revoked.
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
-/// Renews whichever token is in the file. Does not return.
-pub(super) async fn keep_alive(vault: VaultKey) {
-    let mut retry = POLL_INTERVAL;
-    loop {
-        let token = vault.read_token().ok();
-        let wait = match renew(&vault).await {
-            Ok(wait) => {
-                retry = POLL_INTERVAL;
-                wait
-            }
-            Err(error) => {
-                tracing::warn!(
-                    "the token for {} was not renewed, and this server cannot start again without a valid one: \
-                     {error:#}",
-                    vault.describe()
-                );
-                retry = LONGEST_RETRY.min(retry * 2);
-                Some(retry)
-            }
-        };
-        let began = Instant::now();
-        loop {
-            sleep(POLL_INTERVAL).await;
-            if wait.is_some_and(|wait| began.elapsed() >= wait) || vault.read_token().ok() != token
-            {
-                break;
-            }
+/// Renews whichever token is in the file.
+struct TokenRenewal {
+    vault: VaultKey,
+    /// The token of the last attempt.
+    token: Option<Zeroizing<String>>,
+    /// `None`: this token gets no further attempt.
+    due: Option<Instant>,
+    retry: Duration,
+}
+
+pub(crate) fn start(vault: VaultKey, jobs: &Jobs) {
+    let job = TokenRenewal {
+        vault,
+        token: None,
+        due: Some(Instant::now()),
+        retry: POLL_INTERVAL,
+    };
+    jobs.start_alone("token for Vault", Schedule::every(POLL_INTERVAL), job);
+}
+
+impl Job<()> for TokenRenewal {
+    async fn step(&mut self, _: &Arc<()>, _: &Turn) -> Result<Outcome, Failure> {
+        let token = self.vault.read_token().ok();
+        if token == self.token && self.due.is_none_or(|due| Instant::now() < due) {
+            return Ok(Outcome::NotDue);
         }
+        self.token = token;
+        let wait = renew(&self.vault).await.inspect_err(|error| {
+            tracing::warn!(
+                "the token for {} was not renewed, and this server cannot start again without a valid one: \
+                 {error:#}",
+                self.vault.describe()
+            );
+self.retry = LONGEST_RETRY.min(self.retry * 2);
+self.due = Some(Instant::now() + self.retry);
+})?;
+        (self.retry, self.due) = (POLL_INTERVAL, wait.map(|wait| Instant::now() + wait));
+        Ok(Outcome::Idle)
     }
 }
 

@@ -60,6 +60,7 @@ mod tests {
         "client",
         "disk",
         "gateway",
+        "jobs",
         "metadata/raft",
         "metadata/service",
         "metadata/state",

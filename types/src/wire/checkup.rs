@@ -9,6 +9,7 @@
 //! The calls belong to [`MetadataService`](super::MetadataService) and [`UpkeepService`](super::UpkeepService).
 //! docs/design/verdict.md explains the whole.
 
+use super::jobs::FailingJob;
 use super::shard_store::PutError;
 use super::trouble::Trouble;
 use crate::id::{DiskId, NodeId};
@@ -30,6 +31,8 @@ pub struct Checkup {
     pub flapping: Vec<Flapping>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<Trouble>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failing_jobs: Vec<FailingJob>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,6 +17,7 @@ pub mod downtime;
 pub mod events;
 pub mod healing;
 pub mod inventory;
+pub mod jobs;
 pub mod labels;
 pub mod letters;
 pub mod metadata;
@@ -49,6 +50,7 @@ pub use approvals::{Approvals, approval_calls};
 pub use destruction::{Destructions, destruction_calls};
 pub use downtime::{DowntimeService, downtime_calls};
 pub use events::{EventLog, event_calls};
+pub use jobs::{JobList, job_calls};
 pub use labels::{LabelNames, label_calls};
 pub use metadata::{MetadataService, metadata_calls};
 pub use recoding::{Recodings, recoding_calls};
@@ -82,6 +84,7 @@ pub fn all_calls() -> impl Iterator<Item = &'static CallSpec> {
         recovery_calls::CALLS,
         trail_calls::CALLS,
         event_calls::CALLS,
+        job_calls::CALLS,
         recoding_calls::CALLS,
         site_calls::CALLS,
         enrolment_calls::CALLS,

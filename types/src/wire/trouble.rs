@@ -6,6 +6,7 @@
 //! ```
 
 use super::healing::Seconds;
+use super::jobs::JobRecord;
 use crate::id::{DiskId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -48,6 +49,9 @@ pub struct Vitals {
     pub complaints: Vec<Complaint>,
     /// The metadata servers that have just answered it.
     pub reached: Vec<NodeId>,
+    /// Empty for a metadata server, which is asked for its jobs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jobs: Vec<JobRecord>,
 }
 
 /// The leader's answer to a gateway's vitals.

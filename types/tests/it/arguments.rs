@@ -14,6 +14,7 @@ use strongroom_types::wire::metadata::{
     Arrival, ErasureObstacle, LeftOutObject, LeftOutReason, RecordIdentity, ShardVerdict, WallTime,
 };
 use types::placement::{Disk, Slot};
+use types::wire::JobList;
 use types::wire::accounts::{AccessKeySecret, AccessKeyState, NewAccessKey, PolicyDocument};
 use types::wire::admin::ServerRole;
 use types::wire::approvals::ApprovalSubject;
@@ -354,6 +355,7 @@ fn member_calls(line: &Line) {
     send(line.name_server(NODE, Some("node1".into())));
     send(line.server_names());
     send(line.events(Some(7), 50));
+    send(line.jobs());
     send(line.unreadable(Some(NODE), Some((BUCKET, key()))));
     send(line.adopt_disk(DISK, NODE));
     send(line.create_token(ServerRole::Storage, 3600));

@@ -1,8 +1,10 @@
 //! The checkup and the question whether servers may stop, against golden files.
 
 use super::{golden, profile, types};
+use types::wire::admin::ServerRole;
 use types::wire::calls::Leadership;
 use types::wire::checkup::*;
+use types::wire::jobs::{JobError, JobRecord, JobState, ServerJobs};
 use types::wire::scrub::ScrubNews;
 use types::wire::shard_store::PutError;
 use types::wire::stopping::*;
@@ -39,6 +41,7 @@ pub(super) fn gateway_vitals() -> GatewayVitals {
         vitals: Vitals {
             complaints: vec![complaint],
             reached: vec![NODE],
+            jobs: Vec::new(),
         },
         readable: vec![DISK],
     }
@@ -131,6 +134,7 @@ fn checkups_stay_the_same() {
             .map(flapping)
             .into(),
         troubles: Vec::new(),
+        failing_jobs: Vec::new(),
     };
     golden("checkup", &checkup);
     let outcomes = [
@@ -168,4 +172,35 @@ fn answers_about_stopping_stay_the_same() {
         in_maintenance: vec![NODE],
     };
     golden("stop-answer", &answer);
+}
+
+#[test]
+fn jobs_stay_the_same() {
+    use JobState::*;
+    let job = |state| JobRecord {
+        name: "repairs".into(),
+        state,
+        seconds: 40,
+        note: Some("why".into()),
+        failures: 3,
+        last_error: Some(JobError {
+            text: "error".into(),
+            seconds_ago: 2,
+        }),
+    };
+    let jobs = Vec::from([Idle, Working, Waiting, Retrying, Failing].map(job));
+    let vitals = Vitals {
+        jobs: jobs.clone(),
+        ..Vitals::default()
+    };
+    let server = ServerJobs {
+        server: NODE,
+        role: ServerRole::Storage,
+        jobs: Some(jobs),
+    };
+    let checkup = Checkup {
+        failing_jobs: server.failing().collect(),
+        ..Checkup::default()
+    };
+    golden("jobs", &(vitals, server, checkup));
 }

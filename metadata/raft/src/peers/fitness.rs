@@ -269,6 +269,7 @@ mod tests {
         let vitals = Vitals {
             complaints: complaints.iter().map(complaint).collect(),
             reached: Vec::new(),
+            jobs: Vec::new(),
         };
         let standing = Some(Standing {
             vitals,

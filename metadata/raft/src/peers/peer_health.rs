@@ -216,6 +216,7 @@ impl PeerMonitor {
                 .filter_map(|id| self.links.complaint(*id))
                 .collect(),
             reached: known.keys().copied().map(NodeId::new).collect(),
+            jobs: Vec::new(),
         };
         let volumes = voters.iter().filter_map(|id| known.get(id)?.volume_time());
         self.own.look(links, volumes.min()).await;

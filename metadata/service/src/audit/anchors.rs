@@ -2,19 +2,18 @@
 //! have to change the rows of all of them.
 
 use super::CallAudit;
-use super::switch::follow_settings;
+use super::switch::{AuditSettings, FOLLOW_INTERVAL};
 use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
 use crate::registrar::CallingOperator;
 use crate::server::{MetadataServer, unavailable};
 use bytes::Bytes;
+use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata_state::apply::DAY_MS;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::tables::{CLOCK, TRAIL_ANCHORS, TRAIL_DAYS, TableKey};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-use types::background::essential;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
 use types::wire::trail::{
@@ -31,67 +30,54 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl MetadataServer {
     /// Opens the trail for the rest of this run.
-    pub(crate) async fn start_audit(&self, audit: CallAudit) {
-        let node = audit.node;
+    pub(crate) async fn start_audit(self: &Arc<Self>, audit: CallAudit) {
         let _already_set = self.audit.set(audit);
         self.active_audit().await;
-        let following = follow_settings(self.shared(), self.stop.subscribe());
-        let anchoring = anchor_regularly(self.shared(), node, self.stop.subscribe());
-        let trimming = trim_regularly(self.shared(), node, self.stop.subscribe());
-        self.tasks.lock().extend([
-            tokio::spawn(essential("settings of the audit", following)),
-            tokio::spawn(essential("anchors of the audit", anchoring)),
-            tokio::spawn(essential("trimming of the audit", trimming)),
-        ]);
+        let jobs = &self.jobs;
+        jobs.start(
+            "settings of the audit",
+            Schedule::every(FOLLOW_INTERVAL),
+            self,
+            AuditSettings::default(),
+        );
+        let anchoring = Schedule::every(INTERVAL).pause_first().and_at_shutdown();
+        jobs.start("anchors of the audit", anchoring, self, Anchors::default());
+        jobs.start(
+            "trimming of the audit",
+            Schedule::every(TRIM_INTERVAL),
+            self,
+            Trimming,
+        );
     }
 }
 
 /// Removes records that are older than they have to be.
-async fn trim_regularly(
-    server: Arc<MetadataServer>,
-    node: NodeId,
-    mut stopped: watch::Receiver<bool>,
-) {
-    loop {
-        let trimmed = tokio::select! {
-            trimmed = server.trim_trail(node) => trimmed,
-            _ = stopped.wait_for(|stop| *stop) => return,
-        };
-        if let Err(error) = trimmed {
-            tracing::warn!(%error, "old records of the audit trail were not removed");
-        }
-        let pause = tokio::time::timeout(TRIM_INTERVAL, stopped.wait_for(|stop| *stop));
-        if pause.await.is_ok() {
-            return;
-        }
+struct Trimming;
+
+impl Job<MetadataServer> for Trimming {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        server.trim_trail().await?;
+        Ok(Outcome::Idle)
     }
 }
 
-async fn anchor_regularly(
-    server: Arc<MetadataServer>,
-    node: NodeId,
-    mut stopped: watch::Receiver<bool>,
-) {
-    let mut anchored = TrailHead::default();
-    let mut last = false;
-    while !last {
-        last = tokio::time::timeout(INTERVAL, stopped.wait_for(|stop| *stop))
-            .await
-            .is_ok();
-        let head = match server.audit.get() {
-            Some(audit) => audit.trail.head(),
-            None => return,
-        };
-        if head == anchored {
-            continue;
+#[derive(Default)]
+struct Anchors {
+    anchored: TrailHead,
+}
+
+impl Job<MetadataServer> for Anchors {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        let audit = server.audit.get().ok_or("there is no audit trail")?;
+        let (node, head, key) = (audit.node, audit.trail.head(), Bytes::new());
+        if head != self.anchored {
+            let sent = server.report_trail_end(TRAIL_PATH, TrailEnd { node, head, key });
+            tokio::time::timeout(TIMEOUT, sent)
+                .await
+                .or(Err("the leader does not answer"))??;
+            self.anchored = head;
         }
-        let key = Bytes::new();
-        let sent = server.report_trail_end(TRAIL_PATH, TrailEnd { node, head, key });
-        match tokio::time::timeout(TIMEOUT, sent).await {
-            Ok(Ok(())) => anchored = head,
-            Ok(Err(error)) => tracing::debug!(%error, "the end of the audit trail was not noted"),
-            Err(_) => tracing::debug!("the end of the audit trail was not noted in time"),
-        }
+        Ok(Outcome::Idle)
     }
 }
 
@@ -147,12 +133,12 @@ impl MetadataServer {
 
     /// Removes files whose records are all older than `audit_days` of running time. The log notes it first: a trail that
     /// begins later than the log says is not whole.
-    async fn trim_trail(&self, node: NodeId) -> Result<(), MetadataError> {
+    async fn trim_trail(&self) -> Result<(), MetadataError> {
         let (Some(audit), Some(_)) = (self.audit.get(), self.settings.number(Setting::AUDIT_DAYS))
         else {
             return Ok(());
         };
-        let settings = Arc::clone(&self.settings);
+        let (node, settings) = (audit.node, Arc::clone(&self.settings));
         let old = self.read(move |store| {
             let days = settings.number(Setting::AUDIT_DAYS).unwrap_or(u64::MAX);
             let now_ms = CLOCK.get(store, &())?.unwrap_or_default().running_ms();

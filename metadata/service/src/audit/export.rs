@@ -9,7 +9,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use types::background::essential;
 use types::codec;
 use types::wire::trail::AuditRecord;
 
@@ -42,17 +41,8 @@ pub trait AuditSink: Send + 'static {
 impl MetadataServer {
     /// Hands the records of this server's audit trail to `sink` until the server stops.
     pub fn export_audit(&self, sink: Box<dyn AuditSink>) {
-        let server = self.shared();
-        let mut stopped = self.stop.subscribe();
-        let exporting = async move {
-            tokio::select! {
-                _ = stopped.wait_for(|stop| *stop) => {}
-                () = export(server, sink) => {}
-            }
-        };
-        self.tasks
-            .lock()
-            .push(tokio::spawn(essential("export of the audit", exporting)));
+        self.jobs
+            .run_beside("export of the audit", Box::pin(export(self.shared(), sink)));
     }
 }
 

@@ -7,6 +7,7 @@ use super::CallAudit;
 use super::export::Outage;
 use crate::peer_calls::{TRAIL_PATH, TrailEnd};
 use crate::server::MetadataServer;
+use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata_raft::RaftNode;
 use metadata_raft::trail::{Retention, StoredTrail, TrailMover, TrailStore};
 use metadata_state::feature_level;
@@ -14,9 +15,8 @@ use metadata_state::tables::TRAIL_ANCHORS;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use types::NodeId;
-use types::background::essential;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
 use types::wire::trail::{TrailPage, TrailPosition, TrailQuery};
@@ -28,7 +28,25 @@ const FORMER_INTERVAL: Duration = Duration::from_secs(3600);
 /// After a failure, the pause doubles up to this. An attempt may send a whole file.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
-type Failure = Box<dyn Error + Send + Sync>;
+type MoveError = Box<dyn Error + Send + Sync>;
+
+struct TrailMoves {
+    mover: TrailMover,
+    outage: Outage,
+    former_due: Instant,
+}
+
+impl Job<MetadataServer> for TrailMoves {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        let audit = server.audit.get().ok_or("there is no audit trail")?;
+        let moved = server.move_trail_files(audit, &mut self.mover, &mut self.former_due);
+        moved
+            .await
+            .inspect_err(|error| self.outage.note(&**error))?;
+        self.outage.end();
+        Ok(Outcome::Idle)
+    }
+}
 
 impl MetadataServer {
     /// Moves the finished files of this server's audit trail to a store, until the server stops.
@@ -37,15 +55,14 @@ impl MetadataServer {
             return;
         };
         audit.trail.use_store(store, audit.node);
-        let (server, mut stopped) = (self.shared(), self.stop.subscribe());
-        self.tasks
-            .lock()
-            .push(tokio::spawn(essential("moving of the audit", async move {
-                tokio::select! {
-                    _ = stopped.wait_for(|stop| *stop) => {}
-                    () = server.move_trail_regularly() => {}
-                }
-            })));
+        let schedule = Schedule::every(MOVE_INTERVAL).retry_after(2 * MOVE_INTERVAL, LONGEST_PAUSE);
+        let job = TrailMoves {
+            mover: TrailMover::default(),
+            outage: Outage::new("s3"),
+            former_due: Instant::now(),
+        };
+        self.jobs
+            .start("moving of the audit", schedule, &self.shared(), job);
     }
 
     /// A page of what a former server has moved. It is empty if this server has no store.
@@ -62,36 +79,12 @@ impl MetadataServer {
         page.map_err(|error| MetadataError::Unavailable(error.to_string()))
     }
 
-    async fn move_trail_regularly(&self) {
-        let Some(audit) = self.audit.get() else {
-            return;
-        };
-        let (mut mover, mut outage) = (TrailMover::default(), Outage::new("s3"));
-        let (mut former_due, mut pause) = (Instant::now(), MOVE_INTERVAL);
-        loop {
-            match self
-                .move_trail_files(audit, &mut mover, &mut former_due)
-                .await
-            {
-                Ok(()) => {
-                    outage.end();
-                    pause = MOVE_INTERVAL;
-                }
-                Err(error) => {
-                    outage.note(&*error);
-                    pause = LONGEST_PAUSE.min(2 * pause);
-                }
-            }
-            sleep(pause).await;
-        }
-    }
-
     async fn move_trail_files(
         &self,
         audit: &CallAudit,
         mover: &mut TrailMover,
         former_due: &mut Instant,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), MoveError> {
         // A server that waits to be added, or has just started, has nothing to complain of.
         if audit.trail.head().records == 0 || !self.settings.is_confirmed() {
             return Ok(());
@@ -118,7 +111,7 @@ impl MetadataServer {
     }
 
     /// Returns once the rows have the key of this server's files.
-    async fn keep_trail_key(&self, audit: &CallAudit) -> Result<(), Failure> {
+    async fn keep_trail_key(&self, audit: &CallAudit) -> Result<(), MoveError> {
         let (node, own) = (audit.node, audit.trail.key());
         let row = || self.read(move |store| TRAIL_ANCHORS.get(store, &node));
         let mut sealed = row().await?.unwrap_or_default().key;

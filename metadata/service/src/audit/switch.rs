@@ -6,16 +6,17 @@
 use super::CallAudit;
 use super::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART, SWITCHED};
 use crate::server::MetadataServer;
+use jobs::{Failure, Job, Outcome, Turn};
+use metadata_raft::RaftNode;
 use metadata_state::feature_level;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use types::cluster_settings::Setting;
 use types::codec;
 use types::wire::trail::{AuditKind, AuditRecord};
 
 /// How often a server that gets no calls reads the cluster's settings.
-const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 impl MetadataServer {
     /// Whether this server records calls.
@@ -56,28 +57,27 @@ impl MetadataServer {
     }
 }
 
-pub(super) async fn follow_settings(
-    server: Arc<MetadataServer>,
-    mut stopped: watch::Receiver<bool>,
-) {
-    let follow = async {
-        let mut compacts = false;
-        loop {
-            if let Err(error) = server.confirm_settings().await {
-                tracing::debug!(%error, "the settings of the cluster are read later");
+#[derive(Default)]
+pub(super) struct AuditSettings {
+    compacts: bool,
+}
+
+impl Job<MetadataServer> for AuditSettings {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        let has_no_leader = |node: &RaftNode| node.leadership().leader.is_none();
+        match server.confirm_settings().await {
+            // As while it waits to be added.
+            Err(_) if server.raft_node().is_some_and(has_no_leader) => {
+                return Ok(Outcome::waiting("this server knows no leader"));
             }
-            if let (false, Some(audit)) = (compacts, server.audit.get())
-                && let Ok(feature_level::COMPACT_TRAILS..) =
-                    server.read(feature_level::of_cluster).await
-            {
-                audit.trail.use_compact_files();
-                compacts = true;
-            }
-            tokio::time::sleep(FOLLOW_INTERVAL).await;
+            confirmed => confirmed?,
+        };
+        if let (false, Some(audit)) = (self.compacts, server.audit.get())
+            && server.read(feature_level::of_cluster).await? >= feature_level::COMPACT_TRAILS
+        {
+            audit.trail.use_compact_files();
+            self.compacts = true;
         }
-    };
-    tokio::select! {
-        () = follow => {}
-        _ = stopped.wait_for(|stop| *stop) => {}
+        Ok(Outcome::Idle)
     }
 }

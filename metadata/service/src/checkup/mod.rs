@@ -9,10 +9,12 @@
 //! | `vitals` | the reports of servers about their own work, and the answers to them |
 //! | `troubles` | who is to blame for what they report |
 //! | `disk_times` | which data disks hang or are slow |
+//! | `job_reports` | the background jobs of all servers |
 //! | `stopping` | whether servers may stop now |
 
 pub(crate) mod disk_times;
 pub(crate) mod gateways;
+pub(crate) mod job_reports;
 mod stopping;
 pub(crate) mod troubles;
 mod vitals;
@@ -31,6 +33,7 @@ use tokio::time::{Instant, sleep, timeout};
 use types::NodeId;
 use types::wire::admin::ServerRole;
 use types::wire::checkup::{Checkup, GatewayCheck, Part, ProbeReport, ReplicaCheck};
+use types::wire::jobs::ServerJobs;
 use types::wire::metadata::MetadataError;
 
 /// How long gateways have for a probe, and replicas to catch up, before the checkup says what it knows.
@@ -60,16 +63,18 @@ impl MetadataServer {
 
     pub(crate) async fn checkup(&self, max_age_ms: u64) -> Result<Checkup, MetadataError> {
         let gateways = self.check_gateways(Duration::from_millis(max_age_ms));
-        let (gateways, replicas, flapping) = tokio::join!(
+        let (gateways, replicas, flapping, jobs) = tokio::join!(
             gateways,
             self.check_replicas(CHECKUP_TIMEOUT),
-            self.flapping()
+            self.flapping(),
+            self.jobs_of_cluster()
         );
         Ok(Checkup {
             gateways: gateways?,
             replicas,
             flapping: flapping?,
             troubles: self.troubles(),
+            failing_jobs: jobs?.iter().flat_map(ServerJobs::failing).collect(),
         })
     }
 

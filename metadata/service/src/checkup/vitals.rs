@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::wire::admin::ServerRole;
 use types::wire::metadata::MetadataError;
 use types::wire::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
 use types::{DiskId, NodeId};
@@ -30,6 +31,9 @@ impl MetadataServer {
             sightings.disk_times.hear(time, now);
         }
         sightings
+            .jobs
+            .hear(server, ServerRole::Storage, &vitals.jobs, now);
+        sightings
             .complaints
             .hear(server, Reporter::Storage, vitals, now);
         Ok(())
@@ -51,6 +55,10 @@ impl MetadataServer {
                 sightings.complaints.hear_second_hand(disk.node, now);
             }
         }
+        self.sightings
+            .lock()
+            .jobs
+            .hear(gateway, ServerRole::Gateway, &report.vitals.jobs, now);
         self.sightings
             .lock()
             .complaints

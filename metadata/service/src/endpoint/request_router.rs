@@ -26,8 +26,8 @@ use crate::endpoint::label_scoped::LabelScoped;
 use crate::endpoint::node_scoped::NodeScoped;
 use crate::endpoint::permissions::is_allowed;
 use crate::peer_calls::{
-    BACKUPS_PATH, ERASED_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS, RING_PATH,
-    RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
+    BACKUPS_PATH, ERASED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
+    RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
 use crate::registrar::{CallerEnrolment, CallingOperator, Registrar, RegistrarConfig};
 use ca::{Identity, PeerCertificate, Role, TrustList};
@@ -49,8 +49,8 @@ use types::wire::service::CallSpec;
 use types::wire::trouble::Padded;
 use types::wire::{
     UpkeepService, account_calls, admin_calls, approval_calls, destruction_calls, downtime_calls,
-    enrolment_calls, event_calls, find_call, label_calls, metadata_calls, recoding_calls,
-    recovery_calls, site_calls, trail_calls, upkeep_calls, usage_calls,
+    enrolment_calls, event_calls, find_call, job_calls, label_calls, metadata_calls,
+    recoding_calls, recovery_calls, site_calls, trail_calls, upkeep_calls, usage_calls,
 };
 
 /// Longest call. One call completes an upload of ten thousand parts.
@@ -245,6 +245,9 @@ async fn serve(
         let backups = registrar.own_kept_backups().await;
         return make_response(StatusCode::OK, codec::encode(&backups));
     }
+    if path == JOBS_PATH {
+        return make_response(StatusCode::OK, codec::encode(&server.jobs.records()));
+    }
     if path == RING_PATH {
         let taken = codec::decode::<RingKeyTransfer>(body)
             .map_err(|error| MetadataError::Malformed(error.to_string()))
@@ -327,6 +330,7 @@ async fn serve(
         recovery_calls::PREFIX => recovery_calls::answer(&operator, name, body),
         trail_calls::PREFIX => trail_calls::answer(&operator, name, body),
         event_calls::PREFIX => event_calls::answer(&operator, name, body),
+        job_calls::PREFIX => job_calls::answer(&operator, name, body),
         recoding_calls::PREFIX => recoding_calls::answer(&operator, name, body),
         site_calls::PREFIX => site_calls::answer(&operator, name, body),
         admin_calls::PREFIX => {

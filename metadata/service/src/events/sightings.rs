@@ -5,6 +5,7 @@
 
 use crate::checkup::disk_times::DiskTimes;
 use crate::checkup::gateways::GatewayRoll;
+use crate::checkup::job_reports::JobReports;
 use crate::checkup::troubles::ComplaintBoard;
 use crate::server::MetadataServer;
 use metadata_state::tables::{DISK_CONTENTS, DiskContentRow};
@@ -53,6 +54,7 @@ pub(crate) struct Sightings {
     pub(crate) gateways: GatewayRoll,
     pub(crate) complaints: ComplaintBoard,
     pub(crate) disk_times: DiskTimes,
+    pub(crate) jobs: JobReports,
     /// Absences that have ended, and are not in the rows yet.
     pub(crate) interruptions: Vec<(Part, Absence)>,
 }

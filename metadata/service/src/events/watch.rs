@@ -8,7 +8,7 @@ use super::sightings::{Sighting, Sightings};
 use super::transitions::UnsettledStates;
 use crate::server::MetadataServer;
 use crate::upkeep::placement_index::PlacementIndex;
-use futures::future::BoxFuture;
+use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata_raft::RaftNode;
 use metadata_state::apply::MAX_NOTED;
 use metadata_state::command::ClusterCommand;
@@ -18,7 +18,7 @@ use metadata_state::tables::{
     DELETION_HOLD, DISK_CONTENTS, DISKS, DiskContentRow, REPAIRS, WATCHED_STATES,
 };
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::wire::admin::MetadataMember;
@@ -38,47 +38,24 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The content of a disk that reports is written again when it differs by this fraction.
 const CONTENT_FRACTION: u64 = 100;
 
-/// Watches the cluster whenever this server leads.
-pub(crate) async fn run(server: Weak<MetadataServer>, node: Weak<RaftNode>) {
-    let members = || {
-        let node = node.upgrade()?;
-        Some((node.leadership().term, node.members()))
-    };
-    watch_while_leading(server, &members).await;
-}
-
 impl MetadataServer {
-    /// Records events for a server whose log is not Raft's, and which therefore has no registrar to do it. Ends with
-    /// the server.
-    pub fn watch_without_peers(&self) -> BoxFuture<'static, ()> {
-        let server = Arc::downgrade(&self.shared());
-        Box::pin(watch_while_leading(server, &|| Some((0, Vec::new()))))
+    /// Records events whenever this server leads. A registrar starts this.
+    pub fn start_events(self: &Arc<Self>) {
+        let schedule = Schedule::every(ROUND).pause_first();
+        self.jobs
+            .start_on_leader("events", schedule, self, Watch::default);
     }
 }
 
-/// `members` returns the term and the metadata servers, or `None` once the log has stopped.
-async fn watch_while_leading(
-    server: Weak<MetadataServer>,
-    members: &(dyn Fn() -> Option<(u64, Vec<MetadataMember>)> + Sync),
-) {
-    let mut watch = Watch::default();
-    let mut term = None;
-    loop {
-        tokio::time::sleep(ROUND).await;
-        let (Some(server), Some((now_in, members))) = (server.upgrade(), members()) else {
-            return;
-        };
-        let leads_in = server.log.leads().then_some(now_in);
-        let led_in = std::mem::replace(&mut term, leads_in);
-        if led_in.is_some() && led_in != leads_in {
-            watch = Watch::default();
-            *server.sightings.lock() = Sightings::default();
-        }
-        if leads_in.is_some()
-            && let Err(error) = watch.round(&server, members).await
-        {
-            tracing::debug!(%error, "events are recorded later");
-        }
+impl Job<MetadataServer> for Watch {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        let members = server.raft_node().map(RaftNode::members);
+        self.round(server, members.unwrap_or_default()).await?;
+        Ok(Outcome::Idle)
+    }
+
+    fn forget(server: &MetadataServer) {
+        *server.sightings.lock() = Sightings::default();
     }
 }
 

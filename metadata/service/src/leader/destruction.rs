@@ -15,8 +15,9 @@
 //! The key of a bucket that has lost something must be replaced, since it opens the data keys of deleted objects.
 
 use super::destruction_targets::{TargetSearch, UnsealedTarget, unsealed_targets};
-use crate::server::MetadataServer;
+use crate::server::{DELETIONS_HELD, MetadataServer};
 use futures::future::join_all;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{
     ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep,
 };
@@ -30,6 +31,7 @@ use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DELETED_BUCKETS, DROPPED_DATASETS, DestructionRow, KekRow, RING_KEY};
+use std::sync::Arc;
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
@@ -38,8 +40,11 @@ const BUCKETS_AT_ONCE: usize = 64;
 /// Most rows of users that are sealed again in one round.
 const ROWS_AT_ONCE: usize = 256;
 
+const NO_RING_KEY: &str = "the new ring key is not in use yet";
+
 /// What is due.
 enum DestructionStep {
+    Wait(&'static str),
     /// A cancelled erasure has left rows with names.
     ForgetQueue,
     Delete {
@@ -58,44 +63,76 @@ enum DestructionStep {
     },
 }
 
-impl MetadataServer {
-    /// Continues the destruction that is under way. Returns whether there is more to do at once.
-    pub(crate) async fn destruction_round(
-        &self,
-        search: &mut TargetSearch,
-    ) -> Result<bool, MetadataError> {
-        let (ring, buckets, rows) = match self.read(due_step).await? {
-            None => return Ok(false),
-            Some(DestructionStep::Delete { number }) => {
-                return self.delete_targets(number, search).await.map(|()| true);
-            }
-            Some(DestructionStep::ForgetQueue) => {
-                return self.propose_erasure(EraseStep::Forget).await.map(|()| true);
-            }
-            Some(DestructionStep::Seal(targets)) => {
-                return self.seal_targets(targets, search).await.map(|()| true);
-            }
-            Some(DestructionStep::AwaitSweep) => return Ok(true),
-            Some(DestructionStep::Begin { number }) => {
-                self.release_requests().await?;
-                // With nothing left to delete, this takes names out of stored answers.
-                self.propose(Command::DeleteTarget(DeleteTarget { number }))
-                    .await?;
-                let begin = DestructionCommand::Begin { number };
-                self.propose_destruction(begin).await?;
-                tracing::warn!(number, "what was deleted until now is being destroyed");
-                return Ok(false);
-            }
-            Some(DestructionStep::Replace {
-                ring,
-                buckets,
-                rows,
-            }) => (ring, buckets, rows),
+#[derive(Default)]
+pub(crate) struct Destruction(TargetSearch);
+
+impl Job<MetadataServer> for Destruction {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        let Some(step) = server.read(due_step).await? else {
+            return Ok(Outcome::Idle);
         };
-        if self.keys.used_version() != ring {
-            return Ok(false);
+        match step {
+            DestructionStep::Wait(reason) => return Ok(Outcome::waiting(reason)),
+            DestructionStep::Delete { number } => {
+                turn.report("deletes what the operators have named");
+                server
+                    .delete_targets(number, &mut self.0, turn.deadline())
+                    .await?;
+            }
+            DestructionStep::ForgetQueue => server.propose_erasure(EraseStep::Forget).await?,
+            DestructionStep::Seal(targets) => {
+                turn.report("searches for copies");
+                server
+                    .seal_targets(targets, &mut self.0, turn.deadline())
+                    .await?;
+            }
+            DestructionStep::AwaitSweep => {
+                turn.report("the rows of deleted buckets are being removed")
+            }
+            DestructionStep::Begin { number } => {
+                server.begin_destruction_of_keys(number).await?;
+                return Ok(Outcome::waiting(NO_RING_KEY));
+            }
+            DestructionStep::Replace { ring, .. } if server.keys.used_version() != ring => {
+                return Ok(Outcome::waiting(NO_RING_KEY));
+            }
+            DestructionStep::Replace { buckets, rows, .. } => {
+                turn.report("replaces keys");
+                let has_more = buckets.len() == BUCKETS_AT_ONCE;
+                server.replace_keys(buckets, rows, turn).await?;
+                if !has_more {
+                    return Ok(Outcome::waiting(
+                        "old keys still exist: strongroom destroy status",
+                    ));
+                }
+            }
         }
-        let has_more = buckets.len() == BUCKETS_AT_ONCE;
+        Ok(Outcome::More)
+    }
+}
+
+impl MetadataServer {
+    async fn begin_destruction_of_keys(&self, number: u64) -> Result<(), MetadataError> {
+        self.release_requests().await?;
+        // With nothing left to delete, this takes names out of stored answers.
+        self.propose(Command::DeleteTarget(DeleteTarget { number }))
+            .await?;
+        let begin = DestructionCommand::Begin { number };
+        self.propose_destruction(begin).await?;
+        tracing::warn!(number, "what was deleted until now is being destroyed");
+        Ok(())
+    }
+
+    async fn replace_keys(
+        &self,
+        buckets: Vec<(BucketId, u32)>,
+        rows: Vec<OldAccount>,
+        turn: &Turn,
+    ) -> Result<(), MetadataError> {
         let leaving = buckets.into_iter();
         let leaving = leaving.map(|(bucket, version)| self.leave_old_ring(bucket, version));
         for left in join_all(leaving).await {
@@ -109,10 +146,11 @@ impl MetadataServer {
                 }
                 Err(error) => {
                     tracing::error!(%error, owner = old.owner, "a key or policy does not open: nothing is destroyed until it is removed");
+                    turn.fail("a key or policy does not open; the leader's log names its owner");
                 }
             }
         }
-        Ok(has_more)
+        Ok(())
     }
 
     /// Puts a bucket under the ring key in use. Its own key stays only if that opens nothing that is gone.
@@ -154,26 +192,27 @@ fn due_step(store: &Store) -> Result<Option<DestructionStep>, StoreError> {
         return Ok(None);
     };
     let ring = RING_KEY.get(store, &())?.unwrap_or_default();
-    Ok(match row.begun {
-        None if row.needs_new_approval() => None,
-        None => {
-            let now_ms = cluster_time_ms(store)?;
-            // By the rows of a backup, data may be deleted that is still needed.
-            let is_due = row.begins_ms <= now_ms && !removals_are_held(store)?;
-            let step = is_due.then(|| step_before_beginning(store, number, &row));
-            step.transpose()?
+    Ok(Some(match row.begun {
+        None if row.needs_new_approval() => DestructionStep::Wait("it needs a new approval"),
+        None if row.begins_ms > cluster_time_ms(store)? => {
+            DestructionStep::Wait("its waiting time is not over")
         }
+        // By the rows of a backup, data may be deleted that is still needed.
+        None if removals_are_held(store)? => DestructionStep::Wait(DELETIONS_HELD),
+        None => step_before_beginning(store, number, &row)?,
         // Rows that are not verified might hide a loss.
-        Some(_) if !store.is_verified() => None,
-        Some((_, renewed)) if ring.renewed >= renewed => Some(DestructionStep::Replace {
+        Some(_) if !store.is_verified() => {
+            DestructionStep::Wait("this server is verifying its rows")
+        }
+        Some((_, renewed)) if ring.renewed >= renewed => DestructionStep::Replace {
             ring: ring.used,
             buckets: old_keys_in_use(store, ring.used, BUCKETS_AT_ONCE)?,
             rows: old_accounts(store, ring.used)
                 .take(ROWS_AT_ONCE)
                 .collect::<Result<_, _>>()?,
-        }),
-        Some(_) => None,
-    })
+        },
+        Some(_) => DestructionStep::Wait(NO_RING_KEY),
+    }))
 }
 
 fn step_before_beginning(

@@ -9,6 +9,7 @@ use crate::keyring::targets::DestroyedTarget;
 use crate::server::MetadataServer;
 use crate::server::unopened;
 use bytes::Bytes;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, dead_records};
@@ -16,13 +17,11 @@ use metadata_state::queries::deletion_plan;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::TableKey;
 use metadata_state::tables::{DESTRUCTIONS, DestructionRow, SEALED_TARGETS};
-use std::time::Duration;
+use std::sync::Arc;
 use tokio::time::Instant;
 use types::wire::destruction::DestructionTarget;
 use types::wire::metadata::MetadataError;
 
-/// How long one round deletes or searches.
-const ROUND_BUDGET: Duration = Duration::from_millis(250);
 /// Most buckets with copies that are named for one target. A command holds the row twice when it is sealed again.
 const MAX_HOLDERS: usize = 1000;
 
@@ -48,15 +47,18 @@ impl MetadataServer {
         &self,
         number: u64,
         state: &mut TargetSearch,
+        deadline: Instant,
     ) -> Result<(), MetadataError> {
-        let began = Instant::now();
         let delete = Command::DeleteTarget(DeleteTarget { number });
         let mut deletes = true;
-        while deletes && began.elapsed() < ROUND_BUDGET {
+        while deletes {
             if !self.erasure_step(&mut state.keys).await? {
                 self.propose(delete.clone()).await?;
                 let row = self.read(move |store| DESTRUCTIONS.get(store, &number));
                 deletes = row.await?.is_some_and(|row| row.next_target().is_some());
+            }
+            if Instant::now() >= deadline {
+                break;
             }
         }
         if !deletes {
@@ -71,8 +73,8 @@ impl MetadataServer {
         &self,
         targets: Vec<UnsealedTarget>,
         state: &mut TargetSearch,
+        deadline: Instant,
     ) -> Result<(), MetadataError> {
-        let deadline = Instant::now() + ROUND_BUDGET;
         for UnsealedTarget {
             at,
             target,
@@ -146,17 +148,28 @@ impl MetadataServer {
             }
         }
     }
+}
 
-    /// Removes the dead records of copies in the stretch that begins at `from`, and moves `from` to the next one.
-    pub(super) async fn forget_copies_round(&self, from: &mut Bytes) -> Result<(), MetadataError> {
-        let first = from.clone();
-        let dead = self.read(move |store| dead_records(store, &first)).await?;
+/// Removes the dead records of copies, one stretch in each step.
+#[derive(Default)]
+pub(crate) struct CopyRecords {
+    next: Bytes,
+}
+
+impl Job<MetadataServer> for CopyRecords {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        let first = self.next.clone();
+        let dead = server
+            .read(move |store| dead_records(store, &first))
+            .await?;
         if !dead.keys.is_empty() {
-            let forget = NamespaceCommand::ForgetCopies { from: from.clone() };
-            self.propose(Command::Namespace(forget)).await?;
+            let forget = NamespaceCommand::ForgetCopies {
+                from: self.next.clone(),
+            };
+            server.propose(Command::Namespace(forget)).await?;
         }
-        *from = dead.next.unwrap_or_default();
-        Ok(())
+        self.next = dead.next.unwrap_or_default();
+        Ok(Outcome::Idle)
     }
 }
 

@@ -14,10 +14,10 @@
 //! Object data does not change. A bucket's key only seals data keys and values in rows. Several buckets are walked at
 //! once (`reseal_walk.rs`). While deletions are held after a restore, no key is destroyed.
 
-use super::clock::ROUND;
-use super::reseal_walk::ResealWalk;
-use crate::server::{MetadataServer, Pace};
+use super::reseal_walk::{ResealWalk, resealing_walks};
+use crate::server::{DELETIONS_HELD, MetadataServer, Pace};
 use futures::future::join_all;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
@@ -31,6 +31,7 @@ use metadata_state::tables::{
 };
 use seal::wrap;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::wire::events::EventKind;
@@ -47,9 +48,12 @@ const WORN_AT_ONCE: usize = 16;
 
 /// What a leader remembers between rounds.
 #[derive(Default)]
-pub(crate) struct KeyRotationState {
+pub(crate) struct KeyRotation {
     /// Whether no key is worn out, and none can become so.
     none_worn: bool,
+    looked: Option<Instant>,
+    /// Why a rotation could not go on at the last look.
+    obstacle: Option<&'static str>,
     walks: Vec<ResealWalk>,
     /// Buckets that were due for a walk at the last look.
     waiting: VecDeque<BucketId>,
@@ -62,6 +66,39 @@ enum RotationStep {
     Retire { rotated_by_ms: u64 },
     Walk { last: Option<ResealWalkRow> },
     Destroy { before: u32 },
+    Wait(&'static str),
+}
+
+impl Job<MetadataServer> for KeyRotation {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        let interval = server.config.pace.look_interval();
+        if !self.is_walking() || self.looked.is_none_or(|at| at.elapsed() >= interval) {
+            self.looked = Some(Instant::now());
+            if !self.none_worn {
+                self.none_worn = server.replace_worn(turn).await?;
+            }
+            server.begin_due(self).await?;
+        }
+        server.continue_walks(self, turn).await?;
+        if !self.is_walking() {
+            return Ok(self.obstacle.map_or(Outcome::Idle, Outcome::waiting));
+        }
+        let walks = server.read(resealing_walks).await?;
+        if let Some(slowest) = walks.iter().max_by_key(|walk| walk.seconds_left) {
+            turn.report(format!("the longest pass is at {slowest}"));
+        }
+        Ok(Outcome::More)
+    }
+}
+
+impl KeyRotation {
+    fn is_walking(&self) -> bool {
+        !self.walks.is_empty() || !self.waiting.is_empty()
+    }
 }
 
 impl MetadataServer {
@@ -102,19 +139,13 @@ impl MetadataServer {
         Ok(version)
     }
 
-    /// Continues the steps that are due, for a while. `look`: also looks for new ones.
-    pub(crate) async fn rekey_round(
+    /// Continues the walks that are due, until the turn is over.
+    async fn continue_walks(
         &self,
-        rekeying: &mut KeyRotationState,
-        look: bool,
+        rekeying: &mut KeyRotation,
+        turn: &Turn,
     ) -> Result<(), MetadataError> {
-        if look && !rekeying.none_worn {
-            rekeying.none_worn = self.replace_worn().await?;
-        }
-        if look {
-            self.begin_due(rekeying).await?;
-        }
-        let until = Instant::now() + ROUND;
+        let until = turn.deadline();
         loop {
             while rekeying.walks.len() < WALKS_AT_ONCE
                 && let Some(bucket) = rekeying.waiting.pop_front()
@@ -132,9 +163,7 @@ impl MetadataServer {
                         drop(rekeying.walked.insert(walk.bucket, walk.row))
                     }
                     Ok(()) => rekeying.walks.push(walk),
-                    Err(error) => {
-                        tracing::debug!(bucket = %walk.bucket, %error, "a walk for old keys goes on later");
-                    }
+                    Err(error) => turn.fail(format!("{}: {error}", walk.bucket)),
                 }
             }
             if rekeying.waiting.is_empty() || Instant::now() >= until {
@@ -144,7 +173,7 @@ impl MetadataServer {
     }
 
     /// Replaces some keys that may be worn out. Returns whether none is left, for good.
-    async fn replace_worn(&self) -> Result<bool, MetadataError> {
+    async fn replace_worn(&self, turn: &Turn) -> Result<bool, MetadataError> {
         let after = self.config.worn_after;
         let Some(worn) = self.read(move |store| worn_keys(store, after)).await? else {
             return Ok(false);
@@ -152,18 +181,19 @@ impl MetadataServer {
         for (bucket, version) in &worn {
             tracing::warn!(%bucket, version, "the bucket's key may have sealed too much before feature level 7: it is replaced");
             if let Err(error) = self.rotate_key(*bucket, *version).await {
-                tracing::debug!(%bucket, %error, "replacing its key failed, and will be tried again");
+                turn.fail(format!("{bucket}: {error}"));
             }
         }
         Ok(worn.is_empty())
     }
 
-    async fn begin_due(&self, rekeying: &mut KeyRotationState) -> Result<(), MetadataError> {
+    async fn begin_due(&self, rekeying: &mut KeyRotation) -> Result<(), MetadataError> {
         let (walked, wraps_ms) = (rekeying.walked.clone(), self.old_keys_last_ms());
         let due = self
             .read(move |store| due_steps(store, &walked, wraps_ms))
             .await?;
         rekeying.waiting.clear();
+        rekeying.obstacle = None;
         for (bucket, due) in due {
             match due {
                 RotationStep::Retire { rotated_by_ms } => {
@@ -178,6 +208,7 @@ impl MetadataServer {
                         rekeying.waiting.push_back(bucket);
                     }
                 }
+                RotationStep::Wait(reason) => rekeying.obstacle = Some(reason),
                 RotationStep::Destroy { before } => {
                     self.destroy_before(bucket, before).await?;
                     rekeying.walked.remove(&bucket);
@@ -206,7 +237,7 @@ impl MetadataServer {
                 return Ok(None);
             };
             let step = due_of(store, &row, walked.as_ref(), wraps_ms)?;
-            Ok(step.map(|step| (row, step)))
+            Ok(Some((row, step)))
         });
         match due.await? {
             Some((row, RotationStep::Walk { last })) => {
@@ -302,10 +333,8 @@ fn due_steps(
         let Some(row) = BUCKETS.get(store, &bucket)? else {
             continue;
         };
-        if version < row.kek_version
-            && let Some(what) = due_of(store, &row, walked.get(&bucket), wraps_ms)?
-        {
-            due.push((bucket, what));
+        if version < row.kek_version {
+            due.push((bucket, due_of(store, &row, walked.get(&bucket), wraps_ms)?));
         }
     }
     Ok(due)
@@ -316,24 +345,34 @@ fn due_of(
     row: &BucketRow,
     walked: Option<&ResealWalkRow>,
     wraps_ms: u64,
-) -> Result<Option<RotationStep>, StoreError> {
+) -> Result<RotationStep, StoreError> {
+    use RotationStep::{Destroy, Retire, Wait, Walk};
     let now_ms = cluster_time_ms(store)?;
     if row.live_keks.len() > 1 {
         let rotated_by_ms = now_ms.checked_sub(wraps_ms);
         let rotated_by_ms = rotated_by_ms.filter(|by_ms| row.rotated_ms <= *by_ms);
-        return Ok(rotated_by_ms.map(|rotated_by_ms| RotationStep::Retire { rotated_by_ms }));
+        let wait = Wait("uploads may still use an old key");
+        return Ok(rotated_by_ms.map_or(wait, |rotated_by_ms| Retire { rotated_by_ms }));
     }
     let before = row.kek_version;
     let last = RESEAL_WALKS.get(store, &row.bucket.id)?.or(walked.cloned());
     let last = last.filter(|last| last.kek_version == before);
     Ok(match last.as_ref().filter(|last| last.position.is_none()) {
         Some(ended) if ended.stale == 0 => {
-            let may_go = !removals_are_held(store)? && nobody_reads(store, ended.at_ms)?;
-            may_go.then_some(RotationStep::Destroy { before })
+            if removals_are_held(store)? {
+                Wait(DELETIONS_HELD)
+            } else if nobody_reads(store, ended.at_ms)? {
+                Destroy { before }
+            } else {
+                Wait("replaced objects need an old key until they are reclaimed")
+            }
         }
-        Some(ended) if ended.unreadable > 0 && now_ms < ended.at_ms + UNREADABLE_FOR_MS => None,
+        Some(ended) if ended.unreadable > 0 && now_ms < ended.at_ms + UNREADABLE_FOR_MS => {
+            Wait("some rows do not open; they are tried again each hour")
+        }
         // A walk over rows that are not verified might miss one, and a later leader would believe it.
-        _ => store.is_verified().then_some(RotationStep::Walk { last }),
+        _ if !store.is_verified() => Wait("this server is verifying its rows"),
+        _ => Walk { last },
     })
 }
 

@@ -9,7 +9,7 @@
 //!
 //! A bucket's row says how far its walk is, so that the next leader goes on there. A walk waits while the other servers'
 //! wall clocks contradict this one's, and while deletions are held after a restore. It reads a thousand versions at once
-//! and works for a fifth of each second, which leaves the rest to requests.
+//! and works for up to a fifth of each second, which leaves the rest to requests.
 //!
 //! Transitions come last. They wait while the queue of recoding is full, and the next day's walk takes their place.
 
@@ -21,6 +21,7 @@ use crate::server::MetadataServer;
 use crate::server::random;
 use due::{BucketWalk, due_walks};
 use futures::future::join_all;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{Command, Expire, ExpiredVersion, NamespaceCommand};
 use metadata_state::queries::expiry::ExpiryRules;
 use metadata_state::queries::recoding::has_room;
@@ -33,8 +34,7 @@ use seal::row;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 use types::Profile;
 use types::id::{BucketId, VersionId};
 use types::lifecycle::LifecycleRules;
@@ -45,17 +45,12 @@ pub(crate) use due::progress;
 
 /// So that a large bucket does not hold up the others.
 const WALKS_AT_ONCE: usize = 4;
-const INTERVAL: Duration = Duration::from_secs(1);
-/// Work in each interval.
-const ROUND: Duration = Duration::from_millis(200);
-/// How many intervals pass between two looks for buckets that are due.
-const INTERVALS_PER_LOOK: u32 = 60;
 /// A walk that finds nothing stores its position after so many versions.
 const STORED_EVERY: usize = 50_000;
 
 /// What a leader remembers between rounds.
 #[derive(Default)]
-pub(crate) struct LifecycleState {
+pub(crate) struct Lifecycles {
     walks: Vec<BucketWalk>,
     /// The bucket of the last walk. The next one begins after it, so that a bucket that fails does not block others.
     last: Option<BucketId>,
@@ -81,46 +76,24 @@ struct OpenRules {
     spinning: Option<Profile>,
 }
 
-pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
-    let mut interval = tokio::time::interval(INTERVAL);
-    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut state = LifecycleState::default();
-    let mut intervals = 0;
-    let mut works = false;
-    loop {
-        tokio::select! {
-            _ = interval.tick() => {}
-            _ = stopped.wait_for(|stop| *stop) => return,
-        }
-        if !server.log.leads() {
-            state = LifecycleState::default();
-            continue;
-        }
-        intervals = (intervals + 1) % INTERVALS_PER_LOOK;
-        if !works && intervals != 0 {
-            continue;
-        }
-        tokio::select! {
-            more = work(&server, &mut state) => works = more,
-            _ = stopped.wait_for(|stop| *stop) => return,
-        }
-    }
-}
-
-/// Works for the time that an interval has for it. Returns whether there is more to do.
-async fn work(server: &MetadataServer, state: &mut LifecycleState) -> bool {
-    let began = Instant::now();
-    while began.elapsed() < ROUND {
-        match server.lifecycle_round(state, server.log.wall_now()).await {
-            Ok(true) => {}
-            Ok(false) => return false,
-            Err(error) => {
-                tracing::debug!(%error, "carrying out lifecycle rules failed, and will be tried again");
-                return false;
+impl Job<MetadataServer> for Lifecycles {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        loop {
+            let wall = server.log.wall_now();
+            let outcome = server.lifecycle_round(self, wall, turn.deadline()).await?;
+            if outcome != Outcome::More || turn.is_over() {
+                let counts = self.walks.iter().filter_map(|walk| walk.counts);
+                let (read, all) =
+                    counts.fold((0, 0), |sum, walk| (sum.0 + walk.read, sum.1 + walk.all));
+                turn.report(format!("{read} of about {all} versions are read"));
+                return Ok(outcome);
             }
         }
     }
-    true
 }
 
 impl MetadataServer {
@@ -130,32 +103,35 @@ impl MetadataServer {
     /// # Errors
     /// When the log does not answer.
     pub async fn carry_out_lifecycles(&self, wall: WallTime) -> Result<(), MetadataError> {
-        let mut state = LifecycleState::default();
-        while self.lifecycle_round(&mut state, wall).await? {}
+        let mut state = Lifecycles::default();
+        let until = || Instant::now() + Duration::from_secs(1);
+        while self.lifecycle_round(&mut state, wall, until()).await? == Outcome::More {}
         Ok(())
     }
 
-    /// Continues the walks for a while, and begins those that are due. Returns whether there is more to do.
+    /// Continues the walks for a while, and begins those that are due.
     async fn lifecycle_round(
         &self,
-        state: &mut LifecycleState,
+        state: &mut Lifecycles,
         wall: WallTime,
-    ) -> Result<bool, MetadataError> {
-        let until = Instant::now() + ROUND;
+        until: Instant,
+    ) -> Result<Outcome, MetadataError> {
         let releases = self.release_staged().await?;
         self.begin_due_walks(state, wall).await?;
         let mut walks = std::mem::take(&mut state.walks);
         if walks.is_empty() {
-            return Ok(releases);
+            return Ok(Outcome::more_if(releases));
         }
         if !self.log.wall_is_confirmed().await {
             tracing::warn!(
                 "lifecycle rules wait: other servers do not confirm this server's clock"
             );
-            return Ok(false);
+            return Ok(Outcome::waiting(
+                "other servers do not confirm this server's clock",
+            ));
         }
         let rounds = walks.iter_mut().map(|it| self.walk_until(it, wall, until));
-        let (outcomes, mut more) = (join_all(rounds).await, Ok(true));
+        let (outcomes, mut more) = (join_all(rounds).await, Ok(Outcome::More));
         for (walk, outcome) in walks.into_iter().zip(outcomes) {
             match outcome {
                 Ok(WalkOutcome::GoesOn) => state.walks.push(walk),
@@ -167,13 +143,13 @@ impl MetadataServer {
         // A bucket that fails does not make the others pause.
         match state.walks.is_empty() {
             true => more,
-            false => Ok(true),
+            false => Ok(Outcome::More),
         }
     }
 
     async fn begin_due_walks(
         &self,
-        state: &mut LifecycleState,
+        state: &mut Lifecycles,
         wall: WallTime,
     ) -> Result<(), MetadataError> {
         let busy: Vec<_> = state.walks.iter().map(|walk| walk.bucket).collect();

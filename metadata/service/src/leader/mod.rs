@@ -1,11 +1,11 @@
-//! The leader's periodic work: clock, sweeps, key rotation, recoding, and destruction.
+//! The leader's jobs: clock, sweeps, key rotation, recoding, and destruction. `start.rs` has their schedules.
 
 pub(crate) mod clock;
-mod destruction;
+pub(crate) mod destruction;
 pub(crate) mod destruction_targets;
 mod erasure;
 pub(crate) mod key_rotation;
 pub(crate) mod lifecycle;
 pub(crate) mod recoding;
 pub(crate) mod reseal_walk;
-mod sweep;
+pub(crate) mod sweep;

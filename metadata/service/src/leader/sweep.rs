@@ -3,9 +3,9 @@
 //! A round looks what is due, proposes a command for each item, and looks again, until nothing is due or its time is
 //! over. The rest waits for the next round. If a command fails, the effects of earlier ones stay.
 
-use super::clock::ROUND;
-use crate::server::MetadataServer;
+use crate::server::{DELETIONS_HELD, MetadataServer};
 use futures::future::join_all;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_raft::time::millis;
 use metadata_state::apply::{BLOBS_PER_COMMAND, MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};
@@ -18,7 +18,6 @@ use metadata_state::tables::{
     PAST_VERSIONS, SWEEPS, SweepKind, TableKey, UPLOAD_AGES, USAGE_COUNT, UsageCountRow,
 };
 use std::sync::Arc;
-use tokio::time::Instant;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
 
@@ -51,26 +50,36 @@ impl MetadataServer {
         }
         Ok(())
     }
+}
 
-    /// Proposes everything that is due.
-    pub(crate) async fn sweep_round(&self) -> Result<(), MetadataError> {
-        let wraps_ms = millis(self.config.wraps_last);
-        let began = Instant::now();
+#[derive(Default)]
+pub(crate) struct Sweep;
+
+impl Job<MetadataServer> for Sweep {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        let wraps_ms = millis(server.config.wraps_last);
         loop {
-            let settings = Arc::clone(&self.settings);
-            let copy = Arc::clone(&self.disk_copy);
-            let due = self.read(move |store| {
+            let settings = Arc::clone(&server.settings);
+            let copy = Arc::clone(&server.disk_copy);
+            let due = server.read(move |store| {
                 let delays = RetentionDelays {
                     abandoned_ms: settings.millis(Setting::ABANDONED_AFTER),
                     reclaim_ms: settings.millis(Setting::RECLAIM_AFTER),
                     wraps_ms,
                     copied_ms: copy.deletions_copied_ms(store, &settings)?,
                 };
-                due_commands(store, delays)
+                Ok((due_commands(store, delays)?, removals_are_held(store)?))
             });
-            let due = due.await?;
+            let (due, is_held) = due.await?;
             if due.is_empty() {
-                return Ok(());
+                return Ok(match is_held {
+                    true => Outcome::waiting(DELETIONS_HELD),
+                    false => Outcome::Idle,
+                });
             }
             // Most sweeps change a few rows, and the two steps of reclaiming work on different blobs. So they share a sync.
             // A commit would wait too long behind several of the others.
@@ -78,15 +87,15 @@ impl MetadataServer {
                 use NamespaceCommand::{Condemn, Forget, Sweep};
                 matches!(command, Sweep { .. } | Condemn { .. } | Forget { .. })
             });
-            let propose = |command| self.propose(Command::Namespace(command));
+            let propose = |command| server.propose(Command::Namespace(command));
             for command in others {
                 propose(command).await?;
             }
             for swept in join_all(together.into_iter().map(propose)).await {
                 swept?;
             }
-            if began.elapsed() > ROUND {
-                return Ok(());
+            if turn.is_over() {
+                return Ok(Outcome::More);
             }
         }
     }

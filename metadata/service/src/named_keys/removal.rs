@@ -5,6 +5,7 @@
 
 use super::{buckets_of, page, propose};
 use crate::server::MetadataServer;
+use jobs::Outcome;
 use metadata_state::command::NamedKeyCommand;
 use metadata_state::queries::versions::VersionCursor;
 use metadata_state::store::{Store, StoreError};
@@ -18,8 +19,6 @@ use types::wire::metadata::MetadataError;
 
 /// How long an operator's request searches. What it does not reach, the leader finds later.
 const REQUEST_BUDGET: Duration = Duration::from_secs(2);
-/// How long the leader searches at a time, since the next tick waits for it.
-const ROUND_BUDGET: Duration = Duration::from_millis(250);
 /// How long the leader waits after it has found a locked version.
 const PAUSE: Duration = Duration::from_secs(3600);
 
@@ -62,14 +61,14 @@ impl MetadataServer {
         Ok(())
     }
 
-    /// Goes on removing the keys that are `due`. Returns whether a search is unfinished.
+    /// Goes on removing the keys that are `due`.
     pub(super) async fn remove_due_keys(
         &self,
         removals: &mut DueRemovals,
         due: Vec<(String, u64)>,
-    ) -> Result<bool, MetadataError> {
+        deadline: Instant,
+    ) -> Result<Outcome, MetadataError> {
         removals.0.retain(|key, _| due.contains(key));
-        let deadline = Instant::now() + ROUND_BUDGET;
         for key in due {
             let name = key.0.clone();
             let mut search = match removals.0.remove(&key) {
@@ -93,11 +92,14 @@ impl MetadataServer {
                 }
                 SearchOutcome::Unfinished => {
                     removals.0.insert(key, DueRemoval::Searching(search));
-                    return Ok(true);
+                    return Ok(Outcome::More);
                 }
             }
         }
-        Ok(false)
+        Ok(match removals.0.is_empty() {
+            true => Outcome::Idle,
+            false => Outcome::waiting("locked objects need a key that is due for removal"),
+        })
     }
 
     async fn begin_search(&self, name: &str, after_ms: u64) -> Result<LockSearch, MetadataError> {

@@ -1,5 +1,6 @@
 //! Gives a bucket another class of disks, and brings data set versions to flash.
 
+use crate::leader::recoding;
 use crate::server::MetadataServer;
 use metadata_state::command::{ClassCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
@@ -105,7 +106,7 @@ impl MetadataServer {
     async fn change_class(&self, command: ClassCommand) -> Result<(), MetadataError> {
         let command = Command::Namespace(NamespaceCommand::Class(command));
         self.propose(command).await?;
-        self.recoding.changed.notify_one();
+        self.jobs.wake(recoding::JOB);
         Ok(())
     }
 }

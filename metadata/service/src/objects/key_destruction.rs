@@ -7,12 +7,14 @@
 //! This destroys the row. The log and snapshots still contain the wrapped key, sealed, until their files are removed.
 //! Only replacing the ring key protects against these copies.
 
-use crate::server::MetadataServer;
+use crate::server::{DELETIONS_HELD, MetadataServer};
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_IDS, BucketIdRow};
+use std::sync::Arc;
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
@@ -24,13 +26,15 @@ const IDS_PER_ROUND: usize = 100;
 impl MetadataServer {
     /// Gives up an id that was reserved for a bucket. If that fails, the next round does it.
     pub(crate) async fn give_up(&self, bucket: BucketId) {
-        let retire = Command::Namespace(NamespaceCommand::RetireBucketId { bucket });
-        match self.propose(retire).await {
-            Ok(_) => self.destroy_keys(bucket).await,
-            Err(error) => {
-                tracing::debug!(%bucket, %error, "retiring its id failed, and will be tried again")
-            }
+        if let Err(error) = self.try_to_give_up(bucket).await {
+            tracing::debug!(%bucket, %error, "giving up its id failed, and will be tried again");
         }
+    }
+
+    async fn try_to_give_up(&self, bucket: BucketId) -> Result<Outcome, MetadataError> {
+        let retire = Command::Namespace(NamespaceCommand::RetireBucketId { bucket });
+        self.propose(retire).await?;
+        self.try_to_destroy_keys(bucket).await
     }
 
     /// Destroys the keys of a retired id. If that fails, the next round does it.
@@ -41,25 +45,40 @@ impl MetadataServer {
         }
     }
 
-    async fn try_to_destroy_keys(&self, bucket: BucketId) -> Result<(), MetadataError> {
+    async fn try_to_destroy_keys(&self, bucket: BucketId) -> Result<Outcome, MetadataError> {
         if self.read(removals_are_held).await? {
-            let text = "deletions are held since a restore or a crash".to_owned();
-            return Err(MetadataError::Unavailable(text));
+            return Ok(Outcome::waiting(DELETIONS_HELD));
         }
         let destroy = Command::Cluster(ClusterCommand::DestroyKeks { bucket });
         self.propose(destroy).await?;
         let forget = Command::Namespace(NamespaceCommand::ForgetBucketId { bucket });
-        self.propose(forget).await.map(drop)
+        self.propose(forget).await?;
+        Ok(Outcome::Idle)
     }
+}
 
-    pub(crate) async fn destroy_leftover_keys(&self) -> Result<(), MetadataError> {
-        for (bucket, row) in self.read(leftover_bucket_ids).await? {
-            match row {
-                BucketIdRow::Retired => self.destroy_keys(bucket).await,
-                BucketIdRow::Reserved { .. } => self.give_up(bucket).await,
+/// Destroys the keys that requests have left.
+#[derive(Default)]
+pub(crate) struct LeftoverKeys;
+
+impl Job<MetadataServer> for LeftoverKeys {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        let mut outcome = Outcome::Idle;
+        for (bucket, row) in server.read(leftover_bucket_ids).await? {
+            let done = match row {
+                BucketIdRow::Retired => server.try_to_destroy_keys(bucket).await,
+                BucketIdRow::Reserved { .. } => server.try_to_give_up(bucket).await,
+            };
+            match done {
+                Ok(done) => outcome = done,
+                Err(error) => turn.fail(format!("{bucket}: {error}")),
             }
         }
-        Ok(())
+        Ok(outcome)
     }
 }
 

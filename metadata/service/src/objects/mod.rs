@@ -12,7 +12,7 @@ mod encryption;
 mod erasure;
 mod fence;
 mod guards;
-mod key_destruction;
+pub(crate) mod key_destruction;
 mod key_histories;
 pub(crate) mod object_lock;
 pub(crate) mod read;

@@ -1,40 +1,43 @@
 //! What a server learns from the rows that it has applied: which servers and certificates count, and how fast cluster
 //! time passes.
 
-use super::POLL_INTERVAL;
+use super::Registrar;
 use super::clock_drift::{ClockDrift, ClockDriftMonitor};
-use super::readmission::ReadmissionGate;
 use crate::registrar::certificates::refresh_trust;
-use ca::TrustList;
-use metadata_raft::RaftNode;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::tables::CLOCK;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Regularly updates the list of certificates, and watches how fast cluster time passes, for as long as the server
-/// exists.
-pub(super) async fn watch_applied_rows(
-    node: Weak<RaftNode>,
-    trust: TrustList,
-    with_certificates: bool,
-    gate: Arc<ReadmissionGate>,
-) {
-    let mut pace = ClockDriftMonitor::new(Instant::now());
-    let mut passed = ClockDrift::InStep;
-    while let Some(node) = node.upgrade() {
+pub(super) struct AppliedRows {
+    pace: ClockDriftMonitor,
+    passed: ClockDrift,
+}
+
+impl AppliedRows {
+    pub(super) fn new() -> Self {
+        Self {
+            pace: ClockDriftMonitor::new(Instant::now()),
+            passed: ClockDrift::InStep,
+        }
+    }
+}
+
+impl Job<Registrar> for AppliedRows {
+    async fn step(&mut self, registrar: &Arc<Registrar>, _: &Turn) -> Result<Outcome, Failure> {
+        let node = registrar.node();
         if let Ok(clock) = CLOCK.get(&*node.applied_rows(), &()) {
             // Time that operators have added did not pass on any clock.
             let clock = clock.unwrap_or_default();
-            let passes = pace.observe(Instant::now(), clock.now_ms - clock.added_ms);
-            report_clock_drift(passed, passes);
-            passed = passes;
+            let passes = self
+                .pace
+                .observe(Instant::now(), clock.now_ms - clock.added_ms);
+            report_clock_drift(self.passed, passes);
+            self.passed = passes;
         }
-        refresh_trust(&node, &trust, with_certificates);
-        if let Err(error) = gate.learn(&node.applied_rows()) {
-            tracing::debug!(%error, "the servers cannot be read now");
-        }
-        drop(node);
-        tokio::time::sleep(POLL_INTERVAL).await;
+        refresh_trust(node, &registrar.trust, registrar.config.is_some());
+        registrar.gate.learn(&node.applied_rows())?;
+        Ok(Outcome::Idle)
     }
 }
 

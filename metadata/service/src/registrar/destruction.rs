@@ -55,7 +55,11 @@ impl RingKeyAge {
                 ..Self::default()
             };
         }
-        self.since.elapsed() >= SETTLED
+        !self.is_new()
+    }
+
+    pub(super) fn is_new(&self) -> bool {
+        self.since.elapsed() < SETTLED
     }
 }
 
@@ -99,10 +103,11 @@ impl Registrar {
                 && self.applied(|rows| is_ready_to_erase(rows, &row, &ring))?
             {
                 let kept = recovery.kept_keys(&ring);
-                if let Err(error) = self.back_up_for(config, number, kept).await {
+                let is_written = self.back_up_for(config, number, kept).await;
+                if is_written != Ok(true) {
                     // Tries again after a pause.
                     *age = RingKeyAge::default();
-                    return Err(error);
+                    return is_written.map(drop);
                 }
                 let erase = DestructionCommand::Erase { number };
                 self.server.propose_destruction(erase).await?;
@@ -178,12 +183,13 @@ impl Registrar {
     }
 
     /// Writes a backup under the ring key in use, and for the recovery key. Earlier ones do not open any more soon.
+    /// Returns `false` while the backup is being written.
     async fn back_up_for(
         &self,
         config: &RegistrarConfig,
         number: u64,
         kept: KeptKeys,
-    ) -> Result<(), MetadataError> {
+    ) -> Result<bool, MetadataError> {
         let mut name = format!("destruction-{number}");
         // Either key may have been replaced since an earlier attempt.
         for attempt in 2.. {
@@ -194,16 +200,13 @@ impl Registrar {
             if BackupDescription::read(&folder).is_ok_and(|about| {
                 (about.ring, about.recovery_key) == (kept.ring, kept.recovery_key)
             }) {
-                return Ok(());
+                return Ok(true);
             }
             name = format!("destruction-{number}-{attempt}");
         }
         match timeout(BACKUP_WAIT, self.start_backup(name)?).await {
-            Ok(written) => written.map(drop).map_err(MetadataError::Unavailable),
-            Err(_) => {
-                let text = "the backup before it is being written".to_owned();
-                Err(MetadataError::Unavailable(text))
-            }
+            Ok(written) => written.map(|_| true).map_err(MetadataError::Unavailable),
+            Err(_) => Ok(false),
         }
     }
 

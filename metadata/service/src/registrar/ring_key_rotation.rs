@@ -16,6 +16,7 @@ use super::{Registrar, RegistrarConfig};
 use crate::peer_calls::send_ring_key;
 use crate::server::unexpected_reply;
 use crate::server_secrets::{FIRST, SecretsError};
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::certificates_of;
 use metadata_state::command::{
     CertificateCommand, CertificateEvidence, ClusterCommand, RingCommand,
@@ -25,7 +26,7 @@ use metadata_state::reply::Reply;
 use metadata_state::tables::{RING_KEY, RingRow};
 use seal::RingKey;
 use std::collections::BTreeMap;
-use std::sync::Weak;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::NodeId;
@@ -48,31 +49,34 @@ struct RingKeyDistribution {
     next: Option<(u32, u32)>,
 }
 
-/// Distributes and replaces the key while the registrar exists.
-pub(super) async fn follow(registrar: Weak<Registrar>) {
-    let mut sent = RingKeyDistribution::default();
-    let mut age = RingKeyAge::default();
-    let mut rewrite = RowRewrite::default();
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(registrar) = registrar.upgrade() else {
-            return;
-        };
-        let Some(config) = registrar.config.clone() else {
-            return;
-        };
-        if let Err(error) = registrar.rotate_if_due(&config, &mut sent).await {
-            tracing::warn!(%error, "the new ring key is not in use yet");
+/// Distributes, replaces and erases ring keys. It is one job, so that no key is sent while it is erased.
+#[derive(Default)]
+pub(super) struct RingKeys {
+    sent: RingKeyDistribution,
+    age: RingKeyAge,
+    rewrite: RowRewrite,
+}
+
+impl Job<Registrar> for RingKeys {
+    async fn step(&mut self, registrar: &Arc<Registrar>, turn: &Turn) -> Result<Outcome, Failure> {
+        let config = registrar.require_config()?;
+        if let Err(error) = registrar.rotate_if_due(config, &mut self.sent).await {
+            turn.fail(format!("the new ring key is not in use yet: {error}"));
         }
         if let Err(error) = registrar.record_kept_keys() {
-            tracing::debug!(%error, "the kept keys cannot be read now");
+            turn.fail(error);
         }
-        if let Err(error) = registrar
-            .continue_destruction(&config, &mut age, &mut rewrite)
+        let destroyed = registrar.continue_destruction(config, &mut self.age, &mut self.rewrite);
+        destroyed
             .await
-        {
-            tracing::warn!(%error, "what was deleted is not destroyed yet");
-        }
+            .map_err(|error| format!("what was deleted is not destroyed yet: {error}"))?;
+        let ring = registrar.applied(|rows| RING_KEY.get(rows, &()))?;
+        Ok(match ring.is_some_and(|ring| ring.is_due()) {
+            true => Outcome::waiting("most metadata servers do not have the new key yet"),
+            // After a failed backup, the destruction pauses.
+            false if turn.is_retry() && self.age.is_new() => Outcome::NotDue,
+            false => Outcome::Idle,
+        })
     }
 }
 

@@ -6,29 +6,37 @@ use crate::keyring::KeyError;
 use crate::server::MetadataServer;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::ClusterCommand;
 use metadata_state::queries::token_keys::{due_version, newest_key, valid_key};
 use seal::access_key::ring_key_version;
+use std::sync::Arc;
 use types::codec;
 use types::secret::OutsideKey;
 use types::wire::accounts::AccessKeySecret;
 use types::wire::metadata::MetadataError;
 use types::wire::roles::MAX_SESSION_TOKEN_BYTES;
 
-impl MetadataServer {
-    /// Makes a token key, if the ring key in use has none yet.
-    pub(crate) async fn token_key_round(&self) -> Result<(), MetadataError> {
-        let due = self.read(due_version).await?;
-        let Some(version) = due.filter(|version| *version == self.keys.used_version()) else {
-            return Ok(());
-        };
-        self.note_level().await?;
-        let key = OutsideKey::new(*seal::key::random_data_key().expose());
-        let secret = self.keys.seal_token_key(version, &key);
-        let add = ClusterCommand::AddTokenKey { version, secret };
-        self.propose(cluster(add)).await.map(drop)
-    }
+/// Makes a token key, if the ring key in use has none yet.
+#[derive(Default)]
+pub(crate) struct TokenKeys;
 
+impl Job<MetadataServer> for TokenKeys {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        let due = server.read(due_version).await?;
+        let Some(version) = due.filter(|version| *version == server.keys.used_version()) else {
+            return Ok(Outcome::Idle);
+        };
+        server.note_level().await?;
+        let key = OutsideKey::new(*seal::key::random_data_key().expose());
+        let secret = server.keys.seal_token_key(version, &key);
+        let add = ClusterCommand::AddTokenKey { version, secret };
+        server.propose(cluster(add)).await?;
+        Ok(Outcome::Idle)
+    }
+}
+
+impl MetadataServer {
     /// The token of a session whose access key has this id.
     pub(super) async fn seal_token(
         &self,

@@ -25,6 +25,8 @@ mod sites;
 mod state;
 mod upkeep;
 
+pub(crate) use upkeep::TransferUpkeep;
+
 pub(crate) use imports::received;
 
 use crate::server::MetadataServer;

@@ -2,6 +2,7 @@
 
 use super::erasures::buckets_with;
 use crate::server::MetadataServer;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::TransferCommand;
 use metadata_state::queries::past_states::{
     buckets_with_past, ended_heads, ended_states, unneeded_versions,
@@ -11,26 +12,29 @@ use metadata_state::queries::transfers::live_dataset;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{AUTOMATIC, BUCKETS, EXPORTS, ExportRow, SITE_SECRETS, SiteSecret};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
 
-impl MetadataServer {
-    pub(crate) async fn transfers_round(&self) -> Result<(), MetadataError> {
-        for command in self.read(due_commands).await? {
-            self.propose_transfer(command).await?;
+#[derive(Default)]
+pub(crate) struct TransferUpkeep;
+
+impl Job<MetadataServer> for TransferUpkeep {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        for command in server.read(due_commands).await? {
+            server.propose_transfer(command).await?;
         }
-        self.hold_requests().await?;
-        self.release_requests().await?;
+        server.hold_requests().await?;
+        server.release_requests().await?;
         // Without its bucket, no carrier brings a request or its answer.
-        for bucket in self
+        for bucket in server
             .read(|store| deleted_with(store, SiteSecret::OUTGOING))
             .await?
         {
-            for request in self.outgoing_requests(Some(bucket)).await? {
-                self.end_request(request, None).await?;
+            for request in server.outgoing_requests(Some(bucket)).await? {
+                server.end_request(request, None).await?;
             }
         }
-        Ok(())
+        Ok(Outcome::Idle)
     }
 }
 

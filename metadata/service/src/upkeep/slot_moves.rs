@@ -17,6 +17,7 @@ use super::placement_index::PlacementIndex;
 use crate::server::{MetadataServer, unexpected_reply};
 use crate::upkeep::disk_reports::{DiskReports, MoveGoals, TargetDisks};
 use futures::future::join_all;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{
     BeginMove, ClusterCommand, Command, EndMove, GroupSummary, NamespaceCommand,
@@ -32,7 +33,6 @@ use metadata_state::tables::{BALANCING, DRAINS, GROUP_EPOCHS, GroupEpochRow};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId};
 use types::placement::{Disk, Epoch, Group, Slot, SlotMove};
@@ -41,7 +41,6 @@ use types::wire::admin::{DiskSlots, SlotDistribution};
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{DiskCapacityReport, MoveTask};
 
-const ROUND: Duration = Duration::from_secs(1);
 /// A round takes time for each group. So while the table stays the same and no slot has arrived, rounds are a second
 /// apart for each so many groups, up to [`LONGEST_REST`].
 const GROUPS_PER_ROUND: usize = 250;
@@ -50,28 +49,38 @@ const LONGEST_REST: Duration = Duration::from_secs(5);
 const RESIZE_FRACTION: u64 = 8;
 
 /// Carries out the moves while this server leads.
-pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
-    let (mut leads_since, mut last_round) = (None, None);
-    let work = async {
-        loop {
-            tokio::time::sleep(ROUND).await;
-            if !server.log.leads() {
-                (leads_since, last_round) = (None, None);
-                *server.disk_reports.lock() = DiskReports::default();
-                continue;
-            }
-            let since = *leads_since.get_or_insert_with(Instant::now);
-            server.disk_reports.lock().leads_since = Some(since);
-            if server.is_round_due(&mut last_round).await
-                && let Err(error) = server.move_round(since).await
-            {
-                tracing::debug!(%error, "slots go to other disks later");
-            }
+#[derive(Default)]
+pub(crate) struct SlotMoves {
+    last_round: Option<(Instant, u64)>,
+}
+
+impl Job<MetadataServer> for SlotMoves {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        let since = *server
+            .disk_reports
+            .lock()
+            .leads_since
+            .get_or_insert_with(Instant::now);
+        if !server.is_round_due(&mut self.last_round).await {
+            return Ok(Outcome::NotDue);
         }
-    };
-    tokio::select! {
-        () = work => {}
-        _ = stopped.wait_for(|stop| *stop) => {}
+        server.move_round(since).await?;
+        let moving = server.placement.lock().moving.len();
+        turn.report(format!("moving slots: {moving}"));
+        Ok(
+            match moving == 0 && server.disk_reports.lock().healing.has_slots_away() {
+                true => Outcome::waiting("disks with slots are away: strongroom repair status"),
+                false => Outcome::more_if(moving > 0),
+            },
+        )
+    }
+
+    fn forget(server: &MetadataServer) {
+        *server.disk_reports.lock() = DiskReports::default();
     }
 }
 

@@ -15,9 +15,12 @@ pub(crate) mod orphans;
 mod progress;
 mod slot_sizes;
 
-use super::{RETRY_INTERVAL, UpkeepWorker};
+pub(super) use slot_sizes::SlotSizeReports;
+
+use super::UpkeepWorker;
 use crate::node::Node;
 use crate::upkeep::reconcile::compare::{InventoryDifference, compare_inventory};
+use jobs::{Failure, Job, Outcome, Turn};
 use parking_lot::Mutex;
 use progress::{DiskProgress, first_unsettled};
 use std::collections::BTreeMap;
@@ -33,7 +36,8 @@ use types::{ChunkId, DiskId, Epoch, ShardKey};
 const WHOLE_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The disks that were compared: how far, and when all their shards last were.
-type ComparedDisks = Mutex<BTreeMap<DiskId, (Arc<DiskProgress>, Instant)>>;
+#[derive(Default)]
+pub(super) struct ComparedDisks(Mutex<BTreeMap<DiskId, (Arc<DiskProgress>, Instant)>>);
 
 /// What happens to orphans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,44 +82,26 @@ pub enum ReconcileError {
     Disk(#[from] ReadError),
 }
 
+/// Compares each disk when it begins to serve, and regularly. This includes read-only disks.
+pub(super) struct Comparison;
+
+impl Job<UpkeepWorker> for Comparison {
+    async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
+        for disk in worker.disks_where(DiskReport::is_readable).await {
+            turn.report(format!("compares {disk}"));
+            let compared =
+                worker.while_disk(DiskReport::is_readable, disk, worker.reconcile_if_due(disk));
+            if let Some(Err(error)) = compared.await {
+                turn.fail(format!("{disk}: {error}"));
+            }
+        }
+        Ok(Outcome::Idle)
+    }
+}
+
 impl UpkeepWorker {
-    /// Compares each disk when it begins to serve, and regularly. This includes read-only disks.
-    pub(super) async fn run_reconciliation(&self) {
-        let compared = ComparedDisks::default();
-        tokio::select! {
-            biased;
-            () = self.compare_disks(&compared) => {}
-            () = self.report_slot_sizes(&compared) => {}
-        }
-    }
-
-    async fn compare_disks(&self, compared: &ComparedDisks) {
-        let mut changes = self.node.changes();
-        loop {
-            changes.borrow_and_update();
-            for disk in self.disks_where(DiskReport::is_readable).await {
-                let work = self.reconcile_if_due(disk, compared);
-                let looked = self.while_disk(DiskReport::is_readable, disk, work);
-                if let Some(Err(error)) = looked.await {
-                    tracing::debug!(%disk, %error, "the disk is compared with the metadata again later");
-                }
-            }
-            let wait = RETRY_INTERVAL.min(self.config.reconcile_interval);
-            if matches!(
-                tokio::time::timeout(wait, changes.changed()).await,
-                Ok(Err(_))
-            ) {
-                return;
-            }
-        }
-    }
-
     /// Compares a disk with the metadata, if that is due.
-    async fn reconcile_if_due(
-        &self,
-        disk: DiskId,
-        compared: &ComparedDisks,
-    ) -> Result<(), ReconcileError> {
+    async fn reconcile_if_due(&self, disk: DiskId) -> Result<(), ReconcileError> {
         let serving = self.node.readable_disk(disk)?;
         let due = serving
             .shared()
@@ -136,7 +122,7 @@ impl UpkeepWorker {
         // Without room for more suspects, the findings would be lost.
         if due && !self.node.suspects().is_full() {
             let period = self.config.scrub_period.unwrap_or(WHOLE_INTERVAL);
-            let known = compared.lock().get(&disk).cloned();
+            let known = self.compared.0.lock().get(&disk).cloned();
             // Progress also passes over shards that are known to be missing.
             let known = known.filter(|_| !has_partly_read);
             let known = known.filter(|(_, whole_at)| !is_requested && whole_at.elapsed() < period);
@@ -152,7 +138,10 @@ impl UpkeepWorker {
                 let mut state = open_disk.state_mut();
                 state.store.volumes_mut().release_partly_read();
             }
-            compared.lock().insert(disk, (Arc::new(progress), whole_at));
+            self.compared
+                .0
+                .lock()
+                .insert(disk, (Arc::new(progress), whole_at));
             all_noted = self.queue_repairs(disk, &findings.missing);
         }
         let Some(open_disk) = opened.upgrade() else {

@@ -10,11 +10,13 @@ pub(crate) mod rebuild;
 mod vote;
 
 use super::pace::{CONCURRENT_SHARDS, Purpose};
-use super::{POLL_INTERVAL, RETRY_INTERVAL, UpkeepWorker};
+use super::{PAUSED, RETRY_INTERVAL, UpkeepWorker};
 use crate::disks::open_disk::queue::Allowance;
 use crate::node::Node;
 use decode::RebuildError;
 use futures::StreamExt;
+use jobs::{Failure, Job, Outcome, Turn};
+use std::sync::Arc;
 use types::placement::GroupTable;
 use types::wire::metadata::MetadataError;
 use types::wire::shard_store::PutShard;
@@ -33,34 +35,38 @@ enum RepairOutcome {
     Later,
 }
 
-impl UpkeepWorker {
-    pub(super) async fn run_repairs(&self) {
-        let mut wait = POLL_INTERVAL;
-        loop {
-            tokio::time::sleep(wait).await;
-            let table = self.refresh_table().await;
-            self.report_suspects().await;
-            if self.pacer.is_paused() || !self.hints.repairs.is_time_to_ask() {
-                wait = POLL_INTERVAL;
-                continue;
-            }
-            let repairs = self.serving_disks().await;
-            let repairs = repairs
-                .into_iter()
-                .map(|disk| self.while_serving(disk, self.run_repair_tasks(disk, &table)));
-            let waits = futures::future::join_all(repairs).await;
-            let unfinished = waits.contains(&Some(true));
-            wait = if unfinished {
-                RETRY_INTERVAL
-            } else {
-                POLL_INTERVAL
-            };
-        }
-    }
+pub(super) struct Repairs;
 
+impl Job<UpkeepWorker> for Repairs {
+    async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
+        let table = worker.refresh_table().await;
+        worker.report_suspects(turn).await;
+        if worker.pacer.is_paused() {
+            return Ok(Outcome::waiting(PAUSED));
+        }
+        if !worker.hints.repairs.is_time_to_ask() && !turn.is_retry() {
+            return Ok(Outcome::Idle);
+        }
+        let disks = worker.serving_disks().await.into_iter();
+        let repairs = disks
+            .map(|disk| worker.while_serving(disk, worker.run_repair_tasks(disk, &table, turn)));
+        if !futures::future::join_all(repairs)
+            .await
+            .contains(&Some(true))
+        {
+            return Ok(Outcome::Idle);
+        }
+        turn.pause_for(RETRY_INTERVAL);
+        Ok(Outcome::waiting(
+            "some shards cannot be rebuilt now: strongroom repair status",
+        ))
+    }
+}
+
+impl UpkeepWorker {
     /// Reports missing and damaged shards to the metadata service. No repair runs meanwhile: one that
     /// verified the shard before it was damaged could otherwise report it as intact after this report.
-    async fn report_suspects(&self) {
+    async fn report_suspects(&self, turn: &Turn) {
         let suspects = self.node.suspects();
         let bad = suspects.to_vec();
         let of_disk = |one: &(DiskId, ShardKey), next: &(DiskId, ShardKey)| one.0 == next.0;
@@ -78,21 +84,21 @@ impl UpkeepWorker {
                     suspects.remove_disk(disk);
                 }
                 Err(error) => {
-                    tracing::debug!(%disk, %error, "bad shards are reported later");
+                    turn.fail(format!("{disk}: {error}"));
                 }
             }
         }
     }
 
     /// Works through the repair tasks of a disk. Returns whether some have to wait.
-    async fn run_repair_tasks(&self, disk: DiskId, table: &GroupTable) -> bool {
+    async fn run_repair_tasks(&self, disk: DiskId, table: &GroupTable, turn: &Turn) -> bool {
         let mut after: Option<RunSlot> = None;
         let mut waits = false;
         loop {
             let tasks = match self.upkeep.repairs(disk, after).await {
                 Ok(tasks) => tasks,
                 Err(error) => {
-                    tracing::debug!(%disk, %error, "repair tasks are fetched again later");
+                    turn.fail(format!("{disk}: {error}"));
                     return true;
                 }
             };
@@ -100,6 +106,10 @@ impl UpkeepWorker {
                 return waits;
             };
             after = Some(last.at);
+            turn.report(format!(
+                "shards rebuilt since the server started: {}",
+                self.totals().shards
+            ));
             for some in tasks.chunks(RUNS_PER_REPORT) {
                 let repairs = some.iter().copied().map(async |task| {
                     let RepairTask { at, epoch, .. } = task;
@@ -113,7 +123,7 @@ impl UpkeepWorker {
                 if !done.is_empty()
                     && let Err(error) = self.upkeep.repaired(disk, done).await
                 {
-                    tracing::debug!(%disk, %error, "repairs are reported again later");
+                    turn.fail(format!("{disk}: {error}"));
                     waits = true;
                 }
                 if self.pacer.is_paused() {

@@ -23,16 +23,16 @@ use crate::disks::open_disk::disk_metrics::disk_label;
 use crate::format::record;
 use bookmark::{ScrubBookmark, ScrubPhase};
 use futures::StreamExt;
+use futures::future::join_all;
+use jobs::{Failure, Job, Outcome, Turn};
 use metrics::{Counter, counter, gauge};
 use parking_lot::Mutex;
 use schedule::{ScrubSchedule, ScrubStep, ShardAmount, visit_order};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
-use types::background::essential;
 use types::placement::Slot;
 use types::wire::metadata::WallTime;
 use types::wire::scrub::ScrubNews;
@@ -118,39 +118,39 @@ enum VisitResult {
     Away,
 }
 
-impl UpkeepWorker {
-    /// Scrubs all disks, each in a task of its own, until it is stopped.
-    pub(super) async fn run_scrubs(self: Arc<Self>, mut stopped: watch::Receiver<bool>) {
-        let mut changes = self.node.changes();
-        let mut known = BTreeMap::new();
-        let mut disks = JoinSet::new();
-        loop {
-            changes.borrow_and_update();
-            for disk in self.serving_disks().await {
-                known.entry(disk).or_insert_with(|| {
-                    let worker = Arc::clone(&self);
-                    disks.spawn(essential(
-                        "scrub of a disk",
-                        worker.scrub_disk(disk, stopped.clone()),
-                    ));
-                });
-            }
-            tokio::select! {
-                _ = stopped.wait_for(|stop| *stop) => break,
-                changed = changes.changed() => if changed.is_err() { break },
-            }
-        }
-        while disks.join_next().await.is_some() {}
-    }
+/// Gives each disk a task of its own, which spreads its reads over the period.
+#[derive(Default)]
+pub(super) struct Scrubs {
+    started: BTreeSet<DiskId>,
+}
 
-    async fn scrub_disk(self: Arc<Self>, disk: DiskId, mut stopped: watch::Receiver<bool>) {
-        let scrub = self.scrubs.of(disk);
-        tokio::select! {
-            () = self.scrub_rounds(disk, &scrub) => {}
-            _ = stopped.wait_for(|stop| *stop) => {}
+impl Job<UpkeepWorker> for Scrubs {
+    async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
+        let mut running = 0;
+        for disk in worker.serving_disks().await {
+            let scrub = worker.scrubs.of(disk);
+            running += usize::from(scrub.schedule.lock().bookmark.phase != ScrubPhase::Resting);
+            if self.started.insert(disk) {
+                let owner = Arc::clone(worker);
+                let rounds = async move { owner.scrub_rounds(disk, &scrub).await };
+                worker.jobs.run_beside("scrub of a disk", Box::pin(rounds));
+            }
         }
-        let patience = self.node.stall_timeout();
-        let _lost = timeout(patience, self.save_bookmark(disk, &scrub)).await;
+        turn.report(format!("disks in a round: {running}"));
+        Ok(Outcome::more_if(running > 0))
+    }
+}
+
+impl UpkeepWorker {
+    /// Saves how far each scrub has come, once they have stopped.
+    pub(super) async fn save_bookmarks(&self) {
+        let scrubs = self.scrubs.0.lock().clone();
+        let saved = join_all(
+            scrubs
+                .iter()
+                .map(|(disk, scrub)| self.save_bookmark(*disk, scrub)),
+        );
+        let _lost = timeout(self.node.stall_timeout(), saved).await;
     }
 
     /// Runs one round after another.

@@ -10,13 +10,13 @@
 use super::s3_backups::{FileLengths, S3Backups, S3Place, file_lengths};
 use super::{SCHEDULED, interval, kept_backups};
 use anyhow::{Context, Result, anyhow};
-use host::background_task::BackgroundTask;
+use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata::Registrar;
 use metadata::raft::{BackupDescription, DESCRIPTION_FILE, StoredBackup, stored_backups};
 use s3_endpoint::S3Endpoint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::ClusterId;
@@ -47,40 +47,55 @@ struct LocalBackup {
 /// The copies at the place, by name.
 type Copies = BTreeMap<String, FileLengths>;
 
+struct Copying {
+    copier: BackupCopier,
+    /// The backups in the folder at the last round.
+    seen: Vec<StoredBackup>,
+    due: Instant,
+    status: BackupCopyStatus,
+}
+
+impl Job<Registrar> for Copying {
+    async fn step(&mut self, registrar: &Arc<Registrar>, _: &Turn) -> Result<Outcome, Failure> {
+        let stored = stored_backups(&self.copier.folder).unwrap_or_default();
+        if stored == self.seen && Instant::now() < self.due {
+            return Ok(Outcome::NotDue);
+        }
+        self.seen = stored;
+        let failure = self.copier.round(registrar, &mut self.status).await.err();
+        self.status.failure = failure.map(|error| format!("{error:#}"));
+        registrar.record_copies(self.status.clone());
+        if let Some(error) = &self.status.failure {
+            tracing::error!(
+                error,
+                "backups are not copied off site; this is tried again"
+            );
+            self.due = Instant::now() + interval(RETRY_INTERVAL);
+            return Err(error.into());
+        }
+        self.due = Instant::now() + VERIFY_INTERVAL;
+        Ok(Outcome::Idle)
+    }
+}
+
 impl BackupCopier {
     /// Starts to copy.
-    pub(crate) fn start(self, registrar: &Arc<Registrar>) -> BackgroundTask {
+    pub(crate) fn start(self, registrar: &Arc<Registrar>) {
         registrar.record_copies(BackupCopyStatus::default());
-        let registrar = Arc::downgrade(registrar);
-        BackgroundTask::spawn("copies of backups", async move {
-            let (mut seen, mut due) = (Vec::new(), Instant::now());
-            let mut status = BackupCopyStatus::default();
-            loop {
-                let stored = stored_backups(&self.folder).unwrap_or_default();
-                if stored != seen || Instant::now() >= due {
-                    seen = stored;
-                    let failure = self.round(&registrar, &mut status).await.err();
-                    status.failure = failure.map(|error| format!("{error:#}"));
-                    due = Instant::now() + VERIFY_INTERVAL;
-                    if let Some(error) = &status.failure {
-                        tracing::error!(
-                            error,
-                            "backups are not copied off site; this is tried again"
-                        );
-                        due = Instant::now() + interval(RETRY_INTERVAL);
-                    }
-                    record(&registrar, &status);
-                }
-                tokio::time::sleep(interval(LOOK_INTERVAL)).await;
-            }
-        })
+        let job = Copying {
+            copier: self,
+            seen: Vec::new(),
+            due: Instant::now(),
+            status: BackupCopyStatus::default(),
+        };
+        let schedule = Schedule::every(interval(LOOK_INTERVAL));
+        registrar
+            .server()
+            .jobs()
+            .start("copies of backups", schedule, registrar, job);
     }
 
-    async fn round(
-        &self,
-        registrar: &Weak<Registrar>,
-        status: &mut BackupCopyStatus,
-    ) -> Result<()> {
+    async fn round(&self, registrar: &Registrar, status: &mut BackupCopyStatus) -> Result<()> {
         let local = self.local_backups();
         let local = local.with_context(|| format!("reading {}", self.folder.display()))?;
         // All that is known if the endpoint does not answer.
@@ -95,13 +110,12 @@ impl BackupCopier {
         let foreign = foreign_copies(&bucket.descriptions(&copies).await?, self.cluster);
         copies.retain(|name, _| !foreign.contains(name));
         let mut failure = None;
-        let keep = (registrar.upgrade()).map(|it| kept_backups(it.server().known_settings()));
-        let keep = keep.context("the server is shutting down")?;
+        let keep = kept_backups(registrar.server().known_settings());
         let missing = missing(&local, &copies, keep);
         status.waiting = count(missing.len());
         status.newest = newest_copied(&local, &copies);
         for backup in missing {
-            record(registrar, status);
+            registrar.record_copies(status.clone());
             let (folder, name) = (self.folder.join(&backup.stored.name), backup.copy_name());
             if foreign.contains(&name) {
                 let place = &self.place;
@@ -147,12 +161,6 @@ impl BackupCopier {
             }
         }
         Ok(backups)
-    }
-}
-
-fn record(registrar: &Weak<Registrar>, status: &BackupCopyStatus) {
-    if let Some(registrar) = registrar.upgrade() {
-        registrar.record_copies(status.clone());
     }
 }
 

@@ -9,12 +9,12 @@
 
 use super::{SCHEDULED, interval, kept_backups};
 use anyhow::{Context, Result, bail};
-use host::background_task::BackgroundTask;
 use host::date::now;
+use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata::Registrar;
 use metadata::raft::stored_backups;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 use time::OffsetDateTime;
@@ -33,37 +33,42 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(600);
 const WAIT_FOR_FOLDER: Duration = Duration::from_secs(300);
 
 pub(crate) struct BackupSchedule {
-    pub(crate) folder: PathBuf,
+    folder: PathBuf,
+    away_since: Option<Instant>,
+}
+
+impl Job<Registrar> for BackupSchedule {
+    async fn step(&mut self, registrar: &Arc<Registrar>, _: &Turn) -> Result<Outcome, Failure> {
+        self.follow(registrar).await.map_err(|error| {
+            let error = format!("{error:#}");
+            tracing::error!(
+                error,
+                "the scheduled backup failed, and will be tried again"
+            );
+            registrar.record_backup_failure(Some(error.clone()));
+            error.into()
+        })
+    }
 }
 
 impl BackupSchedule {
     /// Starts to follow the schedule.
-    pub(crate) fn start(self, registrar: &Arc<Registrar>) -> BackgroundTask {
-        let registrar = Arc::downgrade(registrar);
-        BackgroundTask::spawn("backups", async move {
-            let mut away_since = None;
-            loop {
-                tokio::time::sleep(interval(CHECK_INTERVAL)).await;
-                let Err(error) = self.follow(&registrar, &mut away_since).await else {
-                    continue;
-                };
-                let error = format!("{error:#}");
-                tracing::error!(
-                    error,
-                    "the scheduled backup failed, and will be tried again"
-                );
-                if let Some(registrar) = registrar.upgrade() {
-                    registrar.record_backup_failure(Some(error));
-                }
-                tokio::time::sleep(interval(RETRY_INTERVAL)).await;
-            }
-        })
+    pub(crate) fn start(folder: PathBuf, registrar: &Arc<Registrar>) {
+        let retry = interval(RETRY_INTERVAL);
+        let schedule = Schedule::every(interval(CHECK_INTERVAL))
+            .pause_first()
+            .retry_after(retry, retry);
+        let job = Self {
+            folder,
+            away_since: None,
+        };
+        registrar
+            .server()
+            .jobs()
+            .start("backups", schedule, registrar, job);
     }
 
-    async fn follow(&self, weak: &Weak<Registrar>, away_since: &mut Option<Instant>) -> Result<()> {
-        let Some(registrar) = weak.upgrade() else {
-            return Ok(());
-        };
+    async fn follow(&mut self, registrar: &Registrar) -> Result<Outcome> {
         // Without a leader there is no answer, and nobody to write a backup.
         let status = registrar.look_at_backups().await;
         let hours = registrar
@@ -71,31 +76,34 @@ impl BackupSchedule {
             .known_settings()
             .number(Setting::BACKUP_HOURS);
         let (Ok(status), Some(hours)) = (status, hours) else {
-            return Ok(());
+            return Ok(Outcome::Idle);
         };
         // A backup in a bare mount point would be hidden once the share is back.
         let is_away = status.backups.unlisted.is_some();
-        *away_since = is_away.then(|| away_since.unwrap_or_else(Instant::now));
-        if away_since.is_some_and(|since| since.elapsed() < interval(WAIT_FOR_FOLDER)) {
-            return Ok(());
+        self.away_since = is_away.then(|| self.away_since.unwrap_or_else(Instant::now));
+        if self
+            .away_since
+            .is_some_and(|since| since.elapsed() < interval(WAIT_FOR_FOLDER))
+        {
+            return Ok(Outcome::waiting("their folder is away"));
         }
         let every = Duration::from_secs(hours * 3600);
         if !registrar.leads() || !is_due(&status, every, now()?) {
-            return Ok(());
+            return Ok(Outcome::Idle);
         }
-        write(&registrar, &name_at(OffsetDateTime::now_utc())).await?;
-        let Some(keep) = kept_at_removal(weak).await else {
-            return Ok(());
+        write(registrar, &name_at(OffsetDateTime::now_utc())).await?;
+        let Some(keep) = kept_at_removal(registrar).await else {
+            return Ok(Outcome::Idle);
         };
         let removed = remove_oldest(&self.folder, keep);
-        removed.with_context(|| format!("removing old backups in {}", self.folder.display()))
+        removed.with_context(|| format!("removing old backups in {}", self.folder.display()))?;
+        Ok(Outcome::Idle)
     }
 }
 
 /// How many backups are kept, if older ones may go now. None go without a quorum, since the setting may have changed,
 /// or while deletions are held, since the restore may have to be repeated with another backup.
-pub(super) async fn kept_at_removal(registrar: &Weak<Registrar>) -> Option<usize> {
-    let registrar = registrar.upgrade()?;
+pub(super) async fn kept_at_removal(registrar: &Registrar) -> Option<usize> {
     let keep = kept_backups(registrar.server().current_settings().await.ok()?);
     (!registrar.may_hold_deletions()).then_some(keep)
 }

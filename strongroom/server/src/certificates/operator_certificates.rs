@@ -11,17 +11,17 @@
 use anyhow::Result;
 use ca::{Credentials, PeerCertificate};
 use client::RemoteMetadata;
-use host::background_task::BackgroundTask;
 use host::files::{self, FileAccess};
 use host::metadata_connection::{MEMBERS, connect_metadata};
 use host::server_folder::ServerFolder;
+use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata::{Replica, raft};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use types::NodeId;
 use types::wire::EnrolmentService;
@@ -49,7 +49,7 @@ pub(crate) fn start_reporting(
     home: &ServerFolder,
     credentials: &Credentials,
     replica: &Replica,
-) -> Result<BackgroundTask> {
+) -> Result<()> {
     // This process makes the folder, so that it may remove files there, whoever makes a certificate.
     files::make_folder(&home.certificates())?;
     let made = MadeCertificates {
@@ -57,12 +57,17 @@ pub(crate) fn start_reporting(
         folder: home.certificates(),
         credentials: credentials.clone(),
         done: BTreeSet::new(),
+        servers: None,
     };
-    let node = Arc::downgrade(replica.registrar().node());
-    Ok(BackgroundTask::spawn(
-        "reports of certificates",
-        made.report_until_stopped(node),
-    ))
+    let (schedule, node) = (
+        Schedule::every(CHECK_INTERVAL).pause_first(),
+        replica.registrar().node(),
+    );
+    replica
+        .server()
+        .jobs()
+        .start("reports of certificates", schedule, node, made);
+    Ok(())
 }
 
 struct MadeCertificates {
@@ -71,29 +76,31 @@ struct MadeCertificates {
     credentials: Credentials,
     /// Certificates that the cluster has recorded or refused.
     done: BTreeSet<KeyDigest>,
+    /// The connection, and the version of the membership that it was made for.
+    servers: Option<(RemoteMetadata, u64)>,
+}
+
+impl Job<raft::RaftNode> for MadeCertificates {
+    async fn step(&mut self, node: &Arc<raft::RaftNode>, turn: &Turn) -> Result<Outcome, Failure> {
+        // Members may have moved to other addresses.
+        let (membership, _) = node.membership();
+        let known = self.servers.take().filter(|(_, of)| *of == membership);
+        let Some(servers) = known
+            .map(|(servers, _)| servers)
+            .or_else(|| self.connect(node))
+        else {
+            return Ok(Outcome::Idle);
+        };
+        // Below feature level 7 the cluster records no certificates.
+        if self.credentials.trust().version() > 0 {
+            self.report_new(&servers, turn).await;
+        }
+        self.servers = Some((servers, membership));
+        Ok(Outcome::Idle)
+    }
 }
 
 impl MadeCertificates {
-    async fn report_until_stopped(mut self, node: Weak<raft::RaftNode>) {
-        let (mut servers, mut connected_to) = (None, 0);
-        loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            let Some(node) = node.upgrade() else { return };
-            // Members may have moved to other addresses.
-            let (membership, _) = node.membership();
-            if servers.is_none() || membership != connected_to {
-                (servers, connected_to) = (self.connect(&node), membership);
-            }
-            drop(node);
-            // Below feature level 7 the cluster records no certificates.
-            if let Some(servers) = &servers
-                && self.credentials.trust().version() > 0
-            {
-                self.report_new(servers).await;
-            }
-        }
-    }
-
     /// Connects to the metadata servers, once this one is a member.
     fn connect(&self, node: &raft::RaftNode) -> Option<RemoteMetadata> {
         let own = PeerCertificate::parse(&self.credentials.certificate()).ok()?;
@@ -109,7 +116,7 @@ impl MadeCertificates {
         connect_metadata(&self.credentials, cluster, &servers, MEMBERS).ok()
     }
 
-    async fn report_new(&mut self, servers: &RemoteMetadata) {
+    async fn report_new(&mut self, servers: &RemoteMetadata, turn: &Turn) {
         let mut files = finished_files(&self.folder);
         files.push(self.operator.clone());
         for file in files {
@@ -129,7 +136,7 @@ impl MadeCertificates {
                     tracing::warn!(%file, %error, "the cluster refuses this certificate; it grants no access");
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "a certificate is reported later");
+                    turn.fail(error);
                     continue;
                 }
             }

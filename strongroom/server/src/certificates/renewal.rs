@@ -11,15 +11,15 @@
 //! clock was wrong, that certificate is replaced once the clock is right.
 //!
 //! The file must hold both key and certificate. It is written durably before the new certificate is presented, so that
-//! a restart presents what other servers have already seen. A failure is logged, and tried again an hour later: there
-//! are weeks left.
+//! a restart presents what other servers have already seen. A failure is logged, and tried again ten minutes later:
+//! there are weeks left.
 
 use crate::certificates::s3_certificate::record_expiry;
 use anyhow::{Context, Result, ensure};
 use ca::{CertificateRequest, Credentials, PeerCertificate};
 use futures::future::BoxFuture;
-use host::background_task::BackgroundTask;
 use host::files;
+use jobs::{Failure, Job, Jobs, Outcome, Schedule, Turn};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fs;
@@ -31,6 +31,8 @@ use zeroize::Zeroizing;
 
 /// Between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+/// After a failure.
+const RETRY_INTERVAL: Duration = Duration::from_secs(600);
 /// Between two checks while it is not valid.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Within this time the other servers know that a new certificate counts.
@@ -64,31 +66,58 @@ pub(crate) fn metadata_signer<T: EnrolmentService>(servers: Arc<T>) -> Signer {
 }
 
 /// Starts to renew the certificate when it is due.
-pub(crate) fn start_renewal(certificate: RenewableCertificate, signer: Signer) -> BackgroundTask {
-    BackgroundTask::spawn("renewal of the certificate", async move {
-        loop {
-            match certificate.renew_if_due(&signer).await {
-                Ok(true) => {
-                    let file = certificate.file.display();
-                    tracing::info!(%file, "the certificate was renewed; new connections see it");
-                }
-                Ok(false) => {}
-                Err(error) => {
-                    let error = format!("{error:#}");
-                    tracing::warn!(error, "the certificate expires soon and was not renewed");
-                }
-            }
-            // Somebody may set the clock at any time.
-            let checked = Instant::now();
-            while checked.elapsed() < CHECK_INTERVAL && certificate.is_valid() {
-                tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
-            }
-            if !certificate.is_valid() {
-                log_invalid(&certificate.file);
-                tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
-            }
+pub(crate) fn start_renewal(certificate: RenewableCertificate, signer: Signer, jobs: &Jobs) {
+    let job = Renewal {
+        certificate,
+        signer,
+        checked: None,
+    };
+    jobs.start_alone(
+        "renewal of the certificate",
+        Schedule::every(CLOCK_CHECK_INTERVAL),
+        job,
+    );
+}
+
+struct Renewal {
+    certificate: RenewableCertificate,
+    signer: Signer,
+    checked: Option<Instant>,
+}
+
+impl Job<()> for Renewal {
+    async fn step(&mut self, _: &Arc<()>, turn: &Turn) -> Result<Outcome, Failure> {
+        let (certificate, interval) = (
+            &self.certificate,
+            if turn.is_retry() {
+                RETRY_INTERVAL
+            } else {
+                CHECK_INTERVAL
+            },
+        );
+        // Somebody may set the clock at any time.
+        if !certificate.is_valid() {
+            log_invalid(&certificate.file);
+            // The next step tries again, even if the clock is right by then.
+            self.checked = None;
+        } else if self.checked.is_some_and(|at| at.elapsed() < interval) {
+            return Ok(Outcome::NotDue);
+        } else {
+            self.checked = Some(Instant::now());
         }
-    })
+        let is_renewed = certificate
+            .renew_if_due(&self.signer)
+            .await
+            .inspect_err(|error| {
+                let error = format!("{error:#}");
+                tracing::warn!(error, "the certificate expires soon and was not renewed");
+            })?;
+        if is_renewed {
+            let file = certificate.file.display();
+            tracing::info!(%file, "the certificate was renewed; new connections see it");
+        }
+        Ok(Outcome::Idle)
+    }
 }
 
 fn log_invalid(file: &Path) {
@@ -121,9 +150,7 @@ impl RenewableCertificate {
             )?))?,
             false => CertificateRequest::generate()?,
         };
-        if !holding.valid {
-            log_invalid(&self.file);
-        }
+
         let signed = signer(request.request.clone(), holding.names).await?;
         let key = request.key_pem.as_str();
         let chain: Vec<_> = CertificateDer::pem_slice_iter(signed.as_bytes())

@@ -28,6 +28,7 @@ use host::listen_address::{listen_address, optional_listen_address};
 use host::server_addresses::ServerAddresses;
 use host::shutdown_signal::ShutdownSignal;
 use host::stdout::write_endpoints;
+use jobs::Jobs;
 use metadata::Pace;
 use parking_lot::Mutex;
 use rpc::bulk::PoolLimits;
@@ -327,7 +328,8 @@ pub(crate) struct RunningGateway {
     pub(crate) part: GatewayPart,
     health: HealthEndpoint,
     drain: Duration,
-    _tasks: [BackgroundTask; 3],
+    _tasks: [BackgroundTask; 2],
+    _jobs: Arc<Jobs>,
 }
 
 impl RunningGateway {
@@ -354,9 +356,16 @@ impl RunningGateway {
         nodes.update_table(&table);
         let nodes = Arc::new(nodes);
         let fitness = Arc::<GatewayFitness>::default();
-        let reporter = VitalsReporter::new(process.node, Arc::clone(&servers), Arc::clone(&nodes));
+        let jobs = Arc::<Jobs>::default();
+        process.start_renewal(&servers, &jobs);
+        let listed = Arc::clone(&jobs);
+        let reporter = VitalsReporter::new(
+            process.node,
+            Arc::clone(&servers),
+            Arc::clone(&nodes),
+            move || listed.records(),
+        );
         let tasks = [
-            process.start_renewal(&servers),
             process.start_remembering(&servers),
             BackgroundTask::spawn("vitals", reporter.run_for_gateway(Arc::clone(&fitness))),
         ];
@@ -446,6 +455,7 @@ impl RunningGateway {
             health,
             drain: config.drain,
             _tasks: tasks,
+            _jobs: jobs,
         })
     }
 

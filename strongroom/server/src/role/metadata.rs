@@ -24,7 +24,6 @@ use ca::{Authority, Credentials, Identity, PeerCertificate, Role};
 use disk::EngineChoice;
 use futures::FutureExt;
 use gateway::{AdminServer, DrainSignal, Limits, MetricsRecorder, TlsEndpoint};
-use host::background_task::BackgroundTask;
 use host::files::{self, FileAccess, FolderLock};
 use host::listen_address::listen_address;
 use host::metadata_connection::MEMBERS;
@@ -68,7 +67,6 @@ pub struct RunningMetadataServer {
     identity: Identity,
     home: ServerFolder,
     settings: ServerSettings,
-    _tasks: Vec<BackgroundTask>,
     _lock: FolderLock,
 }
 
@@ -90,19 +88,19 @@ impl Borrow<Replica> for RunningMetadataServer {
 impl RunningMetadataServer {
     /// Starts the server that a folder holds, and its backups, audit sinks and renewals.
     pub(crate) async fn start(config: MetadataSettings, process: SharedProcess) -> Result<Self> {
-        let mut running = Self::open(&config, process).await?;
-        if let Err(error) = running.start_tasks(config) {
+        let running = Self::open(&config, process).await?;
+        if let Err(error) = running.start_jobs(config) {
             running.stop().await;
             return Err(error);
         }
         Ok(running)
     }
 
-    fn start_tasks(&mut self, config: MetadataSettings) -> Result<()> {
+    fn start_jobs(&self, config: MetadataSettings) -> Result<()> {
         let (home, replica) = (&self.home, &self.replica);
-        let mut tasks = self.start_backups(config.backup_s3);
-        tasks.push(self.start_renewal(config.renew_before_days));
-        tasks.extend(root_key::start_token_renewal(home)?);
+        self.start_backups(config.backup_s3);
+        self.start_renewal(config.renew_before_days);
+        root_key::start_token_renewal(home, replica.server().jobs())?;
         let is_audited = replica.server().known_settings().is_on(Setting::AUDIT);
         if !is_audited && (config.syslog.is_some() || config.archive.is_some()) {
             tracing::warn!(
@@ -115,10 +113,7 @@ impl RunningMetadataServer {
             let store = Arc::new(S3TrailStore::new(place));
             replica.server().move_audit_files(store);
         }
-        let reporting = operator_certificates::start_reporting(home, &self.credentials, replica);
-        tasks.push(reporting?);
-        self._tasks = tasks;
-        Ok(())
+        operator_certificates::start_reporting(home, &self.credentials, replica)
     }
 
     /// Starts only Raft and the service.
@@ -186,7 +181,6 @@ impl RunningMetadataServer {
             identity,
             home,
             settings,
-            _tasks: Vec::new(),
             _lock: lock,
         })
     }
@@ -196,13 +190,13 @@ impl RunningMetadataServer {
     }
 
     /// Starts to write backups when they are due, and to copy them if there is a place.
-    fn start_backups(&self, place: Option<S3Place>) -> Vec<BackgroundTask> {
+    fn start_backups(&self, place: Option<S3Place>) {
         let (registrar, folder) = (
             self.replica.registrar(),
             self.registrar_config.backups.path.clone(),
         );
         registrar.set_off_site(place.clone().map(|place| Arc::new(place) as _));
-        let copier = place.map(|place| {
+        if let Some(place) = place {
             let folder = folder.clone();
             let cluster = self.identity.cluster;
             BackupCopier {
@@ -210,10 +204,9 @@ impl RunningMetadataServer {
                 place,
                 cluster,
             }
-            .start(registrar)
-        });
-        let schedule = BackupSchedule { folder }.start(registrar);
-        copier.into_iter().chain([schedule]).collect()
+            .start(registrar);
+        }
+        BackupSchedule::start(folder, registrar);
     }
 
     /// Starts to send audit records to a syslog server, if the configuration names one.
@@ -266,7 +259,7 @@ impl RunningMetadataServer {
 
     /// Starts to renew the server's certificate. It signs the new one itself, after the other servers have confirmed
     /// its clock.
-    fn start_renewal(&self, days: u32) -> BackgroundTask {
+    fn start_renewal(&self, days: u32) {
         let certificate = renewal::RenewableCertificate {
             file: self.home.certificate(),
             has_separate_key: false,
@@ -291,7 +284,7 @@ impl RunningMetadataServer {
             }
             .boxed()
         };
-        renewal::start_renewal(certificate, Box::new(signer))
+        renewal::start_renewal(certificate, Box::new(signer), self.replica.server().jobs());
     }
 
     /// Records that this server has a log: if the log is missing later, it was lost.

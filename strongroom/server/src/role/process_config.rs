@@ -13,6 +13,7 @@ use host::background_task::BackgroundTask;
 use host::metadata_connection::{address_book, connect_metadata};
 use host::pem_files::credentials;
 use host::server_addresses::ServerAddresses;
+use jobs::Jobs;
 use rpc::{AddressResolver, FallbackAddresses};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -170,7 +171,7 @@ impl ProcessConfig {
     }
 
     /// Starts to renew the certificate when it is due.
-    pub(super) fn start_renewal(&self, servers: &Arc<RemoteMetadata>) -> BackgroundTask {
+    pub(super) fn start_renewal(&self, servers: &Arc<RemoteMetadata>, jobs: &Jobs) {
         let certificate = renewal::RenewableCertificate {
             file: self.certificate.clone(),
             has_separate_key: self.has_separate_key,
@@ -178,7 +179,11 @@ impl ProcessConfig {
             keeps_key: false,
             days: self.renew_before_days,
         };
-        renewal::start_renewal(certificate, renewal::metadata_signer(Arc::clone(servers)))
+        renewal::start_renewal(
+            certificate,
+            renewal::metadata_signer(Arc::clone(servers)),
+            jobs,
+        );
     }
 
     /// The addresses of the storage servers: from the configuration, else those that they joined with.

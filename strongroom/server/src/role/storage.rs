@@ -227,7 +227,7 @@ pub(crate) struct RunningStorageServer {
     admin: Option<AdminServer>,
     health: HealthEndpoint,
     vitals: Option<BackgroundTask>,
-    _tasks: [BackgroundTask; 2],
+    _remembering: BackgroundTask,
 }
 
 impl RunningStorageServer {
@@ -239,10 +239,7 @@ impl RunningStorageServer {
         let metrics = MetricsRecorder::install();
         let table = wait_for_group_table(&servers).await;
         let process = &config.process;
-        let tasks = [
-            process.start_renewal(&servers),
-            process.start_remembering(&servers),
-        ];
+        let remembering = process.start_remembering(&servers);
         let upkeep: Arc<dyn UpkeepService> = Arc::clone(&servers) as _;
         let peers = StorageNodes::new(
             process.credentials.clone(),
@@ -274,18 +271,15 @@ impl RunningStorageServer {
             },
             setup: config.setup,
         };
-        let mut reporter = None;
+        let mut all_servers = None;
         let storage = StoragePart::start(part, &table, &upkeep, |own| {
             let all = Arc::new(peers.with_own(identity.node, own));
             all.update_table(&table);
-            reporter = Some(VitalsReporter::new(
-                identity.node,
-                Arc::clone(&servers),
-                Arc::clone(&all),
-            ));
+            all_servers = Some(Arc::clone(&all));
             all
         });
         let storage = storage.await;
+        process.start_renewal(&servers, storage.keeper.jobs());
 
         let own = Arc::clone(&storage.node) as Arc<dyn ShardStore>;
         let drain = DrainSignal::default();
@@ -333,7 +327,11 @@ impl RunningStorageServer {
         let shards = shards.await?;
         // Only now, since the leader takes a report for the sign that this server can be reached.
         let node = Arc::clone(&storage.node);
-        let vitals = reporter.map(|it| {
+        let vitals = all_servers.map(|all| {
+            let keeper = Arc::clone(&storage.keeper);
+            let it = VitalsReporter::new(identity.node, Arc::clone(&servers), all, move || {
+                keeper.jobs().records()
+            });
             BackgroundTask::spawn("vitals", it.run_for_storage(move || node.write_times()))
         });
         let health = HealthEndpoint::start(process.health.as_ref(), report, drain).await?;
@@ -343,7 +341,7 @@ impl RunningStorageServer {
             admin,
             health,
             vitals,
-            _tasks: tasks,
+            _remembering: remembering,
         })
     }
 

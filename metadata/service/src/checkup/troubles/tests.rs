@@ -26,6 +26,7 @@ fn board(
             let vitals = Vitals {
                 complaints: complaints.collect(),
                 reached: Vec::new(),
+                jobs: Vec::new(),
             };
             let role = match node {
                 ..=3 => Reporter::Metadata,

@@ -20,8 +20,8 @@ mod status;
 mod tasks;
 
 pub use retention::BackupCensus;
-pub(crate) use retention::run as run_retention;
-pub(crate) use rounds::run;
+pub(crate) use retention::RetiredShards;
+pub(crate) use rounds::RecodingQueue;
 
 use crate::server::MetadataServer;
 use metadata_state::command::{Command, NamespaceCommand, RecodeCommand};
@@ -32,9 +32,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tokio::sync::Notify;
 use types::id::{BlobId, BucketId};
 use types::wire::metadata::MetadataError;
+
+/// The name of the job that fills the queue. It is woken when a recoding begins or stops.
+pub(crate) const JOB: &str = "recoding";
 
 /// What a server remembers about recoding.
 #[derive(Default)]
@@ -44,8 +46,6 @@ pub(crate) struct RecodingMemory {
     census: Mutex<Option<Arc<dyn BackupCensus>>>,
     /// The recodings that this leader has seen running.
     running: Mutex<BTreeSet<BucketId>>,
-    /// A recoding has begun or stopped.
-    pub(crate) changed: Notify,
 }
 
 impl MetadataServer {

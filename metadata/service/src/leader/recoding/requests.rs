@@ -88,7 +88,7 @@ impl MetadataServer {
             let buckets = buckets.to_vec();
             self.propose_recode(RecodeCommand::Stop { buckets }).await?;
         }
-        self.recoding.changed.notify_one();
+        self.jobs.wake(super::JOB);
         Ok(running.len() as u64)
     }
 
@@ -155,7 +155,7 @@ impl MetadataServer {
                 .lock()
                 .extend(some.iter().map(|(id, _)| *id));
         }
-        self.recoding.changed.notify_one();
+        self.jobs.wake(super::JOB);
         Ok(())
     }
 }

@@ -7,6 +7,7 @@
 use super::rows_from;
 use crate::server::MetadataServer;
 use futures::future::BoxFuture;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::queries::recoding::totals;
@@ -15,8 +16,7 @@ use metadata_state::store::Store;
 use metadata_state::tables::{RETIRED_BLOBS, REVISION, RetiredBlobRow};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use types::cluster_settings::Setting;
 use types::id::BlobId;
 use types::wire::metadata::MetadataError;
@@ -44,30 +44,76 @@ pub(super) struct Retention {
     pub(super) unknown: Option<String>,
 }
 
-pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
-    let work = async {
-        let mut interval = IDLE_INTERVAL;
-        loop {
+#[derive(Default)]
+pub(crate) struct RetiredShards {
+    /// That of a walk which goes on in the next step.
+    census: Option<Census>,
+}
+
+/// The backups that were listed after a revision was read.
+struct Census {
+    revision: u64,
+    backups: Vec<KeptBackup>,
+    taken: Instant,
+}
+
+impl Job<MetadataServer> for RetiredShards {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        let pause_for = |longest| {
             let delay = Duration::from_millis(server.settings.millis(Setting::RECLAIM_AFTER));
-            sleep(delay.clamp(MIN_INTERVAL, interval)).await;
-            interval = IDLE_INTERVAL;
-            if !server.log.leads() {
-                *server.recoding.retention.lock() = Retention::default();
-                continue;
-            }
-            match server.retention_round().await {
-                Ok(true) => interval = INTERVAL,
-                Ok(false) => {}
-                Err(error) => {
-                    tracing::debug!(%error, "the old shards of recoded blobs are released later")
-                }
-            }
+            turn.pause_for(delay.clamp(MIN_INTERVAL, longest));
+        };
+        pause_for(IDLE_INTERVAL);
+        let recent = self
+            .census
+            .take()
+            .filter(|it| it.taken.elapsed() < INTERVAL);
+        let read = |store: &Store| {
+            let revision = REVISION.get(store, &())?.unwrap_or(0);
+            let is_held = removals_are_held(store)?;
+            Ok((totals(store)?.retired, revision, is_held))
+        };
+        let (retired, revision, is_held) = server.read(read).await?;
+        metrics::gauge!("strongroom_recoding_retired_bytes").set(retired.bytes.get() as f64);
+        if retired.blobs == 0 {
+            Self::forget(server);
+            return Ok(Outcome::Idle);
         }
-    };
-    tokio::select! {
-        biased;
-        _ = stopped.wait_for(|stop| *stop) => {}
-        _ = work => {}
+        let census = match recent {
+            _ if is_held => Err("deletions are held since a restore".to_owned()),
+            Some(recent) => Ok(recent),
+            None => server.take_census(revision).await,
+        };
+        let census = match census {
+            Ok(census) => census,
+            Err(why) => {
+                server.recoding.retention.lock().unknown = Some(why);
+                return Ok(Outcome::waiting(
+                    "it is not known which backups need them: strongroom recode status",
+                ));
+            }
+        };
+        if !server
+            .release_unnamed(census.revision, &census.backups, turn)
+            .await?
+        {
+            self.census = Some(census);
+            pause_for(MIN_INTERVAL);
+            return Ok(Outcome::More);
+        }
+        pause_for(INTERVAL);
+        Ok(match server.recoding.retention.lock().kept_for.is_empty() {
+            true => Outcome::Idle,
+            false => Outcome::waiting("backups still need them"),
+        })
+    }
+
+    fn forget(server: &MetadataServer) {
+        *server.recoding.retention.lock() = Retention::default();
     }
 }
 
@@ -77,32 +123,17 @@ impl MetadataServer {
         *self.recoding.census.lock() = Some(census);
     }
 
-    /// Returns whether it has looked at all retired blobs, and may rest.
-    async fn retention_round(&self) -> Result<bool, MetadataError> {
-        let read = |store: &Store| {
-            let revision = REVISION.get(store, &())?.unwrap_or(0);
-            let is_held = removals_are_held(store)?;
-            Ok((totals(store)?.retired, revision, is_held))
-        };
-        let (retired, revision, is_held) = self.read(read).await?;
-        metrics::gauge!("strongroom_recoding_retired_bytes").set(retired.bytes.get() as f64);
-        if retired.blobs == 0 {
-            *self.recoding.retention.lock() = Retention::default();
-            return Ok(false);
-        }
+    async fn take_census(&self, revision: u64) -> Result<Census, String> {
         let census = self.recoding.census.lock().clone();
-        let listed = match census {
-            _ if is_held => Err("deletions are held since a restore".to_owned()),
-            None => Err("this server does not list backups".to_owned()),
-            Some(census) => census.kept_backups().await,
-        };
-        match listed {
-            Ok(backups) => self.release_unnamed(revision, &backups).await,
-            Err(why) => {
-                self.recoding.retention.lock().unknown = Some(why);
-                Ok(false)
-            }
-        }
+        let backups = census
+            .ok_or("this server does not list backups")?
+            .kept_backups()
+            .await?;
+        Ok(Census {
+            revision,
+            backups,
+            taken: Instant::now(),
+        })
     }
 
     /// Releases the blobs that were retired up to `revision`, and that none of the backups names. Returns whether it
@@ -111,14 +142,14 @@ impl MetadataServer {
         &self,
         revision: u64,
         backups: &[KeptBackup],
+        turn: &Turn,
     ) -> Result<bool, MetadataError> {
         let mut retention = self.recoding.retention.lock().clone();
         retention.unknown = None;
         if !retention.kept_for.iter().all(|it| backups.contains(it)) {
             retention = Retention::default();
         }
-        let began = Instant::now();
-        while began.elapsed() < INTERVAL {
+        let has_ended = loop {
             let from = retention.next;
             let read = move |store: &Store| {
                 let rows = rows_from(&RETIRED_BLOBS, store, from).take(ITEMS_PER_COMMAND);
@@ -127,7 +158,7 @@ impl MetadataServer {
             let mut page = self.read(read).await?;
             page.retain(|(_, row)| row.revision <= revision);
             let Some((last, _)) = page.last() else {
-                break;
+                break true;
             };
             retention.next = last.get() + 1;
             page.retain(|(_, row)| !retention.keeps(row, backups));
@@ -136,9 +167,12 @@ impl MetadataServer {
                 self.propose_recode(RecodeCommand::Release { retired })
                     .await?;
             }
-        }
+            if turn.is_over() {
+                break false;
+            }
+        };
         *self.recoding.retention.lock() = retention;
-        Ok(began.elapsed() < INTERVAL)
+        Ok(has_ended)
     }
 }
 

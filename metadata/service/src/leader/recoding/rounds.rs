@@ -6,6 +6,7 @@ use super::tasks::{DiskOutlook, Dispatcher};
 use crate::server::MetadataServer;
 use crate::upkeep::healing::MAX_FILL_PERCENT;
 use crate::upkeep::placement_index::PlacementIndex;
+use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::queries::recoding::{MAX_QUEUED, has_room, is_expired, still_wanted, totals};
@@ -16,19 +17,14 @@ use metadata_state::tables::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
 use types::id::{BlobId, DiskId};
 use types::placement::{Disk, GroupState};
 use types::profile::Profile;
 use types::wire::metadata::MetadataError;
 use types::wire::recoding::{RecodeFailure, RecodingWait};
 
-/// Between two rounds while there is work, and while there is none.
-const BUSY_INTERVAL: Duration = Duration::from_secs(1);
-const IDLE_INTERVAL: Duration = Duration::from_secs(10);
-/// For how long a round goes on walking.
-const WALK_BUDGET: Duration = Duration::from_millis(500);
+/// Between two rounds while blobs wait. Only a round tells the dispatcher that the disks can take them again.
+const WAITING_INTERVAL: Duration = Duration::from_secs(1);
 /// A walk waits while so many of its blobs are queued. So a few walks share the queue, and none shuts out the next.
 const QUEUED_PER_WALK: u64 = MAX_QUEUED / 4;
 /// Most commands before a round looks again.
@@ -36,7 +32,7 @@ const MAX_STEPS: usize = 8;
 
 /// Where the next look at the queue and at the failures begins.
 #[derive(Default)]
-struct PruneCursors {
+pub(crate) struct RecodingQueue {
     queue: u64,
     failures: u64,
 }
@@ -50,46 +46,50 @@ struct Inspection {
     next: u64,
 }
 
-pub(crate) async fn run(server: Arc<MetadataServer>, mut stopped: watch::Receiver<bool>) {
-    let work = async {
-        let (mut cursors, mut interval) = (PruneCursors::default(), BUSY_INTERVAL);
-        loop {
-            tokio::select! {
-                biased;
-                () = server.recoding.changed.notified() => {}
-                () = sleep(interval) => {}
-            }
-            interval = BUSY_INTERVAL;
-            if !server.log.leads() {
-                *server.recoding.dispatcher.lock() = Dispatcher::default();
-                server.recoding.running.lock().clear();
-                continue;
-            }
-            match server.recoding_round(&mut cursors).await {
-                Ok(true) => {}
-                Ok(false) => interval = IDLE_INTERVAL,
-                Err(error) => tracing::debug!(%error, "recoding goes on later"),
-            }
+impl Job<MetadataServer> for RecodingQueue {
+    async fn step(
+        &mut self,
+        server: &Arc<MetadataServer>,
+        turn: &Turn,
+    ) -> Result<Outcome, Failure> {
+        if !server.recoding_round(self, turn).await? {
+            return Ok(Outcome::Idle);
         }
-    };
-    tokio::select! {
-        biased;
-        _ = stopped.wait_for(|stop| *stop) => {}
-        _ = work => {}
+        let summary = server.recoding_summary().await?.unwrap_or_default();
+        if let Some(reason) = summary.waits {
+            turn.pause_for(WAITING_INTERVAL);
+            return Ok(Outcome::waiting(reason));
+        }
+        turn.report(format!(
+            "{} MiB left",
+            summary.progress.bytes_left.get().div_ceil(1 << 20)
+        ));
+        Ok(Outcome::More)
+    }
+
+    fn forget(server: &MetadataServer) {
+        *server.recoding.dispatcher.lock() = Dispatcher::default();
+        server.recoding.running.lock().clear();
     }
 }
 
 impl MetadataServer {
     /// Returns whether the next round is needed soon.
-    async fn recoding_round(&self, cursors: &mut PruneCursors) -> Result<bool, MetadataError> {
-        let began = Instant::now();
+    async fn recoding_round(
+        &self,
+        cursors: &mut RecodingQueue,
+        turn: &Turn,
+    ) -> Result<bool, MetadataError> {
         let read = |store: &Store| Ok((due_steps(store)?, totals(store)?));
         let (mut steps, mut sums) = self.read(read).await?;
-        while !steps.is_empty() && began.elapsed() < WALK_BUDGET {
+        while !steps.is_empty() {
             for step in steps {
                 self.propose_recode(step).await?;
             }
             (steps, sums) = self.read(read).await?;
+            if turn.is_over() {
+                break;
+            }
         }
         let mut has_pruned = false;
         if sums.queued.blobs > 0 {

@@ -70,6 +70,10 @@ pub(crate) struct HealingMemory {
 }
 
 impl HealingMemory {
+    pub(super) fn has_slots_away(&self) -> bool {
+        self.healed.len() < self.away.len()
+    }
+
     /// Sorts the moves of one target: the group with the least redundancy first, and moves that do not heal last.
     pub(super) fn urgency(&self, group: GroupId) -> i32 {
         self.spare.get(&group).copied().unwrap_or(i32::MAX)
@@ -114,7 +118,7 @@ impl MetadataServer {
             let has_no_slots = |disk: &DiskId| placement.slots_of(*disk).is_empty();
             memory.away = outages.absent.keys().copied().collect();
             memory.healed = memory.away.iter().copied().filter(has_no_slots).collect();
-            let has_work = memory.healed.len() < memory.away.len()
+            let has_work = memory.has_slots_away()
                 || !outages.replaced.is_empty()
                 || reports.space.sole_copies().next().is_some();
             if !has_work {

@@ -19,7 +19,7 @@ async fn events(hall: &Hall) -> Vec<(EventKind, String)> {
 #[tokio::test(start_paused = true)]
 async fn waiting_is_an_event_with_its_reason() {
     let mut hall = Hall::new(7, 1, None).await;
-    tokio::spawn(hall.server.watch_without_peers());
+    hall.server.start_events();
     hall.server.pause_repairs(true).await.unwrap();
     (hall.copies, hall.used_gib) = (false, 80);
     let lost = hall.lose_server(0);

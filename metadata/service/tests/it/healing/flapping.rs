@@ -27,7 +27,7 @@ async fn remedies(hall: &Hall) -> Vec<(Part, FlappingRemedy)> {
 #[tokio::test(start_paused = true)]
 async fn a_flapping_server_is_flagged_and_healed() {
     let mut hall = Hall::new(7, 1, None).await;
-    tokio::spawn(hall.server.watch_without_peers());
+    hall.server.start_events();
     let disk = hall.disks[0].id;
     hall.copies = false;
     flap(&mut hall, &[0], 2).await;

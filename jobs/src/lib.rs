@@ -1,0 +1,34 @@
+//! The engine of a server's background work (`docs/design/jobs.md`).
+//!
+//! A [`Job`] is one step, which says whether there is more to do. [`Jobs`] does the rest:
+//!
+//! ```text
+//! pause (`Schedule`) -> does the server lead? -> a share of the budget -> step -> record, log, metrics -> pause
+//! ```
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `job`, `outcome` | what a job implements, and what a step gets and returns |
+//! | `schedule` | the pause after each kind of step |
+//! | `budget` | how bulk work divides each second |
+//! | `history` | the state of a job, from the steps so far |
+//! | `runner` | the loop of one job |
+//! | `set` | the jobs of one server: start, wake, list, stop |
+//!
+//! Each job has its own task, so one that hangs holds up no other. A panic in a step ends the process
+//! ([`types::background`]). The crate uses only tokio's clock, and no randomness, so a simulation runs the same jobs.
+
+mod budget;
+mod history;
+mod job;
+mod outcome;
+mod runner;
+mod schedule;
+mod set;
+#[cfg(test)]
+mod tests;
+
+pub use job::{Job, Leader, Turn};
+pub use outcome::{Failure, Outcome};
+pub use schedule::Schedule;
+pub use set::Jobs;
