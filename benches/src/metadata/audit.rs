@@ -7,7 +7,7 @@
 
 use crate::Options;
 use anyhow::{Context, Result, ensure};
-use metadata::raft::trail::AuditTrail;
+use metadata::trail::AuditTrail;
 use metadata::{RecordSelection, TrailReading};
 use seal::StorageKey;
 use std::collections::BTreeMap;

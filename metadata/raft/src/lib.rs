@@ -9,7 +9,6 @@
 //! storage/             write-ahead log and snapshot files, made of sealed frames      the truth
 //! rebuild.rs           at the start: uses the stored rows, or rebuilds them
 //! start_error.rs       why a server does not start
-//! trail/               the audit trail, beside the log
 //! backup.rs            writes backups, and makes a server of one
 //! type_config.rs       openraft's parameters, and how its values are stored
 //! ```
@@ -36,7 +35,6 @@ mod start_error;
 mod state_machine;
 mod storage;
 pub mod time;
-pub mod trail;
 mod type_config;
 
 pub use backup::{
@@ -54,6 +52,7 @@ pub use storage::log::LogOpenError;
 #[cfg(debug_assertions)]
 pub use storage::log::{LoggedEntry, LoggedPayload};
 pub use storage::snapshot::{SnapshotError, is_row_file};
+pub use storage::{blocking, frame_file};
 pub use type_config::LogPosition;
 
 /// Whether a disk holds a log. If so, this server has run before, and its key file must exist.

@@ -29,8 +29,9 @@
 //! | `registrar` | what operators ask; how servers join; certificates, ring keys, backups |
 //! | `endpoint` | the socket: routes by path and role, limits by label or node |
 //!
-//! Two crates lie below it: `metadata-state` (rows, commands and what a command does to rows) and `metadata-raft` (one
-//! order of commands on every server). This crate re-exports what others need of them.
+//! Three crates lie below it: `metadata-state` (rows, commands and what a command does to rows), `metadata-raft` (one
+//! order of commands on every server) and `metadata-trail` (the files of the audit).
+//! This crate re-exports what others need of them.
 
 mod accounts;
 mod audit;
@@ -83,6 +84,7 @@ pub use upkeep::shard_inventory::ShardInventory;
 
 pub use metadata_raft as raft;
 pub use metadata_raft::replicated_log::{self, LogError, ReplicatedLog, RowRead};
+pub use metadata_trail as trail;
 
 pub use metadata_state::command::request_digest::{self, RequestDigest};
 pub use metadata_state::command::{Command, Proposal};

@@ -56,12 +56,13 @@ mod tests {
     use std::path::Path;
 
     /// The sources of servers. Commands and the console are left out, since a person sees them fail.
-    const SOURCES: [&str; 13] = [
+    const SOURCES: &[&str] = &[
         "client",
         "disk",
         "gateway",
         "jobs",
         "metadata/raft",
+        "metadata/trail",
         "metadata/service",
         "metadata/state",
         "rpc",
@@ -119,7 +120,7 @@ mod tests {
     fn every_task_is_essential_or_listed() {
         let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut found = BTreeMap::new();
-        let mut paths = Vec::from(SOURCES.map(|part| Path::new(part).join("src")));
+        let mut paths = Vec::from_iter(SOURCES.iter().map(|part| Path::new(part).join("src")));
         while let Some(path) = paths.pop() {
             if let Ok(entries) = fs::read_dir(workspace.join(&path)) {
                 let names = entries.map(|entry| entry.unwrap().file_name());

@@ -4,7 +4,7 @@ use std::io;
 
 /// Where blocking work runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum BlockingMode {
+pub enum BlockingMode {
     /// On other threads than the runtime's, which go on serving.
     #[default]
     Offload,
@@ -14,7 +14,7 @@ pub(crate) enum BlockingMode {
 
 impl BlockingMode {
     /// The mode for a server with this seed, or without one.
-    pub(crate) fn for_seed(seed: Option<u64>) -> Self {
+    pub fn for_seed(seed: Option<u64>) -> Self {
         match seed {
             Some(_) => Self::Inline,
             None => Self::Offload,
@@ -25,7 +25,7 @@ impl BlockingMode {
     ///
     /// # Errors
     /// When it panicked.
-    pub(crate) async fn run<T: Send + 'static>(
+    pub async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {

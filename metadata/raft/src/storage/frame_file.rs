@@ -23,14 +23,14 @@ use types::{ByteCount, ByteOffset};
 /// The format version of all files but manifests.
 pub(crate) const FORMAT: u32 = 1;
 /// Bytes before the sealed part.
-pub(crate) const FRAME_HEAD: usize = 24;
+pub const FRAME_HEAD: usize = 24;
 const FRAME_MAGIC: &[u8; 4] = b"SRfr";
 const HEADER: usize = 72;
 /// Bytes that one read fetches when frames are read in order.
 const WINDOW: u64 = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FrameFileKind {
+pub enum FrameFileKind {
     /// A piece of the log.
     Log,
     Snapshot,
@@ -68,20 +68,20 @@ impl FrameFileKind {
 
 /// Seals the frames of one server's files.
 #[derive(Clone, Debug)]
-pub(crate) struct FrameSealer {
+pub struct FrameSealer {
     provider: Arc<dyn Provider>,
     storage: StorageKey,
 }
 
 impl FrameSealer {
-    pub(crate) fn new(provider: Arc<dyn Provider>, storage: StorageKey) -> Self {
+    pub fn new(provider: Arc<dyn Provider>, storage: StorageKey) -> Self {
         Self { provider, storage }
     }
 }
 
 /// Why frames cannot be read. Frames that were read before the error are not in doubt.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum FrameError {
+pub enum FrameError {
     /// The disk failed.
     #[error("the disk failed")]
     Io(#[from] io::Error),
@@ -100,16 +100,16 @@ pub(crate) enum FrameError {
 }
 
 /// An open file of frames.
-pub(crate) struct FrameFile {
-    pub(crate) file: Arc<dyn File>,
-    pub(crate) number: u32,
+pub struct FrameFile {
+    pub file: Arc<dyn File>,
+    pub number: u32,
     id: FileId,
     key: FrameKey,
 }
 
 impl FrameFile {
     /// Creates a file and makes its header durable, but not its name.
-    pub(crate) async fn create(
+    pub async fn create(
         disk: &dyn DiskIo,
         name: &str,
         kind: FrameFileKind,
@@ -134,7 +134,7 @@ impl FrameFile {
     }
 
     /// Opens a file and reads its header.
-    pub(crate) async fn open(
+    pub async fn open(
         disk: &dyn DiskIo,
         name: &str,
         kind: FrameFileKind,
@@ -144,7 +144,7 @@ impl FrameFile {
     }
 
     /// Reads the header of an open file.
-    pub(crate) async fn of(
+    pub async fn of(
         file: Arc<dyn File>,
         kind: FrameFileKind,
         sealing: &FrameSealer,
@@ -169,12 +169,12 @@ impl FrameFile {
         }
     }
 
-    pub(crate) fn id(&self) -> FileId {
+    pub fn id(&self) -> FileId {
         self.id
     }
 
     /// Encodes a frame for the disk.
-    pub(crate) fn encode(&self, number: u64, plain: &[u8]) -> Buffer {
+    pub fn encode(&self, number: u64, plain: &[u8]) -> Buffer {
         let mut sealed = Vec::with_capacity(plain.len() + types::block::SEAL_OVERHEAD);
         self.key.seal(number, plain, &mut sealed);
         let length = u32::try_from(sealed.len()).expect("frames are far below 4 GiB");
@@ -189,7 +189,7 @@ impl FrameFile {
     }
 
     /// Reads and opens the frame that begins at a block.
-    pub(crate) async fn read(&self, block: u32) -> Result<Vec<u8>, FrameError> {
+    pub async fn read(&self, block: u32) -> Result<Vec<u8>, FrameError> {
         let at = ByteOffset::new(u64::from(block) * BLOCK as u64);
         let first = self.file.read(at, ByteCount::new(BLOCK as u64)).await?;
         let bad = FrameError::Damaged { number: 0 };
@@ -212,13 +212,13 @@ impl FrameFile {
     }
 
     /// The blocks that the frame with this content takes.
-    pub(crate) fn blocks_of(plain: &[u8]) -> u32 {
+    pub fn blocks_of(plain: &[u8]) -> u32 {
         let bytes = FRAME_HEAD + plain.len() + types::block::SEAL_OVERHEAD;
         u32::try_from(bytes.div_ceil(BLOCK)).expect("frames are far below 4 GiB")
     }
 
     /// Reads frames in order, from block 1 on.
-    pub(crate) async fn frames(&self) -> io::Result<FrameReader<'_>> {
+    pub async fn frames(&self) -> io::Result<FrameReader<'_>> {
         let length = self.file.length().await?.get();
         Ok(FrameReader {
             of: self,
@@ -246,7 +246,7 @@ impl FrameFile {
 }
 
 /// Whether any block of a file begins like a frame. Then the file had a good header once.
-pub(crate) async fn holds_frames(disk: &dyn DiskIo, name: &str) -> io::Result<bool> {
+pub async fn holds_frames(disk: &dyn DiskIo, name: &str) -> io::Result<bool> {
     let file = disk.open(name).await?;
     let length = file.length().await?.get();
     let mut at = 0;
@@ -265,15 +265,15 @@ pub(crate) async fn holds_frames(disk: &dyn DiskIo, name: &str) -> io::Result<bo
 }
 
 /// A frame that was read.
-pub(crate) struct Frame {
+pub struct Frame {
     /// The block where it begins.
-    pub(crate) block: u32,
+    pub block: u32,
     /// Its opened content.
-    pub(crate) plain: Vec<u8>,
+    pub plain: Vec<u8>,
 }
 
 /// Reads a file's frames in order.
-pub(crate) struct FrameReader<'a> {
+pub struct FrameReader<'a> {
     of: &'a FrameFile,
     at: u64,
     number: u64,
@@ -286,7 +286,7 @@ impl FrameReader<'_> {
     ///
     /// # Errors
     /// When the disk fails, or an intact frame does not open.
-    pub(crate) async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
+    pub async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         let Some(bytes) = self.whole_at(self.at).await? else {
             return Ok(None);
         };
@@ -307,17 +307,17 @@ impl FrameReader<'_> {
     }
 
     /// The number of the next frame, which equals the number of frames so far.
-    pub(crate) fn count(&self) -> u64 {
+    pub fn count(&self) -> u64 {
         self.number
     }
 
     /// Where the next frame begins or would begin.
-    pub(crate) fn position(&self) -> u64 {
+    pub fn position(&self) -> u64 {
         self.at
     }
 
     /// Whether an intact later frame follows anywhere. Then the bad frame is damage, and not the file's torn end.
-    pub(crate) async fn has_later_frame(&mut self) -> io::Result<bool> {
+    pub async fn has_later_frame(&mut self) -> io::Result<bool> {
         let mut at = self.at;
         while at < self.length {
             if let Some(bytes) = self.whole_at(at).await? {
@@ -332,7 +332,7 @@ impl FrameReader<'_> {
     }
 
     /// Goes on to the next intact frame with a later number. Returns false if there is none.
-    pub(crate) async fn skip_damage(&mut self) -> io::Result<bool> {
+    pub async fn skip_damage(&mut self) -> io::Result<bool> {
         let mut at = self.at;
         while at < self.length {
             if let Some(bytes) = self.whole_at(at).await? {

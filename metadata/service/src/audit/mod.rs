@@ -39,7 +39,7 @@ pub(crate) use subject::{audit_kind, audit_rule};
 use crate::server::MetadataServer;
 use buckets::BucketFinder;
 use ca::{Identity, Role};
-use metadata_raft::trail::{AuditTrail, TrailError};
+use metadata_trail::{AuditTrail, TrailError};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::HashSet;

@@ -11,7 +11,7 @@
 mod spans;
 
 use super::coverage::Coverage;
-use metadata_raft::trail::chain::{ChainBreak, ChainCheck, MAX_HANDOVERS, TrailFrame};
+use metadata_trail::chain::{ChainBreak, ChainCheck, MAX_HANDOVERS, TrailFrame};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use types::codec::{self, DecodeError};

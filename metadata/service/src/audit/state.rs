@@ -1,6 +1,6 @@
 //! What a server keeps in memory for its audit.
 
-use metadata_raft::trail::AuditTrail;
+use metadata_trail::AuditTrail;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::AtomicU64;

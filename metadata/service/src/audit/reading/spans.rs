@@ -4,7 +4,7 @@
 //! same gaps as its records. That it is true rests on the server's word, so its records count as skipped.
 
 use super::{TrailCheck, TrailReading};
-use metadata_raft::trail::chain::MAX_HANDOVERS;
+use metadata_trail::chain::MAX_HANDOVERS;
 use std::collections::BTreeMap;
 use types::NodeId;
 use types::wire::metadata::WallTime;

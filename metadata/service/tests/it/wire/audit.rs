@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind::NotFound;
 use std::sync::Arc;
 use strongroom_metadata::raft::NodeConfig;
-use strongroom_metadata::raft::trail::{StoreFuture, TrailStore};
+use strongroom_metadata::trail::{StoreFuture, TrailStore};
 use strongroom_metadata::{RecordSelection, ServerConfig, TrailReading};
 use types::cluster_settings::{Setting, SettingValue};
 use types::wire::all_calls;

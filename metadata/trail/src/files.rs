@@ -8,8 +8,8 @@
 
 use super::chain::TrailFrame;
 use super::compact::{self, CompactFile};
-use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind, FrameSealer};
 use disk::DiskIo;
+use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind, FrameSealer};
 use seal::{Provider, StorageKey};
 use std::io;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Compact files on a simulated disk.
 
 use super::*;
-use crate::trail::files::{TrailFile, file_name};
-use crate::trail::samples::*;
+use crate::files::{TrailFile, file_name};
+use crate::samples::*;
 use disk::sim::SimDisk;
 use disk::{Buffer, DiskIo};
 use types::wire::trail::{
@@ -49,7 +49,7 @@ async fn kinds(disk: &SimDisk) -> String {
 }
 
 /// Writes frames of 64 records into a compact file, and one more record after it.
-async fn compact_trail(disk: &SimDisk, records: &[Vec<u8>]) -> crate::trail::AuditTrail {
+async fn compact_trail(disk: &SimDisk, records: &[Vec<u8>]) -> crate::AuditTrail {
     for records in [records, &reads(0..1)] {
         let trail = open_with(disk, LARGE).await.unwrap();
         trail.use_compact_files();

@@ -1,8 +1,8 @@
 //! Moves from a simulated disk to a store in memory.
 
 use super::*;
-use crate::trail::samples::*;
-use crate::trail::{StoreFuture, TrailStore};
+use crate::samples::*;
+use crate::{StoreFuture, TrailStore};
 use bytes::Bytes;
 use disk::BLOCK;
 use disk::sim::SimDisk;

@@ -11,7 +11,7 @@
 use super::compact::CompactFile;
 use super::files::{TrailFile, file_name, file_numbers, intact};
 use super::{AuditTrail, StoredTrail};
-use crate::storage::frame_file::FrameFileKind;
+use metadata_raft::frame_file::FrameFileKind;
 use metadata_state::apply::DAY_MS;
 use std::collections::HashMap;
 use std::io;

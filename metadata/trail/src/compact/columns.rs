@@ -9,7 +9,7 @@
 //! the frame before.
 
 use super::fields::{Cut, RecordFields, VALUE_FIELDS, VERSION_BYTES, value_length};
-use crate::trail::chain::{MAX_HANDOVERS, TrailFrame};
+use crate::chain::{MAX_HANDOVERS, TrailFrame};
 use miniz_oxide::deflate::compress_to_vec;
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
 use std::collections::HashMap;

@@ -1,11 +1,11 @@
 //! The store to which compact files move: another place, which keeps them under a lock.
 
 use super::files::{file_name, file_number};
-use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind, FrameSealer};
 use bytes::Bytes;
 use disk::{Buffer, File, IoFuture};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind, FrameSealer};
 use std::io;
 use std::sync::Arc;
 use types::wire::metadata::WallTime;

@@ -11,7 +11,8 @@
 //! one. Finished files are packed (`packer.rs`), and get an index (`compact/`) by which readers skip frames (`pages.rs`).
 //! Then they may move to a store (`mover.rs`).
 //!
-//! This module never changes a record. Only the index depends on what a record says.
+//! This crate never changes a record. Only the index depends on what a record says. Of `metadata-raft` it uses the
+//! format of sealed frames. The service decides what is recorded (`audit/` there).
 
 pub mod chain;
 mod compact;
@@ -28,11 +29,11 @@ pub use follower::TrailFollower;
 pub use mover::{Retention, TrailMover};
 pub use store::{StoreFuture, StoredTrail, TrailStore};
 
-use crate::storage::frame_file::{FrameFileKind, FrameSealer};
 use chain::TrailFrame;
 use disk::DiskIo;
 use disk::WriteTimer;
 use files::{TrailFile, TrailSealing, file_name, file_numbers};
+use metadata_raft::frame_file::{FrameFileKind, FrameSealer};
 use packer::{Packer, PackingOrder};
 use parking_lot::Mutex;
 use seal::{Provider, StorageKey};
@@ -142,7 +143,7 @@ impl AuditTrail {
         })
     }
 
-    /// For [`RaftNode::depend_on`](crate::RaftNode::depend_on).
+    /// For [`RaftNode::depend_on`](metadata_raft::RaftNode::depend_on).
     pub fn timer(&self) -> Arc<WriteTimer> {
         Arc::clone(&self.timer)
     }

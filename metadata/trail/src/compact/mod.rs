@@ -24,9 +24,9 @@ pub(super) use builder::CompactBuilder;
 pub(super) use segment::{Recorder, SegmentSummary};
 
 use super::chain::TrailFrame;
-use crate::storage::blocking::BlockingMode;
-use crate::storage::frame_file::{FRAME_HEAD, FrameError, FrameFile};
 use disk::BLOCK;
+use metadata_raft::blocking::BlockingMode;
+use metadata_raft::frame_file::{FRAME_HEAD, FrameError, FrameFile};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! It works on the bytes of MessagePack, and not on `AuditRecord`. So the parts always join to the same bytes, and to the
 //! same hash, however a later build encodes its records.
 
-use crate::trail::chain::TrailFrame;
+use crate::chain::TrailFrame;
 use std::ops::Range;
 
 /// Maps and arrays of a record are not nested deeper.

@@ -2,7 +2,7 @@
 
 use super::fields::requester;
 use super::terms::{self, Term};
-use crate::trail::chain::TrailFrame;
+use crate::chain::TrailFrame;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use types::wire::metadata::WallTime;
@@ -15,28 +15,28 @@ use types::{Label, NodeId, codec};
 const MAX_OUTLINED: usize = 8;
 
 /// The server that has recorded something. `None`: the one that has the file.
-pub(in crate::trail) type Recorder = Option<NodeId>;
+pub(crate) type Recorder = Option<NodeId>;
 
 /// The labels of a record's requester and bucket.
 pub(super) type RecordLabels = (Option<Label>, Label);
 
 /// Describes consecutive frames, with those of other trails that their records hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::trail) struct SegmentSummary {
-    pub(in crate::trail) span: TrailSpan,
+pub(crate) struct SegmentSummary {
+    pub(crate) span: TrailSpan,
     /// The earliest and the latest time of a record.
-    pub(in crate::trail) times: (WallTime, WallTime),
+    pub(crate) times: (WallTime, WallTime),
     /// Each pair that a record has.
     pub(super) labels: Vec<RecordLabels>,
     /// The highest number of a command whose outcome is not in the segment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(in crate::trail) open: Vec<(Recorder, u64)>,
+    pub(crate) open: Vec<(Recorder, u64)>,
     /// The lowest number of an outcome whose command is not in the segment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(in crate::trail) late: Vec<(Recorder, u64)>,
+    pub(crate) late: Vec<(Recorder, u64)>,
     /// It holds damage, or what this build cannot decode. So every reader gets its frames.
     #[serde(default, skip_serializing_if = "codec::is_default")]
-    pub(in crate::trail) is_irregular: bool,
+    pub(crate) is_irregular: bool,
 }
 
 /// A term of a segment, and the position of its record's labels in [`SegmentSummary::labels`].

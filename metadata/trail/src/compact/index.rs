@@ -11,7 +11,7 @@
 use super::segment::{Posting, SegmentSummary};
 use super::terms::{self, Term};
 use super::{CompactFile, FrameType};
-use crate::storage::frame_file::FrameError;
+use metadata_raft::frame_file::FrameError;
 use std::collections::BTreeSet;
 use types::Label;
 use types::wire::trail::AuditFilter;
@@ -45,7 +45,7 @@ impl EntryLayout {
 
 impl CompactFile {
     /// For each segment, whether it may have a record that is wanted.
-    pub(in crate::trail) async fn find(
+    pub(crate) async fn find(
         &self,
         filter: &AuditFilter,
         label: Option<&Label>,
@@ -82,7 +82,7 @@ impl CompactFile {
     }
 
     /// All entries.
-    pub(in crate::trail) async fn entries(&self) -> Result<Vec<u32>, FrameError> {
+    pub(crate) async fn entries(&self) -> Result<Vec<u32>, FrameError> {
         let mut entries = Vec::new();
         for page in 0..self.summary.pages.len() {
             entries.extend(self.page(page).await?);

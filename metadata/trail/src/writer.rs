@@ -9,13 +9,13 @@
 //! written again unchanged, because after a failed sync another one proves nothing. Only then does another frame name
 //! it.
 
-use crate::storage::frame_file::{self, FrameError, FrameFile, FrameFileKind};
-use crate::trail::chain::TrailFrame;
-use crate::trail::files::{TrailFile, TrailSealing, file_name, file_numbers};
-use crate::trail::packer::PackingOrder;
-use crate::trail::{Append, TrailError, TrailState};
+use crate::chain::TrailFrame;
+use crate::files::{TrailFile, TrailSealing, file_name, file_numbers};
+use crate::packer::PackingOrder;
+use crate::{Append, TrailError, TrailState};
 use disk::WriteTimer;
 use disk::{BLOCK, Buffer, DiskIo};
+use metadata_raft::frame_file::{self, FrameError, FrameFile, FrameFileKind};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;

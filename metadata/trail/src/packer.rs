@@ -11,8 +11,8 @@
 
 use super::compact::CompactBuilder;
 use super::files::{TrailFile, TrailSealing, file_name, file_numbers};
-use crate::storage::frame_file::{FrameError, FrameFile, FrameFileKind};
 use disk::{BLOCK, DiskIo};
+use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind};
 use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
 use types::{ByteCount, ByteOffset};

@@ -3,10 +3,10 @@
 use super::index::PAGE_ENTRIES;
 use super::segment::{Posting, summarize};
 use super::{CompactFile, FileSummary, FrameType, columns, padded, parsed};
-use crate::storage::blocking::BlockingMode;
-use crate::storage::frame_file::{FrameError, FrameFile};
-use crate::trail::chain::TrailFrame;
+use crate::chain::TrailFrame;
 use disk::{BLOCK, Buffer};
+use metadata_raft::blocking::BlockingMode;
+use metadata_raft::frame_file::{FrameError, FrameFile};
 use std::io;
 use std::sync::Arc;
 use types::wire::trail::TrailHead;
@@ -15,7 +15,7 @@ use types::{ByteOffset, codec};
 /// Bytes of frames at which a segment ends. A report expands a whole segment for one record.
 const SEGMENT_BYTES: usize = 1 << 20;
 
-pub(in crate::trail) struct CompactBuilder {
+pub(crate) struct CompactBuilder {
     /// Its summary grows with each segment.
     written: CompactFile,
     /// The next block and the next frame of the file.
@@ -33,7 +33,7 @@ pub(in crate::trail) struct CompactBuilder {
 
 impl CompactBuilder {
     /// Begins in a file that has only its header.
-    pub(in crate::trail) fn new(file: FrameFile) -> Self {
+    pub(crate) fn new(file: FrameFile) -> Self {
         let (file, summary) = (Arc::new(file), FileSummary::default());
         Self {
             written: CompactFile { file, summary },
@@ -47,7 +47,7 @@ impl CompactBuilder {
         }
     }
 
-    pub(in crate::trail) async fn add(&mut self, plain: Vec<u8>) -> Result<(), FrameError> {
+    pub(crate) async fn add(&mut self, plain: Vec<u8>) -> Result<(), FrameError> {
         let ends = TrailFrame::parse(&plain).map(|frame| (frame.before, frame.after));
         let (before, after) = ends.ok_or(FrameError::Damaged { number: self.frame })?;
         // A break in the chain lies between two segments, where a reader sees it without their frames.
@@ -61,7 +61,7 @@ impl CompactBuilder {
     }
 
     /// Writes the index, syncs the file, and reads it back.
-    pub(in crate::trail) async fn finish(mut self) -> Result<(), FrameError> {
+    pub(crate) async fn finish(mut self) -> Result<(), FrameError> {
         self.end_segment().await?;
         let entries = self.write_index().await?;
         let (summary, block) = (codec::encode(&self.written.summary), self.block);
