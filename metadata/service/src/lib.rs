@@ -52,7 +52,6 @@ mod peer_calls;
 mod policies;
 mod reads;
 mod registrar;
-mod remembered;
 mod roles;
 mod server;
 pub mod server_secrets;

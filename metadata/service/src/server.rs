@@ -13,12 +13,10 @@ use crate::events::sightings::Sightings;
 use crate::keyring::{KeyError, Keyring};
 use crate::known_settings::KnownSettings;
 use crate::leader::recoding::RecodingMemory;
+use crate::objects::memory::ObjectMemory;
 use crate::reads::{BucketCache, ReadLoad, RowReads};
-use crate::remembered::{CachedAccessList, ClockReading, ConfirmedClock, DatasetSearches};
 use crate::shares::ShareReports;
-use crate::upkeep::disk_reports::DiskReports;
-use crate::upkeep::placement_index::PlacementIndex;
-use crate::upkeep::repair_tally::RepairTally;
+use crate::upkeep::memory::FleetMemory;
 use ca::Credentials;
 use jobs::{Jobs, Leader};
 use metadata_raft::RaftNode;
@@ -30,13 +28,12 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BUCKETS;
 use parking_lot::Mutex;
 use std::any::Any;
-use std::collections::{HashMap, HashSet};
-use std::ops::Range;
-use std::sync::atomic::AtomicBool;
+use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+use tokio::time::Instant;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
-use types::id::{BucketId, NodeId, SessionId};
+use types::id::{BucketId, NodeId};
 use types::profile::Profile;
 use types::wire::metadata::{CallRepetition, MetadataError};
 use types::wire::recovery::ServerBackups;
@@ -118,6 +115,13 @@ impl ServerConfig {
     }
 }
 
+/// Cluster time at a moment of the local clock.
+#[derive(Clone, Copy)]
+pub(crate) struct ClockReading {
+    pub(crate) cluster_ms: u64,
+    pub(crate) at: Instant,
+}
+
 /// The metadata service. Its log is a trait object, so that the service is compiled once.
 pub struct MetadataServer {
     pub(crate) log: Arc<dyn ReplicatedLog>,
@@ -127,42 +131,24 @@ pub struct MetadataServer {
     pub(crate) buckets: Arc<BucketCache>,
     pub(crate) reads: RowReads,
     pub(crate) load: ReadLoad,
-    /// The gateways of sessions that were looked up. They never change.
-    pub(crate) sessions: Mutex<HashMap<SessionId, NodeId>>,
     /// Disclosures of access keys to gateways that are recorded. Ids are never used again, so they stay right.
     pub(crate) disclosed_keys: Mutex<HashSet<(String, NodeId)>>,
-    /// Whether the feature level is known to allow commits with a fence. A level never falls.
-    pub(crate) applies_fences: AtomicBool,
-    /// Blob ids that are reserved and not issued yet.
-    pub(crate) blob_ids: Mutex<Range<u64>>,
-    pub(crate) placement: Mutex<Arc<PlacementIndex>>,
-    /// Held while the placement is read again.
-    pub(crate) placement_reload: tokio::sync::Mutex<()>,
-    /// Held while the tally is made, so that simultaneous requests read the rows only once.
-    pub(crate) tally: Arc<tokio::sync::Mutex<Option<Arc<RepairTally>>>>,
-    pub(crate) disk_reports: Mutex<DiskReports>,
+    pub(crate) objects: ObjectMemory,
+    pub(crate) fleet: FleetMemory,
     pub(crate) shares: ShareReports,
     pub(crate) recoding: RecodingMemory,
     pub(crate) sightings: Mutex<Sightings>,
     /// Ends the open questions of all gateways, so that each shows that it is there.
     pub(crate) roll_call: tokio::sync::Notify,
-    /// Held while the list is read again.
-    pub(crate) access: tokio::sync::Mutex<Option<CachedAccessList>>,
     /// The state of this server's backups. None if it has no folder for them.
     pub(crate) backups: Mutex<Option<ServerBackups>>,
     pub(crate) disk_copy: Arc<CopyProgress>,
     /// The last reading of the leader's clock.
     pub(crate) clock: Mutex<Option<ClockReading>>,
-    /// When the wall clock was last compared with those of the other servers.
-    pub(crate) confirmed_clock: Mutex<Option<ConfirmedClock>>,
-    /// How far listings of data set versions have searched.
-    pub(crate) dataset_searches: Mutex<DatasetSearches>,
     /// The certificate of this server, with which it signs lists. None in tests without a network.
     pub(crate) credentials: OnceLock<Credentials>,
     /// None if this server has no audit trail.
     pub(crate) audit: OnceLock<CallAudit>,
-    /// Held while the slots of a lost disk move to another one.
-    pub(crate) replacing: Arc<tokio::sync::Mutex<()>>,
     pub(crate) jobs: Jobs,
     this: Weak<Self>,
 }
@@ -183,27 +169,18 @@ impl MetadataServer {
             load: ReadLoad::new(config.busy_from),
             settings: Arc::new(KnownSettings::new(config.setting_values())),
             config,
-            sessions: Mutex::default(),
             disclosed_keys: Mutex::default(),
-            applies_fences: AtomicBool::new(false),
-            blob_ids: Mutex::new(0..0),
-            placement: Mutex::default(),
-            placement_reload: tokio::sync::Mutex::default(),
-            tally: Arc::default(),
-            disk_reports: Mutex::default(),
+            objects: ObjectMemory::default(),
+            fleet: FleetMemory::default(),
             shares: ShareReports::default(),
             recoding: RecodingMemory::default(),
             sightings: Mutex::default(),
             roll_call: tokio::sync::Notify::new(),
-            access: tokio::sync::Mutex::default(),
             backups: Mutex::default(),
             disk_copy: Arc::default(),
             clock: Mutex::default(),
-            confirmed_clock: Mutex::default(),
-            dataset_searches: Mutex::default(),
             credentials: OnceLock::new(),
             audit: OnceLock::new(),
-            replacing: Arc::default(),
             jobs: Jobs::default(),
             this: Weak::clone(this),
         })

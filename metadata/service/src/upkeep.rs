@@ -6,7 +6,7 @@
 
 mod chunk_coverage;
 mod disk_replacement;
-pub(crate) mod disk_reports;
+mod disk_reports;
 mod disk_space;
 pub(crate) mod disks_of_servers;
 mod following;
@@ -14,6 +14,7 @@ mod giving_up;
 pub(crate) mod healing;
 pub(crate) mod health;
 mod listed_groups;
+pub(crate) mod memory;
 mod placed_reads;
 pub(crate) mod placement_index;
 pub(crate) mod repair_tally;

@@ -23,7 +23,7 @@ impl MetadataServer {
         vitals: Vitals,
         disks: Vec<DiskWriteTime>,
     ) -> Result<(), MetadataError> {
-        let (placement, now) = (self.placement.lock().clone(), Instant::now());
+        let (placement, now) = (self.fleet.known_placement(), Instant::now());
         let own = placement.disks.iter().filter(|disk| disk.node == server);
         let own: BTreeSet<DiskId> = own.map(|disk| disk.id).collect();
         let mut sightings = self.sightings.lock();
@@ -45,11 +45,11 @@ impl MetadataServer {
         report: GatewayVitals,
     ) -> Result<Advice, MetadataError> {
         let (silent, now) = (self.silent_servers(), Instant::now());
-        let placement = self.placement.lock().clone();
+        let placement = self.fleet.known_placement();
         let readable: BTreeSet<_> = report.readable.into_iter().collect();
         for disk in &placement.disks {
             if readable.contains(&disk.id) && silent.contains(&disk.node) {
-                self.disk_reports.lock().note_readable(disk.id);
+                self.fleet.note_readable(disk.id);
                 let mut sightings = self.sightings.lock();
                 sightings.note_readable(disk.id);
                 sightings.complaints.hear_second_hand(disk.node, now);
@@ -71,7 +71,7 @@ impl MetadataServer {
 
     /// What is half broken now, as far as this leader has heard. No data depends on a disk without slots.
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
-        let placement = self.placement.lock().clone();
+        let placement = self.fleet.known_placement();
         let disks = placement
             .disks
             .iter()
@@ -86,7 +86,7 @@ impl MetadataServer {
     }
 
     fn troubles_of_servers(&self) -> Arc<[Trouble]> {
-        let placement = self.placement.lock().clone();
+        let placement = self.fleet.known_placement();
         let mut known: BTreeSet<NodeId> = placement.disks.iter().map(|disk| disk.node).collect();
         let node = self.raft_node();
         known.extend(
@@ -114,19 +114,18 @@ impl MetadataServer {
 
     /// The storage servers that have slots, and of which this leader hears nothing.
     fn silent_servers(&self) -> BTreeSet<NodeId> {
-        let placement = self.placement.lock().clone();
+        let placement = self.fleet.known_placement();
         let (mut with_slots, mut heard) = (BTreeSet::new(), BTreeSet::new());
-        {
-            let reports = self.disk_reports.lock();
-            for disk in &placement.disks {
-                if reports
-                    .last_reported(disk.id)
-                    .is_some_and(|at| at.elapsed() < MISSED_AFTER)
-                {
-                    heard.insert(disk.node);
-                } else if !placement.slots_of(disk.id).is_empty() {
-                    with_slots.insert(disk.node);
-                }
+
+        for disk in &placement.disks {
+            if self
+                .fleet
+                .last_reported(disk.id)
+                .is_some_and(|at| at.elapsed() < MISSED_AFTER)
+            {
+                heard.insert(disk.node);
+            } else if !placement.slots_of(disk.id).is_empty() {
+                with_slots.insert(disk.node);
             }
         }
         let (board, now) = (&self.sightings.lock().complaints, Instant::now());

@@ -94,7 +94,7 @@ pub(super) struct Sighting {
 
 impl MetadataServer {
     pub(crate) fn note_sightings(&self, notes: &[DiskCapacityReport]) {
-        let placement = self.placement.lock().clone();
+        let placement = self.fleet.known_placement();
         let mut sightings = self.sightings.lock();
         for note in notes {
             let slots = placement.slots_of(note.disk).len() as u64;

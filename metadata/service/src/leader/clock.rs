@@ -4,8 +4,7 @@
 //! measure when it first reads cluster time. So no tick adds the time without a leader; only two operators can
 //! (`apply/downtime.rs` in the state machine).
 
-use crate::remembered::ClockReading;
-use crate::server::{MetadataServer, unexpected_reply};
+use crate::server::{ClockReading, MetadataServer, unexpected_reply};
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_raft::time::millis;
 use metadata_state::command::{Command, Tick};

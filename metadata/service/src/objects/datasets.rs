@@ -100,7 +100,13 @@ impl MetadataServer {
             request.delimiter.clone(),
             request.after.clone(),
         );
-        let mut from = self.dataset_searches.lock().0.get(&listing).cloned();
+        let mut from = self
+            .objects
+            .dataset_searches
+            .lock()
+            .0
+            .get(&listing)
+            .cloned();
         loop {
             let (list, row) = (request.clone(), dataset.clone());
             let page = self
@@ -109,7 +115,8 @@ impl MetadataServer {
             let Some(reached) = page.reached.clone().filter(|_| page.entries.is_empty()) else {
                 return Ok(page);
             };
-            self.dataset_searches
+            self.objects
+                .dataset_searches
                 .lock()
                 .note(listing.clone(), reached.clone());
             if began.elapsed() > SEARCH_BUDGET {

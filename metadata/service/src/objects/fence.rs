@@ -98,11 +98,11 @@ impl MetadataServer {
 
     /// Refuses a fence while `apply` would ignore it. The gateway then looks the bucket up, and commits without one.
     pub(super) async fn require_fence_level(&self) -> Result<(), MetadataError> {
-        if !self.applies_fences.load(Ordering::Relaxed) {
+        if !self.objects.applies_fences.load(Ordering::Relaxed) {
             if self.feature_level().await? < feature_level::BUCKET_FENCES {
                 return Err(MetadataError::BucketChanged);
             }
-            self.applies_fences.store(true, Ordering::Relaxed);
+            self.objects.applies_fences.store(true, Ordering::Relaxed);
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ mod fence;
 mod guards;
 pub(crate) mod key_destruction;
 mod key_histories;
+pub(crate) mod memory;
 pub(crate) mod object_lock;
 pub(crate) mod read;
 mod relabel;

@@ -10,8 +10,8 @@
 //! every retention at once. A leader whose clock contradicts those of the other servers converts no date.
 
 use super::conditional_writes::WriteTarget;
-use crate::remembered::{ClockReading, ConfirmedClock};
-use crate::server::MetadataServer;
+use super::memory::ConfirmedClock;
+use crate::server::{ClockReading, MetadataServer};
 use metadata_raft::time::millis;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, Command, DeleteVersion, NamespaceCommand};
@@ -152,14 +152,14 @@ impl MetadataServer {
     /// the clock was set meanwhile.
     async fn confirmed_clock(&self) -> Option<ConfirmedClock> {
         let now = self.read_clock();
-        let last = *self.confirmed_clock.lock();
+        let last = *self.objects.confirmed_clock.lock();
         if last.is_some_and(|last| still_confirms(last, now)) {
             return Some(now);
         }
         let is_confirmed =
             self.log.wall_is_confirmed().await && still_confirms(now, self.read_clock());
         let confirmed = is_confirmed.then_some(now);
-        *self.confirmed_clock.lock() = confirmed;
+        *self.objects.confirmed_clock.lock() = confirmed;
         confirmed
     }
 

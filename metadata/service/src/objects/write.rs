@@ -74,13 +74,13 @@ impl MetadataServer {
         &self,
         session: SessionId,
     ) -> Result<Option<NodeId>, MetadataError> {
-        if let Some(gateway) = self.sessions.lock().get(&session) {
+        if let Some(gateway) = self.objects.sessions.lock().get(&session) {
             return Ok(Some(*gateway));
         }
         let row = self.read_few(move |store| SESSIONS.get(store, &session));
         let gateway = row.await?.map(|row| row.gateway);
         if let Some(gateway) = gateway {
-            let mut sessions = self.sessions.lock();
+            let mut sessions = self.objects.sessions.lock();
             if sessions.len() >= MOST_SESSIONS {
                 sessions.clear();
             }
@@ -141,7 +141,7 @@ impl MetadataServer {
 
     /// Takes reserved blob ids. Reserves more if too few are left.
     async fn take_blob_ids(&self, count: u32) -> Result<Range<u64>, MetadataError> {
-        if let Some(ids) = take(&mut self.blob_ids.lock(), count) {
+        if let Some(ids) = take(&mut self.objects.blob_ids.lock(), count) {
             return Ok(ids);
         }
         let command = NamespaceCommand::ReserveBlobIds {
@@ -151,7 +151,7 @@ impl MetadataServer {
             Reply::Ids { first, count: got } => {
                 let mut fresh = first..first + u64::from(got);
                 let ids = take(&mut fresh, count).expect("more are reserved than issued at once");
-                *self.blob_ids.lock() = fresh;
+                *self.objects.blob_ids.lock() = fresh;
                 Ok(ids)
             }
             _ => Err(unexpected_reply()),

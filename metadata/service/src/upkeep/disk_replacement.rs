@@ -36,13 +36,13 @@ impl MetadataServer {
         if self.is_left_to_healing(lost).await? {
             return Ok(());
         }
-        let turn = Arc::clone(&self.replacing).lock_owned().await;
+        let turn = Arc::clone(&self.fleet.replacing).lock_owned().await;
         run_to_completion(self.shared().swap_all(lost, turn)).await
     }
 
     /// Ends a replacement in the background, unless one is being ended.
     pub(super) fn finish_replacement_soon(&self, lost: DiskId) {
-        if let Ok(turn) = Arc::clone(&self.replacing).try_lock_owned() {
+        if let Ok(turn) = Arc::clone(&self.fleet.replacing).try_lock_owned() {
             let server = self.shared();
             // It ends at its next step once this server stops or no longer leads.
             tokio::spawn(essential("replacement of a disk", async move {
@@ -59,9 +59,14 @@ impl MetadataServer {
         lost: DiskId,
         _turn: OwnedMutexGuard<()>,
     ) -> Result<(), MetadataError> {
-        self.disk_reports.lock().healing.swapping.insert(lost);
+        self.fleet.disk_reports.lock().healing.swapping.insert(lost);
         let swapped = self.move_slots_to_successor(lost).await;
-        self.disk_reports.lock().healing.swapping.remove(&lost);
+        self.fleet
+            .disk_reports
+            .lock()
+            .healing
+            .swapping
+            .remove(&lost);
         swapped
     }
 

@@ -47,7 +47,7 @@ impl MetadataServer {
             let text = format!("{} reports more than {MAX_SLOT_SIZES} slots", long.disk);
             return Err(MetadataError::Malformed(text));
         }
-        let space = &mut self.disk_reports.lock().space;
+        let space = &mut self.fleet.disk_reports.lock().space;
         for SlotSizes { disk, slots } in disks {
             let sizes = slots.iter().map(|(_, size)| size.get());
             let sum = sizes.fold(0, u64::saturating_add);

@@ -190,7 +190,7 @@ impl MetadataServer {
             return;
         }
         let (ready, heard, calm) = {
-            let mut reports = self.disk_reports.lock();
+            let mut reports = self.fleet.disk_reports.lock();
             let takers = reports.takers(&wanted.takers);
             let heard = &takers.ready | &takers.full;
             // A dead disk that has no slot left is no place for groups to spread to.
@@ -244,7 +244,7 @@ impl MetadataServer {
     ) -> Option<Vec<PlannedMove>> {
         let (heard, nobody) = (ready | full, BTreeSet::new());
         let mut weights = self.weights(&wanted.disks);
-        let reports = self.disk_reports.lock();
+        let reports = self.fleet.disk_reports.lock();
         let bytes = reports.space.counted_slots(placement, &heard);
         let calm = reports.layout.calm.iter();
         let calm = calm.flat_map(|class| wanted.disks_of(*class));
@@ -274,7 +274,7 @@ impl MetadataServer {
         }
         let layout: SlotLayout<'_> = wanted.layout(placement, ready, balanced, &weights);
         let planned = move_planner::plan_moves(&layout, rules);
-        let memory = &mut self.disk_reports.lock().layout;
+        let memory = &mut self.fleet.disk_reports.lock().layout;
         if is_automatic && planned.is_empty() && placement.moving.is_empty() {
             // A full disk may get room without any other change.
             memory.settled = full.is_empty().then_some((placement.version, weights));

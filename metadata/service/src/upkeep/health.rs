@@ -51,12 +51,12 @@ impl MetadataServer {
 
     /// Makes the latest records count at once.
     pub(crate) async fn invalidate_tally(&self) {
-        *self.tally.lock().await = None;
+        *self.fleet.tally.lock().await = None;
     }
 
     /// The tally, which may be a little old.
     pub(crate) async fn tally(&self) -> Result<Arc<RepairTally>, MetadataError> {
-        let mut held = Arc::clone(&self.tally).lock_owned().await;
+        let mut held = Arc::clone(&self.fleet.tally).lock_owned().await;
         if let Some(tally) = held.as_ref().filter(|tally| tally.is_fresh()) {
             return Ok(tally.clone());
         }

@@ -25,7 +25,7 @@ impl MetadataServer {
     ) -> Result<(Arc<PlacementIndex>, T), MetadataError> {
         let (mut read, mut catch_ups) = (read, 0);
         loop {
-            let held = self.placement.lock().clone();
+            let held = self.fleet.placement.lock().clone();
             let mut placement = Arc::clone(&held);
             let is_last = catch_ups == MAX_CATCH_UPS;
             let attempt = self.read(move |store| {
@@ -50,8 +50,8 @@ impl MetadataServer {
 
     /// Replaces an outdated index. One request does it, and the others wait.
     async fn update_placement(&self, outdated: &Arc<PlacementIndex>) -> Result<(), MetadataError> {
-        let _turn = self.placement_reload.lock().await;
-        if !Arc::ptr_eq(outdated, &self.placement.lock()) {
+        let _turn = self.fleet.placement_reload.lock().await;
+        if !Arc::ptr_eq(outdated, &self.fleet.placement.lock()) {
             return Ok(());
         }
         let mut placement = PlacementIndex::clone(outdated);
@@ -59,7 +59,7 @@ impl MetadataServer {
             let progress = placement.progress;
             placement.apply(self.read(move |store| progress.read_changes(store)).await?);
             if placement.is_complete() {
-                *self.placement.lock() = Arc::new(placement);
+                *self.fleet.placement.lock() = Arc::new(placement);
                 return Ok(());
             }
         }

@@ -1,6 +1,6 @@
 //! Seals the list of who has access. Storage servers keep it for a restore.
 
-use crate::remembered::CachedAccessList;
+use super::memory::CachedAccessList;
 use crate::server::{MetadataServer, unexpected_reply};
 use metadata_state::restore::access_list::AccessList;
 use metadata_state::restore::noted_buckets::{SettingDocuments, WantedSetting};
@@ -21,7 +21,7 @@ impl MetadataServer {
         &self,
         known: Option<u64>,
     ) -> Result<Option<SealedAccess>, MetadataError> {
-        let mut held = self.access.lock().await;
+        let mut held = self.fleet.access.lock().await;
         let rests = |held: &CachedAccessList| {
             held.read.elapsed() < READ_AGAIN.max(held.took * READ_AGAIN_FACTOR)
         };

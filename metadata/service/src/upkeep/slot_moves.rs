@@ -61,6 +61,7 @@ impl Job<MetadataServer> for SlotMoves {
         turn: &Turn,
     ) -> Result<Outcome, Failure> {
         let since = *server
+            .fleet
             .disk_reports
             .lock()
             .leads_since
@@ -69,10 +70,10 @@ impl Job<MetadataServer> for SlotMoves {
             return Ok(Outcome::NotDue);
         }
         server.move_round(since).await?;
-        let moving = server.placement.lock().moving.len();
+        let moving = server.fleet.placement.lock().moving.len();
         turn.report(format!("moving slots: {moving}"));
         Ok(
-            match moving == 0 && server.disk_reports.lock().healing.has_slots_away() {
+            match moving == 0 && server.fleet.disk_reports.lock().healing.has_slots_away() {
                 true => Outcome::waiting("disks with slots are away: strongroom repair status"),
                 false => Outcome::more_if(moving > 0),
             },
@@ -80,7 +81,7 @@ impl Job<MetadataServer> for SlotMoves {
     }
 
     fn forget(server: &MetadataServer) {
-        *server.disk_reports.lock() = DiskReports::default();
+        *server.fleet.disk_reports.lock() = DiskReports::default();
     }
 }
 
@@ -118,7 +119,7 @@ impl MetadataServer {
         };
         let rest = Duration::from_secs((groups / GROUPS_PER_ROUND) as u64).min(LONGEST_REST);
         let rests = last.is_some_and(|(at, known)| known == version && at.elapsed() < rest)
-            && self.disk_reports.lock().arrived.is_empty();
+            && self.fleet.disk_reports.lock().arrived.is_empty();
         if !rests {
             *last = Some((Instant::now(), version));
         }
@@ -128,13 +129,14 @@ impl MetadataServer {
     /// Continues the moves under way, ends those that are complete or no longer wanted, and begins new ones.
     async fn move_round(&self, leads_since: Instant) -> Result<(), MetadataError> {
         let healing = self.healing_round().await?;
-        let dying = self.disk_reports.lock().dying();
-        let looks = self.disk_reports.lock().layout.takes_a_look();
+        let dying = self.fleet.disk_reports.lock().dying();
+        let looks = self.fleet.disk_reports.lock().layout.takes_a_look();
         let read = move |store: &Store, placement: &PlacementIndex| {
             read_wanted(store, placement, &dying, looks)
         };
         let (placement, wanted) = self.read_with_placement(read).await?;
-        self.disk_reports
+        self.fleet
+            .disk_reports
             .lock()
             .arrived
             .retain(|group, _| placement.moving.binary_search(group).is_ok());
@@ -144,7 +146,7 @@ impl MetadataServer {
         self.follow_cluster(&placement, &mut wanted).await;
         let (mut open, mut ends) = (Vec::new(), Vec::new());
         {
-            let movers = self.disk_reports.lock();
+            let movers = self.fleet.disk_reports.lock();
             for (id, seen) in &moving {
                 let group = &placement.groups[id];
                 let Some(moving) = group.moving else { continue };
@@ -193,7 +195,7 @@ impl MetadataServer {
             ready,
             full,
             silent,
-        } = self.disk_reports.lock().takers(&wanted.takers);
+        } = self.fleet.disk_reports.lock().takers(&wanted.takers);
         let Some(mut planned) = self.plan_moves(placement, wanted, &ready, &full) else {
             return Ok(());
         };
@@ -273,7 +275,7 @@ impl MetadataServer {
     ) -> Result<(), MetadataError> {
         super::bounded(notes.len())?;
         self.note_sightings(&notes);
-        let mut movers = self.disk_reports.lock();
+        let mut movers = self.fleet.disk_reports.lock();
         for note in notes {
             let disk = note.disk;
             if let Some(now) = note.capacity {
@@ -295,7 +297,7 @@ impl MetadataServer {
 
     /// The weights of disks, by their known capacities.
     pub(crate) fn weights(&self, disks: &[Disk]) -> DiskWeights {
-        DiskWeights::by_class(disks, &self.disk_reports.lock().capacities)
+        DiskWeights::by_class(disks, &self.fleet.disk_reports.lock().capacities)
     }
 
     /// The slots that a disk has to take over. The namespace has already closed them.
@@ -304,7 +306,8 @@ impl MetadataServer {
         disk: DiskId,
         room: u32,
     ) -> Result<Vec<MoveTask>, MetadataError> {
-        self.disk_reports
+        self.fleet
+            .disk_reports
             .lock()
             .heard
             .insert(disk, (Instant::now(), room));
@@ -326,14 +329,14 @@ impl MetadataServer {
             Ok(tasks)
         });
         let mut tasks = tasks.await?;
-        let reports = self.disk_reports.lock();
+        let reports = self.fleet.disk_reports.lock();
         tasks.sort_by_key(|task| reports.healing.urgency(task.group));
         Ok(tasks)
     }
 
     /// Records that a disk has copied a slot completely. It gets the slot in the next round.
     pub(crate) async fn moved(&self, disk: DiskId, done: MoveTask) -> Result<(), MetadataError> {
-        let mut movers = self.disk_reports.lock();
+        let mut movers = self.fleet.disk_reports.lock();
         movers.arrived.insert(done.group, (disk, done));
         Ok(())
     }
@@ -363,7 +366,7 @@ impl MetadataServer {
                 MoveGoals::read(store, placement, &BTreeSet::new())
             };
             let (placement, mut wanted) = self.read_with_placement(read).await?;
-            wanted.takers = &wanted.takers - &self.disk_reports.lock().dying();
+            wanted.takers = &wanted.takers - &self.fleet.disk_reports.lock().dying();
             wanted.drained.insert(disk);
             wanted.takers.remove(&disk);
             let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
@@ -430,7 +433,7 @@ impl MetadataServer {
     /// # Errors
     /// When the service does not answer.
     pub async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
-        let dying = self.disk_reports.lock().dying();
+        let dying = self.fleet.disk_reports.lock().dying();
         let read = move |store: &Store, placement: &PlacementIndex| {
             let drains = DRAINS.entries(store, &[]).map(|row| Ok(row?.0));
             let drains: BTreeSet<DiskId> = drains.collect::<Result<_, StoreError>>()?;
@@ -440,7 +443,7 @@ impl MetadataServer {
         let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
         let dispensable_racks =
             dispensable_racks(&wanted.layout(&placement, &nobody, &nobody, &weights));
-        let movers = self.disk_reports.lock();
+        let movers = self.fleet.disk_reports.lock();
         let of_disk = |disk: &Disk| DiskSlots {
             disk: disk.id,
             node: disk.node,

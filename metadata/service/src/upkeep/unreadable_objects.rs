@@ -197,7 +197,7 @@ impl MetadataServer {
         without: Option<NodeId>,
     ) -> Result<DegradedGroups, MetadataError> {
         let tally = self.tally().await?;
-        let heard = self.disk_reports.lock().reached();
+        let heard = self.fleet.disk_reports.lock().reached();
         self.read_placed(move |store, placement| {
             let mut away = disks_of_removed_servers(store)?;
             away.extend(disks_in(store, |node| Some(node) == without)?);

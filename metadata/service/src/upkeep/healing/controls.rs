@@ -94,7 +94,7 @@ impl MetadataServer {
             return Ok(false);
         };
         let slots = placement.slots_of(lost);
-        let reports = self.disk_reports.lock();
+        let reports = self.fleet.disk_reports.lock();
         let memory = &reports.healing;
         let is_healing = slots.iter().any(|(it, _)| memory.spare.contains_key(it));
         let is_large = reports.space.bytes_left_on(lost, &placement) >= TOO_MUCH_FOR_ONE_DISK;

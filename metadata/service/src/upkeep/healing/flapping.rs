@@ -39,7 +39,7 @@ impl MetadataServer {
             Ok(found)
         };
         let (placement, found) = self.read_with_placement(read).await?;
-        let reports = self.disk_reports.lock();
+        let reports = self.fleet.disk_reports.lock();
         let shown = found.into_iter().map(|(part, node, pattern)| Flapping {
             part,
             node,
@@ -70,7 +70,7 @@ impl MetadataServer {
         let may_excuse = !outages.absent.is_empty() && !outages.maintenance.is_empty();
         let is_calm = absences.is_empty() && outages.histories.is_empty() && !may_excuse;
         if !outages.keeps_histories || is_calm {
-            self.disk_reports.lock().healing.flapping.clear();
+            self.fleet.disk_reports.lock().healing.flapping.clear();
             return Ok(());
         }
         let maintenances = self.read(Maintenances::read).await?;
@@ -87,7 +87,7 @@ impl MetadataServer {
             });
         let due: BTreeSet<DiskId> = due.collect();
         {
-            let reports = &mut *self.disk_reports.lock();
+            let reports = &mut *self.fleet.disk_reports.lock();
             reports.healing.flapping = unbraked(&due, placement, &reports.space);
             let excused = &mut reports.healing.excused;
             absences.retain(|(part, _)| !matches!(part, Part::Disk(disk) if excused.remove(disk)));

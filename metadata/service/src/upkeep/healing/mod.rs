@@ -113,7 +113,7 @@ impl MetadataServer {
         let has_changed = self.note_absences(&placement, &mut outages).await?;
         self.flapping_round(&placement, &outages).await?;
         let is_needed = {
-            let reports = &mut *self.disk_reports.lock();
+            let reports = &mut *self.fleet.disk_reports.lock();
             let memory = &mut reports.healing;
             let has_no_slots = |disk: &DiskId| placement.slots_of(*disk).is_empty();
             memory.away = outages.absent.keys().copied().collect();
@@ -144,7 +144,7 @@ impl MetadataServer {
         outages: &mut Outages,
     ) -> Result<bool, MetadataError> {
         let (mut away, mut back): (Vec<DiskId>, Vec<DiskId>) = {
-            let reports = self.disk_reports.lock();
+            let reports = self.fleet.disk_reports.lock();
             let absent = outages.absent.keys().copied();
             let back = absent.filter(|disk| reports.is_present(*disk));
             let away = reports.silent_disks(placement).into_iter().collect();
@@ -185,7 +185,7 @@ impl MetadataServer {
         let weights = self.weights(&goals.disks);
         let away: BTreeSet<DiskId> = outages.absent.keys().copied().collect();
         let (verdicts, takers, sole_copies) = {
-            let reports = self.disk_reports.lock();
+            let reports = self.fleet.disk_reports.lock();
             let mut verdicts = self.judge_absences(&reports, placement, outages, &goals);
             let swapping = &reports.healing.swapping;
             verdicts.states.retain(|disk, _| !swapping.contains(disk));
@@ -217,7 +217,7 @@ impl MetadataServer {
             is_paused: outages.pace.paused,
         });
         {
-            let memory = &mut self.disk_reports.lock().healing;
+            let memory = &mut self.fleet.disk_reports.lock().healing;
             if memory.spare.is_empty() && !plan.begins.is_empty() {
                 tracing::info!(slots = plan.begins.len(), "healing moves slots");
             }
@@ -241,7 +241,7 @@ impl MetadataServer {
     }
 
     async fn move_goals(&self) -> Result<MoveGoals, MetadataError> {
-        let dying = self.disk_reports.lock().dying();
+        let dying = self.fleet.disk_reports.lock().dying();
         self.read_placed(move |store, placement| MoveGoals::read(store, placement, &dying))
             .await
     }

@@ -25,7 +25,7 @@ impl MetadataServer {
     ) -> Result<RepairOrders, MetadataError> {
         crate::upkeep::bounded(disks.len())?;
         let pace = self.read(|store| REPAIR_PACE.get(store, &())).await?;
-        let mut reports = self.disk_reports.lock();
+        let mut reports = self.fleet.disk_reports.lock();
         for report in disks {
             reports.space.note(report);
         }
@@ -37,7 +37,7 @@ impl MetadataServer {
 
     /// The used and the free bytes of each disk that has reported lately.
     pub(crate) fn reported_space(&self) -> BTreeMap<DiskId, (u64, u64)> {
-        let reports = self.disk_reports.lock();
+        let reports = self.fleet.disk_reports.lock();
         let disks = reports.space.all();
         disks
             .map(|it| (it.disk, (it.used.get(), it.free.get())))
@@ -58,13 +58,13 @@ impl MetadataServer {
         repairs: &[RepairBacklog],
     ) -> Result<Option<HealingStatus>, MetadataError> {
         let recoding = self.recoding_summary().await?;
-        let dying = self.disk_reports.lock().dying();
+        let dying = self.fleet.disk_reports.lock().dying();
         let read = move |store: &Store, placement: &PlacementIndex| {
             let goals = MoveGoals::read(store, placement, &dying)?;
             Ok((Outages::read(store, placement)?, goals))
         };
         let (placement, (mut outages, goals)) = self.read_with_placement(read).await?;
-        let reports = self.disk_reports.lock();
+        let reports = self.fleet.disk_reports.lock();
         let verdicts = if outages.may_heal {
             self.judge_absences(&reports, &placement, &outages, &goals)
         } else {
