@@ -3,8 +3,8 @@
 use crate::known_settings::KnownSettings;
 use crate::peer_calls::SETTINGS_PATH;
 use crate::registrar::Registrar;
-use crate::registrar::bootstrap::BootstrapError;
 use crate::server::{MetadataServer, unexpected_reply};
+use crate::upkeep::bootstrap::BootstrapError;
 use futures::future::join_all;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;

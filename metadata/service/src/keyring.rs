@@ -8,7 +8,7 @@
 //! From feature level 7 on each value is sealed under a key of its own, so no key here wears out
 //! (`seal::SUITE_ITEM_KEYS`). KEKs that were opened before are opened again at that point.
 
-mod accounts;
+pub(crate) mod accounts;
 mod bucket;
 pub(crate) mod named_keys;
 mod rehearsal;

@@ -76,9 +76,9 @@ pub use known_settings::KnownSettings;
 pub use leader::recoding::BackupCensus;
 pub use objects::tags::{MAX_BUCKET_TAG_BYTES, MAX_TAGS};
 pub use objects::write::{MAX_ATTRIBUTES, MAX_LABEL_IDS, MAX_OWNER, MAX_SEALED};
-pub use registrar::bootstrap::BootstrapError;
 pub use registrar::{BackupFolder, OffSiteBackups, Registrar, RegistrarConfig};
 pub use server::{MetadataServer, Pace, ServerConfig};
+pub use upkeep::bootstrap::BootstrapError;
 pub use upkeep::shard_inventory::ShardInventory;
 
 pub use metadata_raft as raft;

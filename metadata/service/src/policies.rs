@@ -1,6 +1,7 @@
 //! Groups of users, and policies. Documents are sealed on their way into the log, and opened when they are read.
 
 use crate::accounts::{cluster, random_user_id};
+use crate::keyring::accounts::description_of;
 use crate::server::MetadataServer;
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, PolicyCommand, SealedPolicy};
@@ -173,11 +174,6 @@ impl MetadataServer {
             MetadataError::RowDamaged
         })
     }
-}
-
-/// The name for which the description of a policy is sealed. No policy has it.
-pub(crate) fn description_of(policy: &str) -> String {
-    format!("{policy}/description")
 }
 
 fn checked_name(name: String) -> Result<String, MetadataError> {

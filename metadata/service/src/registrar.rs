@@ -12,7 +12,6 @@ mod applied_rows;
 mod approvals;
 mod backup_folder;
 mod backups;
-pub(crate) mod bootstrap;
 mod certificates;
 mod clock_drift;
 mod destruction;

@@ -1,6 +1,7 @@
 //! Roles. Their texts are sealed like policies.
 
 use crate::accounts::{cluster, owned_by, random_user_id};
+use crate::keyring::accounts::{DESCRIPTION, TRUST};
 use crate::server::MetadataServer;
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, PolicyCommand, RoleCommand};
@@ -14,9 +15,6 @@ use types::wire::roles::{
     MAX_DESCRIPTION_BYTES, MAX_ROLE_SESSION_SECONDS, MAX_TRUST_POLICY_BYTES, Role,
 };
 
-/// What a role's texts are sealed for. No policy has such a name, because of the blank.
-pub(crate) const TRUST: &str = "trust policy";
-pub(crate) const DESCRIPTION: &str = "role description";
 /// The range of a role's limit for its sessions, as on AWS.
 const SESSION_LIMITS: std::ops::RangeInclusive<u32> = 3600..=MAX_ROLE_SESSION_SECONDS;
 

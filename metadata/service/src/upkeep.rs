@@ -4,6 +4,7 @@
 //! closed in the namespace first, so that reports of its old disk are refused from then on (`docs/design/placement.md`,
 //! "Epochs and fencing"). Reports that change nothing are not proposed, so repeated reports cost no log entries.
 
+pub(crate) mod bootstrap;
 mod chunk_coverage;
 mod disk_replacement;
 mod disk_reports;

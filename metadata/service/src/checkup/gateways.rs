@@ -3,7 +3,7 @@
 //! Each gateway keeps a question open at the leader. A *roll call* answers all of them, and counts a gateway only if it
 //! asks again afterwards. So a gateway that has just died is never taken for working, however fresh its last probe is.
 
-use crate::events::sightings::{Absence, absence_between};
+use crate::checkup::absence::{Absence, absence_between};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;

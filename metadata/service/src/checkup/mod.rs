@@ -12,6 +12,7 @@
 //! | `job_reports` | the background jobs of all servers |
 //! | `stopping` | whether servers may stop now |
 
+pub(crate) mod absence;
 pub(crate) mod disk_times;
 pub(crate) mod gateways;
 pub(crate) mod job_reports;

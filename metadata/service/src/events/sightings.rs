@@ -3,6 +3,7 @@
 //! No run is read: a storage server knows how many shards each of its disks has. The count for a disk that is away is
 //! its last report, less the share of the slots that have moved to other disks since.
 
+use crate::checkup::absence::{Absence, absence_between};
 use crate::checkup::disk_times::DiskTimes;
 use crate::checkup::gateways::GatewayRoll;
 use crate::checkup::job_reports::JobReports;
@@ -10,7 +11,6 @@ use crate::checkup::troubles::ComplaintBoard;
 use crate::server::MetadataServer;
 use metadata_state::tables::{DISK_CONTENTS, DiskContentRow};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 use tokio::time::Instant;
 use types::wire::checkup::Part;
 use types::wire::metadata::MetadataError;
@@ -19,30 +19,8 @@ use types::wire::row_cache::RowCacheState;
 use types::wire::upkeep::{ClusterHealth, DiskCapacityReport};
 use types::{ByteCount, DiskId, NodeId};
 
-/// A part that has not reported for this long was away, even if it has kept running.
-const GAP: Duration = Duration::from_secs(15);
-/// A report may take this long to arrive.
-const DELAY_SECONDS: u64 = 3;
 /// Further absences are dropped until these are in the rows.
 const MAX_UNRECORDED: usize = 10_000;
-
-/// From when until when a part was away.
-pub(crate) type Absence = std::ops::Range<Instant>;
-
-/// The absence between two reports, if there was one. Each has its time, and for how long the part had been running.
-pub(crate) fn absence_between(
-    last: (Instant, Option<u64>),
-    now: (Instant, Option<u64>),
-) -> Option<Absence> {
-    let gap = now.0.duration_since(last.0);
-    let has_restarted = |(before, running): &(u64, u64)| {
-        *running <= gap.as_secs() && running + DELAY_SECONDS < before.saturating_add(gap.as_secs())
-    };
-    match last.1.zip(now.1).filter(has_restarted) {
-        Some((_, running)) => Some(last.0..now.0 - Duration::from_secs(running)),
-        None => (gap >= GAP).then_some(last.0..now.0),
-    }
-}
 
 /// What this server has noticed since it leads.
 #[derive(Debug, Default)]
@@ -193,28 +171,6 @@ fn sum(one: DiskContentRow, other: DiskContentRow) -> DiskContentRow {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// A restart is an absence however short it is. Otherwise only a long silence is.
-    #[test]
-    fn absences_are_found_between_reports() {
-        let start = Instant::now();
-        for (gap, before, running, expected) in [
-            (5, Some(100), Some(105), None),
-            (5, Some(0), Some(3), None),
-            (12, Some(100), Some(2), Some(10)),
-            (50, Some(100), Some(150), Some(50)),
-            (12, None, None, None),
-            (50, None, None, Some(50)),
-        ] {
-            let absence =
-                absence_between((start, before), (start + Duration::from_secs(gap), running));
-            assert_eq!(
-                absence.map(|it| (it.end - it.start).as_secs()),
-                expected,
-                "{gap} {running:?}"
-            );
-        }
-    }
 
     /// The loss falls as slots move away. A disk without a report is estimated from the others, and never as empty.
     #[test]

@@ -1,12 +1,19 @@
 //! Seals the rows of users again after the ring key was replaced.
 
 use super::{KeyError, Keyring};
-use crate::policies::description_of;
-use crate::roles::{DESCRIPTION, TRUST};
 use bytes::Bytes;
 use metadata_state::queries::ring_seals::OldAccount;
 use metadata_state::tables::SealedAccount;
 use seal::access_key::{AccessKeyContext, PolicyContext};
+
+/// What a role's texts are sealed for. No policy has such a name, because of the blank.
+pub(crate) const TRUST: &str = "trust policy";
+pub(crate) const DESCRIPTION: &str = "role description";
+
+/// The name for which the description of a policy is sealed. No policy has it.
+pub(crate) fn description_of(policy: &str) -> String {
+    format!("{policy}/description")
+}
 
 impl Keyring {
     /// The same row, sealed under the ring key in use.

@@ -1,7 +1,7 @@
 //! Begins and stops recodings.
 
-use crate::registrar::bootstrap::BootstrapError;
 use crate::server::MetadataServer;
+use crate::upkeep::bootstrap::BootstrapError;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::feature_level;
