@@ -37,7 +37,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The redundancy of {{ $labels.job }} is reduced
+          summary: The redundancy of {{ $labels.job }} is reduced, or its checkup has found something
           description: '`strongroom status` shows what is missing, and `strongroom events` since when.'
           runbook: docs/operating/monitoring.md#health
 
@@ -99,6 +99,15 @@ groups:
           summary: '{{ $labels.server }} of {{ $labels.job }} is half broken: {{ $labels.symptom }} {{ $labels.peer }}{{ $labels.disk }}'
           description: 'It has lasted {{ $value | humanizeDuration }}. `strongroom status` names the likely cause.'
           runbook: docs/operating/monitoring.md#trouble
+
+      - alert: StrongroomJobFails
+        expr: max by (job, server, name) (strongroom_job_failing_seconds) > 300
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The job "{{ $labels.name }}" keeps failing on {{ $labels.server }} of {{ $labels.job }}'
+          description: 'It has failed for {{ $value | humanizeDuration }}. `strongroom jobs` says why.'
+          runbook: docs/operating/monitoring.md#jobs
 
       - alert: StrongroomSpaceLow
         expr: >-

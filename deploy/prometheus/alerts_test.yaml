@@ -68,6 +68,8 @@ tests:
         values: 1x20
       - series: strongroom_trouble_seconds{job="strongroom", instance="a", server="server1", symptom="volume_hangs"}
         values: 5+60x20
+      - series: strongroom_job_failing_seconds{job="strongroom", instance="a", server="server5", name="repairs"}
+        values: 30+60x20
     promql_expr_test:
       - expr: count by (alertname, server) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -77,6 +79,8 @@ tests:
           - labels: '{alertname="StrongroomReplicaNotCurrent", server="server2"}'
             value: 1
           - labels: '{alertname="StrongroomHalfBroken", server="server1"}'
+            value: 1
+          - labels: '{alertname="StrongroomJobFails", server="server5"}'
             value: 1
           - labels: '{alertname="StrongroomFlapping", server="server4"}'
             value: 1

@@ -89,6 +89,8 @@ enum Command {
     Status(cluster_commands::state::status::Options),
     /// Show what has failed, what the cluster has done, and what operators have changed
     Events(cluster_commands::state::events::Options),
+    /// Show what the servers do in the background, what that waits for, and what fails
+    Jobs(cluster_commands::state::jobs::Options),
     /// Show the cluster in a browser on this machine
     Console(console::Options),
     /// Show the metrics of a server, as Prometheus reads them
@@ -149,8 +151,8 @@ impl Command {
     /// Whether its answers or errors have servers. In those of other commands, `server4` may be a bucket or a user.
     fn shows_servers(&self) -> bool {
         use Command::{
-            Audit, Check, Deploy, Disk, Events, Maintenance, Metadata, Metrics, Rebalance, Recode,
-            Recovery, Repair, Scrub, Server, Settings, Status, Token, Upgrade,
+            Audit, Check, Deploy, Disk, Events, Jobs, Maintenance, Metadata, Metrics, Rebalance,
+            Recode, Recovery, Repair, Scrub, Server, Settings, Status, Token, Upgrade,
         };
         matches!(
             self,
@@ -159,6 +161,7 @@ impl Command {
                 | Deploy(_)
                 | Disk(_)
                 | Events(_)
+                | Jobs(_)
                 | Maintenance(_)
                 | Metadata(_)
                 | Metrics(_)
@@ -227,6 +230,7 @@ fn run(command: Command) -> Result<Exit> {
         Command::Group(options) => setup_commands::servers::group::run(options),
         Command::Status(options) => return cluster_commands::state::status::run(options),
         Command::Events(options) => cluster_commands::state::events::run(&options),
+        Command::Jobs(options) => cluster_commands::state::jobs::run(&options),
         Command::Console(options) => console::run(&options),
         Command::Metrics(options) => cluster_commands::state::metrics::run(&options),
         Command::Top(options) => cluster_commands::shares::top::run(&options),

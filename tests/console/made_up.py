@@ -171,6 +171,7 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
             for node in range(4, 4 + servers)
         ],
         "events": events(now),
+        "jobs": [jobs(node) for node in range(4, 4 + servers)],
         "operator ls": [{**operator, "withdrawn": None}],
         "bucket ls": made,
         "bucket stat": [made[0] | about],
@@ -192,6 +193,12 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
         "label ls": [{"kind": "level", "number": 2, "name": "RESTRICTED"}],
         "top": top([one["bucket"]["name"] for one in made], dice),
     }
+
+
+def jobs(node):
+    scrubs = {"name": "scrubs", "state": "working", "seconds": 86400, "note": "disks in a round: 2"}
+    repairs = {"name": "repairs", "state": "idle", "seconds": 60, "note": None}
+    return {"node_name": f"node{node - 3}", "node_text": f"server{node}", "jobs": [scrubs, repairs]}
 
 
 def events(now):

@@ -18,6 +18,7 @@ use tokio::sync::Semaphore;
 const READS: &[&str] = &[
     "status",
     "events",
+    "jobs",
     "rebalance status",
     "scrub status",
     "bucket ls",

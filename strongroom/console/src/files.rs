@@ -26,6 +26,7 @@ const FILES: &[(&str, &str)] = files![
     "pages/buckets.js",
     "pages/disks.js",
     "pages/events.js",
+    "pages/jobs.js",
     "pages/overview.js",
     "pages/performance.js",
     "pages/servers.js",

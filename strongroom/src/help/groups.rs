@@ -48,6 +48,7 @@ pub(super) const GROUPS: &[Group] = &[
         commands: &[
             ("status", &["", "--json"]),
             ("events", &["", "500 --kind failure"]),
+            ("jobs", &["", "node2"]),
             ("top", &[""]),
             ("console", &[""]),
             ("metrics", &["--all strongroom_certificate_"]),

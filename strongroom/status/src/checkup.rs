@@ -11,6 +11,7 @@ use types::wire::checkup::{
     ReplicaProgress,
 };
 use types::wire::healing::Seconds;
+use types::wire::jobs::FailingJob;
 use types::wire::trouble::Trouble;
 
 /// Something that the checkup has found.
@@ -62,6 +63,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         all.extend(checkup.replicas.iter().filter_map(replica));
         all.extend(checkup.gateways.iter().filter_map(gateway));
         all.extend(flapping(&checkup.flapping));
+        all.extend(failing_jobs(&checkup.failing_jobs));
     }
     all.sort_by_key(|finding| (std::cmp::Reverse(finding.level), !finding.is_fault));
     all
@@ -171,6 +173,31 @@ fn replica(check: &ReplicaCheck) -> Option<Finding> {
         }
         ReplicaProgress::Current => return None,
     })
+}
+
+/// The servers on which a job fails share a line.
+fn failing_jobs(all: &[FailingJob]) -> Vec<Finding> {
+    let mut by_name = BTreeMap::<&str, Vec<&FailingJob>>::new();
+    for job in all {
+        by_name.entry(&job.name).or_default().push(job);
+    }
+    let finding = |jobs: Vec<&FailingJob>| {
+        let FailingJob {
+            server,
+            name,
+            seconds,
+        } = jobs[0];
+        let others = match jobs.len() - 1 {
+            0 => String::new(),
+            more => format!(", and on {more} more"),
+        };
+        let text = format!(
+            "{name:?} has failed on {server} for {}{others}; `strongroom jobs` says why",
+            Seconds(*seconds)
+        );
+        Finding::new(Level::Warn, "A background job keeps failing", "job", text)
+    };
+    by_name.into_values().map(finding).collect()
 }
 
 /// The disks of a server share a line.

@@ -147,6 +147,20 @@ impl ClusterMetrics {
             "strongroom_trouble_seconds",
             troubles.iter().map(|(labels, value)| (&labels[..], value)),
         );
+        let jobs = checkup.failing_jobs.iter().map(|job| {
+            (
+                [
+                    ("server", job.server.to_string()),
+                    ("name", job.name.clone()),
+                ],
+                job.seconds,
+            )
+        });
+        let jobs: Vec<_> = jobs.collect();
+        self.metric(
+            "strongroom_job_failing_seconds",
+            jobs.iter().map(|(labels, value)| (&labels[..], value)),
+        );
     }
 
     fn classes(&mut self, classes: &[ClassStatus]) {

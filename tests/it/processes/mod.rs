@@ -17,6 +17,7 @@ mod full;
 mod hall;
 mod healing;
 mod history;
+mod jobs;
 mod kept_keys;
 mod labels;
 mod linear;

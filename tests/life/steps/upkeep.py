@@ -229,3 +229,20 @@ def check(life: Life, name: str) -> None:
             Promise.TRUE, "good means that no shard is missing", site.run("check --deep").text, name
         )
     life.must(name, site.run("metadata audit"), "`metadata audit`")
+    check_jobs(life, name)
+
+
+def check_jobs(life: Life, name: str) -> None:
+    """At a site without a fault, every server's jobs are known, and none of them fails."""
+    site = life.sites[name]
+
+    def are_fine() -> bool:
+        answer = site.ask("jobs --json")
+        if not answer.ok:
+            # An earlier build.
+            return "unrecognized subcommand" in answer.text
+        lists = [server["jobs"] for server in answer.json()]
+        return all(jobs and all(job["state"] != "retrying" for job in jobs) for jobs in lists)
+
+    if not life.halls[name].troubles and not until(are_fine, pause=2):
+        life.end(Promise.ENDS, "no job fails at a mended site", site.run("jobs").text, name)

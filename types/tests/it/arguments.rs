@@ -14,7 +14,6 @@ use strongroom_types::wire::metadata::{
     Arrival, ErasureObstacle, LeftOutObject, LeftOutReason, RecordIdentity, ShardVerdict, WallTime,
 };
 use types::placement::{Disk, Slot};
-use types::wire::JobList;
 use types::wire::accounts::{AccessKeySecret, AccessKeyState, NewAccessKey, PolicyDocument};
 use types::wire::admin::ServerRole;
 use types::wire::approvals::ApprovalSubject;
@@ -478,6 +477,7 @@ fn read(line: &Line, path: &str, body: &[u8]) {
         recovery_calls::PREFIX => recovery_calls::answer(line, call, body),
         trail_calls::PREFIX => trail_calls::answer(line, call, body),
         event_calls::PREFIX => event_calls::answer(line, call, body),
+        job_calls::PREFIX => job_calls::answer(line, call, body),
         recoding_calls::PREFIX => recoding_calls::answer(line, call, body),
         site_calls::PREFIX => site_calls::answer(line, call, body),
         enrolment_calls::PREFIX => enrolment_calls::answer(line, call, body),

@@ -33,7 +33,7 @@ use strongroom_tests::Joined;
 use strongroom_tests::roles::Server;
 
 /// Metrics that a healthy cluster does not have, or not within minutes, and when they appear.
-const RARE: [(&str, &str); 14] = [
+const RARE: [(&str, &str); 15] = [
     ("ALERTS", "while an alert fires"),
     (
         "strongroom_audit_export_failing",
@@ -74,6 +74,10 @@ const RARE: [(&str, &str); 14] = [
     (
         "strongroom_trouble_seconds",
         "while something is half broken",
+    ),
+    (
+        "strongroom_job_failing_seconds",
+        "while a job keeps failing",
     ),
 ];
 /// The file in which every metric of the product is described.

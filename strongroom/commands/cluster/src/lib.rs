@@ -4,7 +4,7 @@
 //! servers/   server, maintenance, settings
 //! disks/     disk, check, scrub, repair, rebalance, recode
 //! shares/    share, top
-//! state/     status, events, metrics, support
+//! state/     status, events, jobs, metrics, support
 //! ```
 //!
 //! Imports run downwards in this list.

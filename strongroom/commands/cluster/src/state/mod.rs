@@ -2,6 +2,7 @@
 
 pub mod events;
 pub mod health;
+pub mod jobs;
 pub mod metrics;
 pub mod status;
 pub mod support;

@@ -6,6 +6,7 @@ import { bytes, count, date, duration, plural, relative } from '../format.js'
 import { backlog, lastBackup, lossText } from '../health.js'
 import { history } from '../metrics.js'
 import { command, heading, problem, quiet, section, share, state, table } from '../ui.js'
+import { jobs } from './jobs.js'
 
 /** The present speed of all repairs: where gateways do not know it, the metrics of the storage servers tell it. */
 function repairSpeed({ upkeep }) {
@@ -176,4 +177,5 @@ export const work = (state) => [
   moves(state.slots),
   scrubs(state.scrubs),
   backups(state.status, state.servers),
+  jobs(),
 ]

@@ -1,0 +1,60 @@
+//! Background jobs, as an operator sees them.
+
+use super::SOON;
+use std::fs;
+use strongroom_tests::{Joined, wait_until};
+
+/// `status`, `jobs` and the metrics name a job that keeps failing, until it works again. After a panic in a job, `status`
+/// names its server.
+/// Method: a folder takes the place of a storage server's copy of the group table.
+#[test]
+fn a_job_that_keeps_failing_or_panics_shows_in_the_status() {
+    let mut cluster = Joined::start("joined-jobs", 2, 1, 1).unwrap();
+    let (copy, trigger) = (
+        cluster.folder("storage-0/groups-0.table"),
+        cluster.folder("panic"),
+    );
+    wait_until("the group table is copied", SOON, || copy.exists());
+    cluster.storage[0].stop().unwrap();
+    fs::remove_file(&copy).unwrap();
+    fs::create_dir(&copy).unwrap();
+    cluster.storage[0].set("STRONGROOM_TEST_PANIC", trigger.to_str().unwrap());
+    cluster.storage[0].start().unwrap();
+
+    // Waits until a command ends with this code, and has printed these texts, and not those after a `!`.
+    let until = |command: &str, code, texts: &[&str]| {
+        let words = Vec::from_iter(command.split(' '));
+        wait_until(&format!("{command} says {texts:?}"), SOON, || {
+            std::thread::sleep(std::time::Duration::from_secs(1));
+            let output = cluster.attempt(&words).unwrap();
+            let said = String::from_utf8_lossy(&output.stdout);
+            let fits =
+                |text: &&str| text.starts_with('!') != said.contains(text.trim_start_matches('!'));
+            output.status.code() == Some(code) && texts.iter().all(fits)
+        });
+    };
+    until(
+        "status",
+        0,
+        &[
+            "WARNING: A background job keeps failing",
+            r#""copies of the group table" has failed on"#,
+            "!directory",
+        ],
+    );
+    until("jobs", 3, &["failing", "Is a directory", "!not known"]);
+    until(
+        "metrics strongroom_job_failing_seconds",
+        0,
+        &[r#"name="copies of the group table""#],
+    );
+
+    fs::remove_dir(&copy).unwrap();
+    until("jobs", 0, &["!Is a directory"]);
+    until("jobs --json", 0, &["Is a directory"]);
+    until("status", 0, &["health   good"]);
+
+    fs::write(&trigger, "repairs").unwrap();
+    until("status", 3, &["does not answer"]);
+    until("jobs", 0, &["are not known"]);
+}
