@@ -1,5 +1,6 @@
 //! How busy the machine's processors are, from the first line of `/proc/stat`.
 
+use jobs::{Failure, Job, Jobs, Outcome, Schedule, Turn};
 use std::sync::Arc;
 use std::time::Duration;
 use storage_node::Node;
@@ -40,16 +41,31 @@ impl Ticks {
 }
 
 /// Keeps telling the load to `node`. Where the kernel does not show it, the machine counts as idle.
-pub(super) async fn report_to(node: Arc<Node>) {
-    let mut before = Ticks::read();
-    loop {
-        tokio::time::sleep(INTERVAL).await;
+pub(super) fn start(node: &Arc<Node>, jobs: &Jobs) {
+    let job = ProcessorLoad {
+        before: Ticks::read(),
+    };
+    jobs.start(
+        "processor load",
+        Schedule::every(INTERVAL).pause_first(),
+        node,
+        job,
+    );
+}
+
+struct ProcessorLoad {
+    before: Option<Ticks>,
+}
+
+impl Job<Node> for ProcessorLoad {
+    async fn step(&mut self, node: &Arc<Node>, _: &Turn) -> Result<Outcome, Failure> {
         let now = Ticks::read();
         let load = now
-            .zip(before)
+            .zip(self.before)
             .and_then(|(now, before)| now.percent_busy_since(before));
         node.note_processor_load(load.unwrap_or(0));
-        before = now;
+        self.before = now;
+        Ok(Outcome::Idle)
     }
 }
 

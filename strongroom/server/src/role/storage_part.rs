@@ -23,7 +23,6 @@ pub(crate) struct StoragePart {
     pub(crate) keeper: Arc<UpkeepWorker>,
     pub(crate) operations: Arc<DiskOperations>,
     empty_disks: BackgroundTask,
-    processor_load: BackgroundTask,
 }
 
 pub(crate) struct StoragePartConfig {
@@ -78,13 +77,10 @@ impl StoragePart {
             setup: config.setup,
             check: Mutex::default(),
         });
+        processor_load::start(&node, keeper.jobs());
         let watch = empty_disks::run(Arc::clone(&operations), config.admit_empty_disks);
         Self {
             empty_disks: BackgroundTask::spawn("admission of empty disks", watch),
-            processor_load: BackgroundTask::spawn(
-                "processor load",
-                processor_load::report_to(Arc::clone(&node)),
-            ),
             node,
             keeper,
             operations,
@@ -94,7 +90,6 @@ impl StoragePart {
     /// Gives up the upkeep, then closes the disks.
     pub(crate) async fn stop(&self) {
         self.empty_disks.abort();
-        self.processor_load.abort();
         self.operations.shutdown();
         self.keeper.shutdown().await;
         self.node.shutdown().await;
