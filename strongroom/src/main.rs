@@ -280,7 +280,12 @@ mod tests {
         for folder in [top, &top.join("commands")] {
             for entry in folder.read_dir().unwrap() {
                 let file = entry.unwrap().path().join("src/lib.rs");
-                if file.exists() && !file.starts_with(top.join("host")) {
+                // `media` prints nothing.
+                if file.exists()
+                    && !["host", "media"]
+                        .iter()
+                        .any(|it| file.starts_with(top.join(it)))
+                {
                     let source = std::fs::read_to_string(&file).unwrap();
                     assert!(
                         source.contains("#[macro_use]\nextern crate host;"),
