@@ -9,7 +9,7 @@ mod removal;
 pub(crate) use removal::DueRemovals;
 
 use crate::keyring::named_keys::NamedKeyContext;
-use crate::server::{MetadataServer, report_damaged};
+use crate::server::{DELETIONS_HELD, MetadataServer, report_damaged};
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{ClusterCommand, Command, NamedKeyCommand};
@@ -298,7 +298,11 @@ impl Job<MetadataServer> for DueRemovals {
                     .await?;
             }
         }
-        Ok(server.remove_due_keys(self, due, turn.deadline()).await?)
+        let outcome = server.remove_due_keys(self, due, turn.deadline()).await?;
+        Ok(match is_held {
+            true => Outcome::waiting(DELETIONS_HELD),
+            false => outcome,
+        })
     }
 }
 

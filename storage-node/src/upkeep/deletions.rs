@@ -1,6 +1,6 @@
 //! Deletes the shards of dead blobs, and reports it. The metadata service says which.
 
-use super::UpkeepWorker;
+use super::{UpkeepWorker, none_if_removed};
 use crate::disks::open_disk::queue::DeleteError;
 use crate::volumes::plan::DeletedShards;
 use jobs::{Failure, Job, Outcome, Turn};
@@ -33,7 +33,7 @@ impl UpkeepWorker {
     async fn run_delete_tasks(&self, disk: DiskId, turn: &Turn) -> Result<(), MetadataError> {
         let mut after: Option<RunSlot> = None;
         loop {
-            let tasks = self.upkeep.deletes(disk, after).await?;
+            let tasks = none_if_removed(self.upkeep.deletes(disk, after).await)?;
             let Some(last) = tasks.last() else {
                 return Ok(());
             };

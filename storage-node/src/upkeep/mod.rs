@@ -39,12 +39,14 @@ use parking_lot::{Mutex, RwLock};
 use recent_rate::RecentRate;
 use reconcile::ComparedDisks;
 use scrub::DiskScrubTasks;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use task_hints::TaskHints;
 use types::placement::GroupTable;
 use types::shard::ChunkDescription;
+use types::wire::metadata::MetadataError;
 use types::wire::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
 use types::wire::upkeep_news::UpkeepNews;
 use types::wire::{ShardStore, UpkeepService};
@@ -139,6 +141,8 @@ pub struct UpkeepWorker {
     scrubs: DiskScrubTasks,
     collectors: OrphanCollectors,
     compared: ComparedDisks,
+    /// Why the last request of a disk for slots has failed.
+    move_failures: Mutex<BTreeMap<DiskId, MetadataError>>,
     jobs: Jobs,
 }
 
@@ -194,6 +198,14 @@ pub struct UpkeepTotals {
     pub bytes_a_second: f64,
 }
 
+/// A disk that was removed from the cluster serves until its server restarts. The service refuses to list its tasks.
+fn none_if_removed<T>(tasks: Result<Vec<T>, MetadataError>) -> Result<Vec<T>, MetadataError> {
+    match tasks {
+        Err(MetadataError::Malformed(_)) => Ok(Vec::new()),
+        tasks => tasks,
+    }
+}
+
 fn serves(report: &DiskReport) -> bool {
     report.state == DiskState::Serving
 }
@@ -223,6 +235,7 @@ impl UpkeepWorker {
             scrubs: DiskScrubTasks::default(),
             collectors: OrphanCollectors::default(),
             compared: ComparedDisks::default(),
+            move_failures: Mutex::default(),
             jobs: Jobs::default(),
         });
         worker.start_jobs();

@@ -10,7 +10,7 @@
 
 use super::pace::CONCURRENT_SHARDS;
 use super::repair::peers::Presence;
-use super::{PAUSED, POLL_INTERVAL, REPORT_INTERVAL, UpkeepWorker};
+use super::{PAUSED, POLL_INTERVAL, REPORT_INTERVAL, UpkeepWorker, none_if_removed};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -68,6 +68,7 @@ impl Job<UpkeepWorker> for Moves {
                 found = &mut look => break found,
                 Some(ended) = self.disks.next() => {
                     self.served.remove(&ended);
+                    worker.move_failures.lock().remove(&ended);
                 }
             }
         };
@@ -81,6 +82,9 @@ impl Job<UpkeepWorker> for Moves {
                     disk
                 }));
             }
+        }
+        if let Some((disk, error)) = worker.move_failures.lock().first_key_value() {
+            turn.fail(format!("{disk}: {error}"));
         }
         let moving = table.groups.iter().filter_map(|group| group.moving);
         let coming = moving.filter(|slot| self.served.contains(&slot.to)).count();
@@ -170,9 +174,12 @@ impl UpkeepWorker {
                 let slot = (report.used.get() / slots).max(1);
                 u32::try_from(report.free.get() / slot).unwrap_or(u32::MAX)
             });
-            match self.upkeep.moves(disk, room).await {
-                Ok(now) => (*tasks.lock(), asked) = (now, Some(Instant::now())),
-                Err(error) => tracing::debug!(%disk, %error, "the disk asks for slots again later"),
+            match none_if_removed(self.upkeep.moves(disk, room).await) {
+                Ok(now) => {
+                    (*tasks.lock(), asked) = (now, Some(Instant::now()));
+                    self.move_failures.lock().remove(&disk);
+                }
+                Err(error) => drop(self.move_failures.lock().insert(disk, error)),
             }
         }
     }

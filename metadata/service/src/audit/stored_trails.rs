@@ -40,9 +40,12 @@ impl Job<MetadataServer> for TrailMoves {
     async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
         let audit = server.audit.get().ok_or("there is no audit trail")?;
         let moved = server.move_trail_files(audit, &mut self.mover, &mut self.former_due);
-        moved
-            .await
-            .inspect_err(|error| self.outage.note(&**error))?;
+        match moved.await.inspect_err(|error| self.outage.note(&**error)) {
+            Err(error) if matches!(error.downcast_ref(), Some(MetadataError::LevelTooLow(_))) => {
+                return Ok(Outcome::waiting(error));
+            }
+            moved => moved?,
+        }
         self.outage.end();
         Ok(Outcome::Idle)
     }

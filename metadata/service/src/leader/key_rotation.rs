@@ -54,6 +54,8 @@ pub(crate) struct KeyRotation {
     looked: Option<Instant>,
     /// Why a rotation could not go on at the last look.
     obstacle: Option<&'static str>,
+    /// A walk that has failed since the last look. The next look tries it again.
+    failure: Option<String>,
     walks: Vec<ResealWalk>,
     /// Buckets that were due for a walk at the last look.
     waiting: VecDeque<BucketId>,
@@ -77,13 +79,16 @@ impl Job<MetadataServer> for KeyRotation {
     ) -> Result<Outcome, Failure> {
         let interval = server.config.pace.look_interval();
         if !self.is_walking() || self.looked.is_none_or(|at| at.elapsed() >= interval) {
-            self.looked = Some(Instant::now());
+            (self.looked, self.failure) = (Some(Instant::now()), None);
             if !self.none_worn {
                 self.none_worn = server.replace_worn(turn).await?;
             }
             server.begin_due(self).await?;
         }
-        server.continue_walks(self, turn).await?;
+        server.continue_walks(self, turn.deadline()).await?;
+        if let Some(failure) = &self.failure {
+            turn.fail(failure);
+        }
         if !self.is_walking() {
             return Ok(self.obstacle.map_or(Outcome::Idle, Outcome::waiting));
         }
@@ -139,13 +144,12 @@ impl MetadataServer {
         Ok(version)
     }
 
-    /// Continues the walks that are due, until the turn is over.
+    /// Continues the walks that are due, for a while.
     async fn continue_walks(
         &self,
         rekeying: &mut KeyRotation,
-        turn: &Turn,
+        until: Instant,
     ) -> Result<(), MetadataError> {
-        let until = turn.deadline();
         loop {
             while rekeying.walks.len() < WALKS_AT_ONCE
                 && let Some(bucket) = rekeying.waiting.pop_front()
@@ -163,7 +167,7 @@ impl MetadataServer {
                         drop(rekeying.walked.insert(walk.bucket, walk.row))
                     }
                     Ok(()) => rekeying.walks.push(walk),
-                    Err(error) => turn.fail(format!("{}: {error}", walk.bucket)),
+                    Err(error) => rekeying.failure = Some(format!("{}: {error}", walk.bucket)),
                 }
             }
             if rekeying.waiting.is_empty() || Instant::now() >= until {

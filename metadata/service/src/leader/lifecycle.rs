@@ -17,8 +17,7 @@ mod due;
 
 use crate::keyring::BucketKey;
 use crate::leader::key_rotation::versions;
-use crate::server::MetadataServer;
-use crate::server::random;
+use crate::server::{DELETIONS_HELD, MetadataServer, random};
 use due::{BucketWalk, due_walks};
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
@@ -56,6 +55,8 @@ pub(crate) struct Lifecycles {
     last: Option<BucketId>,
     /// Walks whose transitions wait for room in the queue.
     waiting: BTreeMap<BucketId, BucketWalk>,
+    /// Why a walk has failed while others go on.
+    failure: Option<MetadataError>,
 }
 
 /// Where a round has left a walk.
@@ -85,6 +86,12 @@ impl Job<MetadataServer> for Lifecycles {
         loop {
             let wall = server.log.wall_now();
             let outcome = server.lifecycle_round(self, wall, turn.deadline()).await?;
+            if let Some(failure) = self.failure.take() {
+                turn.fail(failure);
+            }
+            if outcome == Outcome::Idle && server.read(removals_are_held).await? {
+                return Ok(Outcome::waiting(DELETIONS_HELD));
+            }
             if outcome != Outcome::More || turn.is_over() {
                 let counts = self.walks.iter().filter_map(|walk| walk.counts);
                 let (read, all) =
@@ -143,7 +150,10 @@ impl MetadataServer {
         // A bucket that fails does not make the others pause.
         match state.walks.is_empty() {
             true => more,
-            false => Ok(Outcome::More),
+            false => {
+                state.failure = more.err();
+                Ok(Outcome::More)
+            }
         }
     }
 

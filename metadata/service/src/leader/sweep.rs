@@ -12,6 +12,7 @@ use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_dataset;
 use metadata_state::queries::removals::removals_are_held;
+use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     CLOCK, CONDEMNED_BLOBS, DEAD_BLOBS, DELETED_BUCKETS, DROPPED_DATASETS, FENCED_UPLOADS, KEPT_BY,
@@ -72,14 +73,11 @@ impl Job<MetadataServer> for Sweep {
                     wraps_ms,
                     copied_ms: copy.deletions_copied_ms(store, &settings)?,
                 };
-                Ok((due_commands(store, delays)?, removals_are_held(store)?))
+                Ok((due_commands(store, delays)?, obstacle(store, delays)?))
             });
-            let (due, is_held) = due.await?;
+            let (due, obstacle) = due.await?;
             if due.is_empty() {
-                return Ok(match is_held {
-                    true => Outcome::waiting(DELETIONS_HELD),
-                    false => Outcome::Idle,
-                });
+                return Ok(obstacle.map_or(Outcome::Idle, Outcome::waiting));
             }
             // Most sweeps change a few rows, and the two steps of reclaiming work on different blobs. So they share a sync.
             // A commit would wait too long behind several of the others.
@@ -99,6 +97,24 @@ impl Job<MetadataServer> for Sweep {
             }
         }
     }
+}
+
+/// Why blobs stay beyond the reclaim delay, if any do.
+fn obstacle(store: &Store, delays: RetentionDelays) -> Result<Option<&'static str>, StoreError> {
+    if removals_are_held(store)? {
+        return Ok(Some(DELETIONS_HELD));
+    }
+    let overdue_ms = cluster_time_ms(store)?.saturating_sub(delays.reclaim_ms);
+    let uncopied_ms = delays.copied_ms.map_or(0, |ms| ms.saturating_add(1));
+    if uncopied_ms >= overdue_ms {
+        return Ok(None);
+    }
+    let overdue = DEAD_BLOBS
+        .range(store, &uncopied_ms.bytes(), &overdue_ms.bytes())
+        .next();
+    Ok(overdue
+        .transpose()?
+        .map(|_| "the copy on the disks is behind: strongroom recovery status"))
 }
 
 /// The next commands that are due.

@@ -56,6 +56,23 @@ impl Drop for BackupJob {
 }
 
 impl LastBackup {
+    pub(super) fn is_writing_other_than(&self, name: &str) -> bool {
+        self.last()
+            .as_ref()
+            .is_some_and(|last| last.name != name && !last.task.is_finished())
+    }
+
+    /// Why the last backup has failed, if it had this name.
+    pub(super) fn failure_of(&self, name: &str) -> Option<String> {
+        let outcome = self
+            .last()
+            .as_ref()
+            .filter(|last| last.name == name)?
+            .outcome
+            .clone();
+        outcome.now_or_never()?.err()
+    }
+
     fn last(&self) -> MutexGuard<'_, Option<BackupJob>> {
         self.0.lock()
     }
@@ -77,6 +94,9 @@ impl LastBackup {
 }
 
 impl Registrar {
+    /// The name of the job that follows the schedule. Each written backup wakes it, so that it no longer counts as failing.
+    pub const BACKUP_JOB: &str = "backups";
+
     /// Begins a backup, or continues the one with this name.
     pub(super) fn start_backup(&self, name: String) -> Result<BackupOutcome, MetadataError> {
         let config = Arc::clone(self.require_config()?);
@@ -286,6 +306,7 @@ async fn write(
         written.inspect_err(|why| tracing::error!(name, why, "a backup was not written"))?;
     tracing::info!(name, entry = about.entry, "a backup was written");
     registrar.record_backup_failure(None);
+    registrar.server.jobs.wake(Registrar::BACKUP_JOB);
     Ok(BackupInfo {
         node: registrar.node().id(),
         folder: config.backups.path.join(name).display().to_string(),

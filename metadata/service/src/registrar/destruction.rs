@@ -183,7 +183,7 @@ impl Registrar {
     }
 
     /// Writes a backup under the ring key in use, and for the recovery key. Earlier ones do not open any more soon.
-    /// Returns `false` while the backup is being written.
+    /// Returns `false` while this or another backup is being written.
     async fn back_up_for(
         &self,
         config: &RegistrarConfig,
@@ -204,9 +204,13 @@ impl Registrar {
             }
             name = format!("destruction-{number}-{attempt}");
         }
+        if self.backups.is_writing_other_than(&name) {
+            return Ok(false);
+        }
+        let earlier_failure = self.backups.failure_of(&name);
         match timeout(BACKUP_WAIT, self.start_backup(name)?).await {
             Ok(written) => written.map(|_| true).map_err(MetadataError::Unavailable),
-            Err(_) => Ok(false),
+            Err(_) => earlier_failure.map_or(Ok(false), |why| Err(MetadataError::Unavailable(why))),
         }
     }
 

@@ -14,7 +14,10 @@ impl Job<Registrar> for LagMetrics {
         let rows = registrar.node().applied_rows();
         // A bucket that lags costs thousands of rows.
         match registrar.server.log.allows_threads() {
-            true => tokio::task::spawn_blocking(move || record(&rows)).await??,
+            true => match tokio::task::spawn_blocking(move || record(&rows)).await {
+                Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                recorded => recorded??,
+            },
             false => record(&rows)?,
         }
         Ok(Outcome::Idle)

@@ -10,7 +10,7 @@ pub(crate) mod rebuild;
 mod vote;
 
 use super::pace::{CONCURRENT_SHARDS, Purpose};
-use super::{PAUSED, RETRY_INTERVAL, UpkeepWorker};
+use super::{PAUSED, RETRY_INTERVAL, UpkeepWorker, none_if_removed};
 use crate::disks::open_disk::queue::Allowance;
 use crate::node::Node;
 use decode::RebuildError;
@@ -95,7 +95,7 @@ impl UpkeepWorker {
         let mut after: Option<RunSlot> = None;
         let mut waits = false;
         loop {
-            let tasks = match self.upkeep.repairs(disk, after).await {
+            let tasks = match none_if_removed(self.upkeep.repairs(disk, after).await) {
                 Ok(tasks) => tasks,
                 Err(error) => {
                     turn.fail(format!("{disk}: {error}"));

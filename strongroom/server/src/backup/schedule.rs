@@ -65,7 +65,7 @@ impl BackupSchedule {
         registrar
             .server()
             .jobs()
-            .start("backups", schedule, registrar, job);
+            .start(Registrar::BACKUP_JOB, schedule, registrar, job);
     }
 
     async fn follow(&mut self, registrar: &Registrar) -> Result<Outcome> {
