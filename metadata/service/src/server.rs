@@ -8,112 +8,34 @@
 //! this module only caches data that can be lost at any time: buckets' labels, reserved ids, the group table.
 
 use crate::audit::state::CallAudit;
-use crate::disk_copy::progress::CopyProgress;
-use crate::events::sightings::Sightings;
-use crate::keyring::{KeyError, Keyring};
+use crate::base::reads::{BucketCache, ReadLoad, RowReads};
+use crate::config::ServerConfig;
+use crate::errors::{unavailable, unexpected_reply};
+use crate::fleet::memory::FleetMemory;
+use crate::fleet::sightings::Sightings;
+use crate::keyring::Keyring;
 use crate::known_settings::KnownSettings;
-use crate::leader::recoding::RecodingMemory;
 use crate::objects::memory::ObjectMemory;
-use crate::reads::{BucketCache, ReadLoad, RowReads};
-use crate::shares::ShareReports;
-use crate::upkeep::memory::FleetMemory;
+use crate::recoder::RecodingMemory;
+use crate::recovery::disk_copy::progress::CopyProgress;
+use crate::usage::shares::ShareReports;
 use ca::Credentials;
 use jobs::{Jobs, Leader};
 use metadata_raft::RaftNode;
-use metadata_raft::replicated_log::{LogError, ReplicatedLog};
-use metadata_state::command::{Command, Proposal};
-use metadata_state::feature_level;
+use metadata_raft::replicated_log::ReplicatedLog;
+use metadata_state::command::{ClusterCommand, Command, Proposal};
 use metadata_state::reply::Reply;
-use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::BUCKETS;
 use parking_lot::Mutex;
 use std::any::Any;
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
 use tokio::time::Instant;
-use types::cluster_settings::{Setting, SettingValue, SettingValues};
-use types::id::{BucketId, NodeId};
-use types::profile::Profile;
+use types::id::NodeId;
 use types::wire::metadata::{CallRepetition, MetadataError};
 use types::wire::recovery::ServerBackups;
 
 /// Why jobs that delete have to wait.
 pub(crate) const DELETIONS_HELD: &str = "deletions are held since a restore or a crash";
-
-/// What a server's file says. Settings of the cluster may replace it: the service goes by [`KnownSettings`].
-#[derive(Clone, Debug)]
-pub struct ServerConfig {
-    /// The profile of buckets that name none.
-    pub default_profile: Profile,
-    /// Cluster time after which an unfinished upload expires.
-    pub abandoned_after: Duration,
-    /// Cluster time for which a new blob's key is accepted in a commit. The slowest upload of 5 GiB has to fit.
-    pub wraps_last: Duration,
-    /// The reclaim delay: cluster time for which dead blobs, and parts of replaced or deleted objects, are kept for
-    /// requests that still read them.
-    pub reclaim_after: Duration,
-    /// The file's values for the other settings of the cluster, such as those of the audit and of backups.
-    pub other_settings: SettingValues,
-    /// Number of issued blobs and changed objects after which old bucket keys are replaced. Earlier feature levels
-    /// sealed values directly under them, which is safe 2^32 times.
-    pub worn_after: u64,
-    /// How soon replaced keys go.
-    pub pace: Pace,
-    /// Gateways spread their reads over all servers once calls at the leader find so many other reads under way. 0:
-    /// always.
-    pub busy_from: usize,
-}
-
-/// How fast the leader replaces and destroys keys.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Pace {
-    /// A replaced bucket key is accepted until every upload that may use it has expired.
-    #[default]
-    Normal,
-    /// For trying the product: the leader looks for work every second, and accepts a replaced bucket key only for
-    /// [`Self::TRIAL_OLD_KEYS_LAST`]. The commit of a slower upload is refused, and its client sends it again.
-    Trial,
-}
-
-impl Pace {
-    /// In cluster time.
-    pub const TRIAL_OLD_KEYS_LAST: Duration = Duration::from_secs(15);
-
-    /// Between two looks for work on keys.
-    pub(crate) fn look_interval(self) -> Duration {
-        Duration::from_secs(match self {
-            Self::Normal => 10,
-            Self::Trial => 1,
-        })
-    }
-}
-
-impl ServerConfig {
-    fn setting_values(&self) -> SettingValues {
-        let mut file = self.other_settings.clone();
-        let seconds = |delay: Duration| SettingValue::Number(delay.as_secs());
-        let profile = SettingValue::Profile(self.default_profile);
-        file.set(Setting::PROFILE, profile);
-        file.set(Setting::RECLAIM_AFTER, seconds(self.reclaim_after));
-        file.set(Setting::ABANDONED_AFTER, seconds(self.abandoned_after));
-        file
-    }
-
-    /// The defaults: seven days, six hours, ten minutes, and a sixteenth of the safe number of seals.
-    pub fn new(default_profile: Profile) -> Self {
-        Self {
-            default_profile,
-            abandoned_after: Duration::from_secs(7 * 24 * 3600),
-            wraps_last: Duration::from_secs(6 * 3600),
-            reclaim_after: Duration::from_secs(600),
-            other_settings: SettingValues::default(),
-            worn_after: 1 << 28,
-            pace: Pace::Normal,
-            busy_from: 8,
-        }
-    }
-}
 
 /// Cluster time at a moment of the local clock.
 #[derive(Clone, Copy)]
@@ -206,12 +128,6 @@ impl MetadataServer {
         self.this.upgrade().expect("a server exists only in an Arc")
     }
 
-    /// From now on, this server signs lists with this certificate.
-    pub fn sign_with(&self, credentials: Credentials) {
-        // There is one certificate for the life of a server.
-        let _already_set = self.credentials.set(credentials);
-    }
-
     /// Its background jobs. The program adds its own.
     pub fn jobs(&self) -> &Jobs {
         &self.jobs
@@ -239,26 +155,14 @@ impl MetadataServer {
         self.load.begun()
     }
 
-    /// The feature level of buckets and objects.
-    pub(crate) async fn feature_level(&self) -> Result<u32, MetadataError> {
-        self.read_few(feature_level::of_namespace).await
-    }
-
-    /// Refuses a request while the feature level allows builds that cannot read its command.
-    pub(crate) async fn require_level(&self, level: u32) -> Result<(), MetadataError> {
-        match self.feature_level().await? < level {
-            true => Err(MetadataError::LevelTooLow(level)),
-            false => Ok(()),
+    pub(crate) async fn propose_cluster_change(
+        &self,
+        command: ClusterCommand,
+    ) -> Result<(), MetadataError> {
+        match self.propose(Command::Cluster(command)).await? {
+            Reply::Done => Ok(()),
+            _ => Err(unexpected_reply()),
         }
-    }
-
-    /// Tells the keyring the feature level, which decides how it seals.
-    pub(crate) async fn note_level(&self) -> Result<(), MetadataError> {
-        if !self.keys.seals_apart() {
-            self.keys
-                .note_level(self.read_few(feature_level::of_cluster).await?);
-        }
-        Ok(())
     }
 }
 
@@ -287,52 +191,8 @@ impl CallRepetition for MetadataServer {
     }
 }
 
-pub(crate) fn unavailable(error: LogError) -> MetadataError {
-    MetadataError::Unavailable(error.to_string())
-}
-
-/// The error for a reply that does not fit its command. The command may have taken effect. The reply may contain names,
-/// so the error does not show it.
-pub(crate) fn unexpected_reply() -> MetadataError {
-    let text = "the reply does not belong to the command";
-    tracing::error!("{text}");
-    MetadataError::Unavailable(text.to_owned())
-}
-
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).expect("the system has randomness");
     bytes
-}
-
-/// The error for a sealed row that does not open.
-pub(crate) fn unopened(error: KeyError) -> MetadataError {
-    match error {
-        // The leader sends this server the key within seconds, and other servers have it.
-        KeyError::NoRingKey { .. } => MetadataError::Unavailable(error.to_string()),
-        KeyError::Refused => MetadataError::RowDamaged,
-    }
-}
-
-pub(crate) fn report_damaged(what: &str, bucket: BucketId, error: KeyError) -> MetadataError {
-    if let KeyError::Refused = error {
-        tracing::error!(%bucket, %error, "{what} does not open");
-    }
-    unopened(error)
-}
-
-/// Why a version of a bucket's key does not exist.
-pub(crate) fn missing_key(
-    store: &Store,
-    bucket: BucketId,
-    version: u32,
-) -> Result<MetadataError, StoreError> {
-    Ok(match BUCKETS.get(store, &bucket)? {
-        None => MetadataError::NoSuchBucket,
-        Some(row) if version < row.kek_version => {
-            let text = "the row was sealed anew while it was looked at";
-            MetadataError::Unavailable(text.to_owned())
-        }
-        Some(_) => MetadataError::RowDamaged,
-    })
 }

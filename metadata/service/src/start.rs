@@ -1,19 +1,20 @@
 //! Starts the service and its jobs. The registrar and the audit start further ones.
 
+use crate::accounts::temporary_keys::TokenKeys;
+use crate::base::clock::Clock;
+use crate::config::ServerConfig;
+use crate::destruction::steps::Destruction;
+use crate::destruction::targets::CopyRecords;
+use crate::fleet::slot_moves::SlotMoves;
 use crate::keyring::Keyring;
-use crate::leader::clock::Clock;
-use crate::leader::destruction::Destruction;
-use crate::leader::destruction_targets::CopyRecords;
-use crate::leader::key_rotation::KeyRotation;
-use crate::leader::lifecycle::Lifecycles;
-use crate::leader::recoding::{self, RecodingQueue, RetiredShards};
-use crate::leader::sweep::Sweep;
-use crate::named_keys::DueRemovals;
-use crate::objects::key_destruction::LeftoverKeys;
-use crate::server::{MetadataServer, ServerConfig};
-use crate::temporary_keys::TokenKeys;
+use crate::keys::leftovers::LeftoverKeys;
+use crate::keys::named::DueRemovals;
+use crate::keys::rotation::KeyRotation;
+use crate::reclaim::lifecycle::Lifecycles;
+use crate::reclaim::sweep::Sweep;
+use crate::recoder::{self, RecodingQueue, RetiredShards};
+use crate::server::MetadataServer;
 use crate::transfers::TransferUpkeep;
-use crate::upkeep::slot_moves::SlotMoves;
 use jobs::{Job, Schedule};
 use metadata_raft::replicated_log::ReplicatedLog;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ impl MetadataServer {
         self.lead::<SlotMoves>("moves of slots", every(1).pause_first());
         self.lead::<Lifecycles>("lifecycle rules", every(60).pause_first().bulk(ms(200)));
         self.lead::<RecodingQueue>(
-            recoding::JOB,
+            recoder::JOB,
             every(10).bulk(ms(500)).retry_after(ms(1000), ms(1000)),
         );
         self.lead::<RetiredShards>("retention of recoded shards", every(10).bulk(ms(750)));

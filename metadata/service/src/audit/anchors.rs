@@ -3,9 +3,9 @@
 
 use super::CallAudit;
 use super::switch::{AuditSettings, FOLLOW_INTERVAL};
+use crate::errors::unavailable;
 use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
-use crate::registrar::CallingOperator;
-use crate::server::{MetadataServer, unavailable};
+use crate::server::MetadataServer;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata_state::apply::DAY_MS;
@@ -16,9 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
-use types::wire::trail::{
-    TrailAnchor, TrailCheckpoint, TrailHead, TrailPage, TrailPosition, TrailQuery,
-};
+use types::wire::trail::{TrailAnchor, TrailHead};
 use types::{NodeId, codec};
 
 /// How often the end of a trail is noted, if it has grown.
@@ -115,7 +113,7 @@ impl MetadataServer {
     }
 
     /// The last anchor of each server's trail.
-    pub(super) async fn anchors(&self) -> Result<Vec<TrailAnchor>, MetadataError> {
+    pub(crate) async fn anchors(&self) -> Result<Vec<TrailAnchor>, MetadataError> {
         let rows = self.read(|store| {
             let rows = TRAIL_ANCHORS.entries(store, &[]);
             rows.collect::<Result<Vec<_>, _>>()
@@ -174,48 +172,5 @@ impl MetadataServer {
             "old records of the audit trail were removed"
         );
         Ok(())
-    }
-}
-
-types::trail_calls!(answered by CallingOperator);
-
-impl CallingOperator {
-    async fn trail(&self, from: Option<TrailPosition>) -> Result<TrailPage, MetadataError> {
-        self.signed_page(from, None).await
-    }
-
-    async fn search_trail(
-        &self,
-        from: Option<TrailPosition>,
-        query: TrailQuery,
-    ) -> Result<TrailPage, MetadataError> {
-        match query.former {
-            Some(former) => self.server().stored_trail_page(former, from, query).await,
-            None => self.signed_page(from, Some(query)).await,
-        }
-    }
-
-    /// The first page has a checkpoint.
-    async fn signed_page(
-        &self,
-        from: Option<TrailPosition>,
-        query: Option<TrailQuery>,
-    ) -> Result<TrailPage, MetadataError> {
-        let mut page = self.server().own_trail_page(from, query).await?;
-        if from.is_none() && (page.on || page.head.records > 0) {
-            let checkpoint = TrailCheckpoint {
-                audit_records: page.head.records,
-                hash: hex::encode(page.head.hash),
-                signed: self.server().log.wall_now().0 / 1000,
-            };
-            let text = checkpoint.to_text();
-            let signature = self.server().sign(&text)?.to_text();
-            page.checkpoint = Some(text + &signature);
-        }
-        Ok(page)
-    }
-
-    async fn trail_anchors(&self) -> Result<Vec<TrailAnchor>, MetadataError> {
-        self.server().anchors().await
     }
 }

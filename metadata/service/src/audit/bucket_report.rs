@@ -7,9 +7,10 @@
 use super::handover::ask_peer;
 use super::reading::{TrailReading, ends_of};
 use super::selection::RecordSelection;
+use crate::errors::unexpected_reply;
 use crate::peer_calls::TrailPageRequest;
-use crate::registrar::read_servers;
-use crate::server::{MetadataServer, unexpected_reply};
+use crate::rows::read_servers;
+use crate::server::MetadataServer;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use metadata_raft::RaftNode;

@@ -1,7 +1,7 @@
 //! Finds the name and the label of the bucket that a call is about.
 
 use super::subject::CallSubject;
-use crate::reads::NamedBucket;
+use crate::base::reads::NamedBucket;
 use crate::server::MetadataServer;
 use std::collections::HashMap;
 use std::sync::Arc;

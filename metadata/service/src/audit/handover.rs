@@ -144,7 +144,7 @@ impl MetadataServer {
     }
 
     /// A page of this server's trail.
-    pub(super) async fn own_trail_page(
+    pub(crate) async fn own_trail_page(
         &self,
         from: Option<TrailPosition>,
         query: Option<TrailQuery>,

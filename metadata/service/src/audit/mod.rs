@@ -20,6 +20,7 @@ mod buckets;
 mod coverage;
 mod data_events;
 mod export;
+mod fence;
 mod handover;
 mod outcome;
 mod reading;

@@ -69,7 +69,7 @@ impl MetadataServer {
     }
 
     /// A page of what a former server has moved. It is empty if this server has no store.
-    pub(super) async fn stored_trail_page(
+    pub(crate) async fn stored_trail_page(
         &self,
         former: NodeId,
         from: Option<TrailPosition>,

@@ -11,19 +11,15 @@ use metadata_raft::RaftNode;
 use metadata_state::feature_level;
 use std::sync::Arc;
 use std::time::Duration;
-use types::cluster_settings::Setting;
+use types::cluster_settings::SettingValues;
 use types::codec;
+use types::wire::metadata::MetadataError;
 use types::wire::trail::{AuditKind, AuditRecord};
 
 /// How often a server that gets no calls reads the cluster's settings.
 pub(super) const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 impl MetadataServer {
-    /// Whether this server records calls.
-    pub(crate) fn is_audited(&self) -> bool {
-        self.settings.is_on(Setting::AUDIT)
-    }
-
     /// The audit, if calls are recorded. Records it first if that has changed.
     pub(crate) async fn active_audit(&self) -> Option<&CallAudit> {
         let audit = self.audit.get()?;
@@ -54,6 +50,13 @@ impl MetadataServer {
         // A full disk does not stop the server from starting. It stops every call that must be recorded.
         audit.trail.append_later(vec![codec::encode(&record)]).await;
         is_on.then_some(audit)
+    }
+
+    /// Brings this server up to date, and returns the values in its file.
+    pub(crate) async fn confirm_settings(&self) -> Result<SettingValues, MetadataError> {
+        let file = self.current_settings().await?.file.clone();
+        self.active_audit().await;
+        Ok(file)
     }
 }
 

@@ -1,8 +1,9 @@
 //! A metadata server: its log, the service on top of it, and the socket for both.
 
+use super::request_router::{ADMITTED_ROLES, RequestRouter};
 use crate::audit::state::CallAudit;
-use crate::endpoint::request_router::{ADMITTED_ROLES, RequestRouter};
-use crate::registrar::{Registrar, RegistrarConfig};
+use crate::recovery::config::RegistrarConfig;
+use crate::registrar::Registrar;
 use crate::server_secrets::ServerSecrets;
 use crate::{Keyring, MetadataServer, ServerConfig};
 use ca::{Credentials, PeerCertificate};

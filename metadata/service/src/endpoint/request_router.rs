@@ -20,16 +20,17 @@
 //! behind, or that a label has changed during the call. 403 says that the caller's certificate is for something else. The socket is open before and after the server
 //! behind it runs. Meanwhile every call gets 421 or 503.
 
+use super::label_scoped::LabelScoped;
+use super::node_scoped::NodeScoped;
+use super::permissions::is_allowed;
 use crate::MetadataServer;
 use crate::audit::PendingRecord;
-use crate::endpoint::label_scoped::LabelScoped;
-use crate::endpoint::node_scoped::NodeScoped;
-use crate::endpoint::permissions::is_allowed;
 use crate::peer_calls::{
     BACKUPS_PATH, ERASED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
     RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
-use crate::registrar::{CallerEnrolment, CallingOperator, Registrar, RegistrarConfig};
+use crate::recovery::config::RegistrarConfig;
+use crate::registrar::{CallerEnrolment, CallingOperator, Registrar};
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
 use futures::future::BoxFuture;

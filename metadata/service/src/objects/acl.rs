@@ -1,7 +1,7 @@
 //! Access control lists of objects. A list is one of the attributes, which are sealed together.
 
 use super::conditional_writes::{WriteTarget, changed_version};
-use super::write::bounded_attributes;
+use super::limits::bounded_attributes;
 use crate::server::MetadataServer;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, NamespaceCommand};

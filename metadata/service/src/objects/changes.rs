@@ -7,22 +7,20 @@ use metadata_state::queries::changes::{self, FoundChange};
 use metadata_state::queries::datasets::{find_kept_or_head, storing_bucket, unnamed};
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
-use metadata_state::queries::transfers::exports_of;
-use metadata_state::queries::transfers::live_dataset;
+use metadata_state::queries::transfers::{exports_of, live_dataset};
 use metadata_state::queries::unsent::Gaps;
 use metadata_state::queries::versions::find_named;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, DatasetRow, KeptHeadRow, KeptVersion, LockRow, MIRRORS, TAGS,
+    BUCKETS, DatasetRow, EXPORTS, KeptHeadRow, KeptVersion, LockRow, MIRRORS, TAGS, TableKey,
+    UNSENT,
 };
-use metadata_state::tables::{EXPORTS, TableKey, UNSENT};
 use types::id::BucketId;
 use types::name::ObjectKey;
 use types::wire::metadata::{
-    ChangePage, ChangePosition, ChangedObject, ListChanges, ListObjects, MetadataError,
-    ObjectState, ObjectVersion, Tags,
+    ChangePage, ChangePosition, ChangeScope, ChangedObject, LeftOutReason, ListChanges,
+    ListObjects, MetadataError, ObjectState, ObjectVersion, Tags,
 };
-use types::wire::metadata::{ChangeScope, LeftOutReason};
 
 /// A page ends early behind this many bytes of attributes and tags.
 const FULL_BYTES: usize = 1 << 20;
@@ -140,7 +138,7 @@ impl MetadataServer {
         self.read(complete).await?
     }
 
-    pub(super) async fn open_state(
+    pub(crate) async fn open_state(
         &self,
         bucket: BucketId,
         key: &ObjectKey,
@@ -291,7 +289,7 @@ fn is_indexed(one: &DatasetRow, other: &DatasetRow) -> bool {
 }
 
 /// Adds the tags of a head that is not kept, and the lock that the object has in its bucket now.
-pub(super) fn completed(
+pub(crate) fn completed(
     store: &Store,
     bucket: BucketId,
     key: &ObjectKey,

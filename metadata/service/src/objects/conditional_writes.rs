@@ -9,8 +9,9 @@
 //! that was already carried out gets its stored answer before the condition is judged. Otherwise its own write would
 //! make the condition fail.
 
-use crate::objects::write_condition::{CurrentVersion, evaluate};
-use crate::server::{MetadataServer, unexpected_reply};
+use super::write_condition::{CurrentVersion, evaluate};
+use crate::errors::unexpected_reply;
+use crate::server::MetadataServer;
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, ExpectedVersion, NamespaceCommand};

@@ -6,23 +6,22 @@
 //! own ends the copy, so a copy never makes forged data valid.
 
 use super::conditional_writes::WriteTarget;
+use super::limits::bounded_attributes;
 use super::tags::{self, MAX_TAGS};
 use super::uploads::bounded_part;
-use super::write::{algorithms, bounded_attributes, copied};
+use super::write::{algorithms, copied, received};
+use crate::errors::{report_damaged, unexpected_reply};
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::PartFacts;
-use crate::server::{MetadataServer, report_damaged, unexpected_reply};
-use crate::transfers::received;
+use crate::server::MetadataServer;
 use bytes::Bytes;
 use metadata_state::apply::known_reply;
-use metadata_state::command;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{
-    Command, CopiedManifest, CopiedVersion, MAX_COMMAND_BYTES, NamespaceCommand,
+    self, Command, CopiedManifest, CopiedVersion, MAX_COMMAND_BYTES, NamespaceCommand,
 };
 use metadata_state::queries::blob_pieces::{BlobPiece, by_part, part_row};
-use metadata_state::queries::copy_source;
-use metadata_state::queries::copy_source::SourceVersion;
+use metadata_state::queries::copy_source::{self, SourceVersion};
 use metadata_state::queries::manifest::{ManifestRowDraft, draft_manifest};
 use metadata_state::queries::upload_queries::find_upload;
 use metadata_state::reply::Reply;
@@ -31,11 +30,10 @@ use metadata_state::tables::BucketRow;
 use seal::wrap::{self, ReferenceContext};
 use std::ops::Range;
 use std::sync::Arc;
-use types::StorageClass;
-use types::codec;
 use types::id::{BucketId, RequestId, VersionId};
 use types::name::ObjectKey;
 use types::wire::metadata::{CopyObject, CopyPart, MetadataError, WallTime};
+use types::{StorageClass, codec};
 
 /// Longest encoded copy. One with so many long checksums that it is longer is not shared. The rest of the limit is for
 /// the proposal around it, and for the expected version.

@@ -1,12 +1,12 @@
 //! Versions of data sets: read-only buckets that show another bucket as it was.
 
-use crate::server::{MetadataServer, unexpected_reply};
+use crate::errors::unexpected_reply;
+use crate::server::MetadataServer;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::datasets;
 use metadata_state::queries::listing::RowPage;
-use metadata_state::queries::object_list;
 use metadata_state::queries::transfers::versions_of_bucket;
+use metadata_state::queries::{datasets, object_list};
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_USAGE, BUCKETS, DatasetRow, HeadRow};

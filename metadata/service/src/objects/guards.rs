@@ -1,6 +1,7 @@
 //! What guards an object: its tags, its owner and its access control list. No data key is opened for it.
 
-use crate::server::{MetadataServer, report_damaged};
+use crate::errors::report_damaged;
+use crate::server::MetadataServer;
 use metadata_state::queries::guards::find_guards;
 use types::Attributes;
 use types::id::BucketId;

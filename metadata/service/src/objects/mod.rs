@@ -1,25 +1,20 @@
 //! The calls of gateways about buckets and objects. Each one seals and proposes, or reads and opens.
 
 mod acl;
-mod changes;
-mod class_changes;
+pub(crate) mod changes;
 mod conditional_writes;
 mod copy;
 pub(crate) mod datasets;
 mod descriptions;
 mod digests;
 mod encryption;
-mod erasure;
 mod fence;
 mod guards;
-pub(crate) mod key_destruction;
-mod key_histories;
+pub(crate) mod limits;
 pub(crate) mod memory;
 pub(crate) mod object_lock;
 pub(crate) mod read;
-mod relabel;
 mod release;
-mod rewrites;
 mod settings;
 pub(crate) mod signed_list;
 pub(crate) mod tags;

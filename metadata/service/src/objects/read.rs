@@ -1,17 +1,17 @@
 //! Reads: lookups, listings, buckets, the group table.
 
 use super::fence::FenceCheck;
+use crate::errors::report_damaged;
 use crate::keyring::BucketKey;
-use crate::server::{MetadataServer, report_damaged};
+use crate::server::MetadataServer;
 use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::FoundManifestRow;
 use metadata_state::queries::object_list::MAX_ENTRIES;
-use metadata_state::queries::object_lookup;
-use metadata_state::queries::object_lookup::{FoundExtent, FoundObject};
+use metadata_state::queries::object_lookup::{self, FoundExtent, FoundObject};
 use metadata_state::tables::{HeadRow, TableKey};
-use seal::wrap::ReferenceContext;
-use seal::{row, wrap};
+use seal::row;
+use seal::wrap::{self, ReferenceContext};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;

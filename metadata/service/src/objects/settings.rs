@@ -1,6 +1,6 @@
 //! Settings of buckets. Their documents are sealed when they are set, and opened when they are read.
 
-use crate::server::{MetadataServer, report_damaged};
+use crate::server::MetadataServer;
 use metadata_state::command::{self, Command, NamespaceCommand};
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::store::Store;
@@ -58,17 +58,5 @@ impl MetadataServer {
             Some(sealed) => self.open_setting(bucket, kind, &sealed).await.map(Some),
             None => Ok(None),
         }
-    }
-
-    /// Opens the document of a setting.
-    pub(crate) async fn open_setting(
-        &self,
-        bucket: BucketId,
-        kind: BucketSetting,
-        sealed: &[u8],
-    ) -> Result<String, MetadataError> {
-        let opener = self.opener(bucket, sealed).await?;
-        let document = opener.open_setting(kind, sealed);
-        document.map_err(|error| report_damaged("a bucket's setting", bucket, error))
     }
 }

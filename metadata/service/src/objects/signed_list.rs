@@ -8,7 +8,7 @@ use metadata_state::queries::object_list::MAX_ENTRIES;
 use types::LabelCatalogue;
 use types::id::BucketId;
 use types::wire::metadata::{
-    DatasetDescription, ListEnd, ListLine, ListObjects, ListSignature, ListStart, MetadataError,
+    DatasetDescription, ListEnd, ListLine, ListObjects, ListStart, MetadataError,
 };
 
 /// A page ends early behind this many bytes. Long keys take much more space than usual ones.
@@ -69,19 +69,5 @@ impl MetadataServer {
         text += &ListLine::End(end).to_text();
         text += &self.sign(&text)?.to_text();
         Ok(text)
-    }
-
-    /// The signature of this server for a text.
-    pub(crate) fn sign(&self, text: &str) -> Result<ListLine, MetadataError> {
-        let cannot = |why: String| MetadataError::Unavailable(format!("signing: {why}"));
-        let credentials = self.credentials.get();
-        let credentials =
-            credentials.ok_or_else(|| cannot("this server has no certificate".to_owned()))?;
-        let signed = credentials.sign(text.as_bytes());
-        let signed = signed.map_err(|error| cannot(error.to_string()))?;
-        Ok(ListLine::Signature(ListSignature {
-            certificate: hex::encode(&signed.certificate),
-            signature: hex::encode(&signed.signature),
-        }))
     }
 }

@@ -1,18 +1,16 @@
 //! Tags. They are sealed when they are set, and opened when they are read.
 
 use super::conditional_writes::{WriteTarget, changed_version};
+use crate::errors::report_damaged;
 use crate::keyring::BucketKey;
-use crate::server::{MetadataServer, report_damaged};
-use metadata_state::command;
+use crate::server::MetadataServer;
 use metadata_state::command::request_digest::RequestDigest;
-use metadata_state::command::{Command, NamespaceCommand, SealedTags};
+use metadata_state::command::{self, Command, NamespaceCommand, SealedTags};
 use metadata_state::queries::datasets::{FoundDataset, find_kept_or_head, find_view};
 use metadata_state::queries::versions::resolve;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_TAGS, BUCKETS, HeadRow, TAGS};
-use seal::row;
-use std::sync::Arc;
 use types::codec;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
@@ -99,7 +97,7 @@ impl MetadataServer {
         Ok(VersionTags { version, tags })
     }
 
-    pub(super) async fn open_tags(
+    pub(crate) async fn open_tags(
         &self,
         bucket: BucketId,
         key: &ObjectKey,
@@ -151,16 +149,6 @@ impl MetadataServer {
         let tags = opener.open_bucket_tags(&sealed);
         tags.map(Some)
             .map_err(|error| report_damaged("a bucket's tags", bucket, error))
-    }
-
-    /// The key that seals a row.
-    pub(crate) async fn opener(
-        &self,
-        bucket: BucketId,
-        sealed: &[u8],
-    ) -> Result<Arc<BucketKey>, MetadataError> {
-        let version = row::kek_version(sealed).map_err(|_| MetadataError::RowDamaged)?;
-        self.bucket_key(bucket, version).await
     }
 }
 

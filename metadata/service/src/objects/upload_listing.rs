@@ -1,7 +1,8 @@
 //! Lists the parts of an upload, and the uploads of a bucket.
 
+use crate::errors::report_damaged;
 use crate::keyring::BucketKey;
-use crate::server::{MetadataServer, report_damaged};
+use crate::server::MetadataServer;
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::ManifestError;

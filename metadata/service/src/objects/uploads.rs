@@ -4,18 +4,16 @@
 //! draws up the manifest from the part rows, and makes its MACs.
 
 use super::conditional_writes::WriteTarget;
+use super::limits::{MAX_OWNER, bounded_attributes, bounded_place};
 use super::tags::{self, MAX_TAGS};
-use super::write::{
-    MAX_OWNER, algorithms, bounded_attributes, bounded_place, committed_place, copied,
-};
+use super::write::{algorithms, committed_place, copied, received};
+use crate::errors::unexpected_reply;
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::{PartFacts, UploadFacts};
-use crate::server::{MetadataServer, unexpected_reply};
-use crate::transfers::received;
+use crate::server::MetadataServer;
 use bytes::Bytes;
-use metadata_state::command;
-use metadata_state::command::NamespaceCommand;
 use metadata_state::command::request_digest::RequestDigest;
+use metadata_state::command::{self, NamespaceCommand};
 use metadata_state::queries::manifest::{ManifestRowDraft, draft_manifest};
 use metadata_state::queries::upload_queries::MAX_PART_NUMBER;
 use metadata_state::reply::Reply;

@@ -1,12 +1,13 @@
 //! Writes: sessions, leases, issued blobs, buckets, objects.
 
 use super::conditional_writes::WriteTarget;
-use super::erasure::RewrittenShard;
+use super::limits::{bounded_attributes, bounded_bucket, bounded_place};
 use super::tags::{self, MAX_TAGS};
-use crate::server::{MetadataServer, unexpected_reply};
-use crate::transfers::received;
+use crate::destruction::replacement::RewrittenShard;
+use crate::errors::unexpected_reply;
+use crate::server::MetadataServer;
 use metadata_raft::time::millis;
-use metadata_state::apply::{MAX_RUNS, known_reply};
+use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{
     ClusterCommand, Command, Commit, CommittedLocation, CopiedVersion, Delete, MakeBucket,
@@ -18,19 +19,13 @@ use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_NAMES, BUCKETS, BucketRow, SESSIONS};
 use seal::wrap::{self, IssueContext, ReferenceContext};
-use std::collections::BTreeSet;
 use std::ops::Range;
-use types::Label;
 use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, WritePurpose};
-use types::block::SEAL_OVERHEAD;
-use types::codec;
 use types::id::{BlobId, BucketId, LeaseId, NodeId, SessionId};
-use types::manifest::INLINE_LIMIT;
-use types::profile::MAX_SHARDS;
 use types::secret::DataKey;
 use types::wire::metadata::{
     Bucket, CommitObject, CopySource, CreateBucket, DeleteBucket, DeleteObject, IssuedBlob,
-    MetadataError, Session, WallTime, WriteLease, WrittenLocation, WrittenRun,
+    MetadataError, Session, WallTime, WriteLease, WrittenLocation,
 };
 
 /// Most blobs that are issued in one call.
@@ -39,14 +34,6 @@ const MAX_ISSUED: u32 = 64;
 const BLOB_IDS_AHEAD: u32 = 4096;
 /// Most sessions whose gateway is remembered.
 const MOST_SESSIONS: usize = 10_000;
-/// Longest inline object, as one sealed segment.
-pub const MAX_SEALED: u64 = INLINE_LIMIT + SEAL_OVERHEAD as u64;
-/// Longest owner of a bucket, which is a user's id.
-pub const MAX_OWNER: usize = 256;
-/// Most compartments and nations of one label, together.
-pub const MAX_LABEL_IDS: usize = 1000;
-/// Longest encoded attributes. S3 allows 2 KiB of user metadata, and 8 KiB of headers in all.
-pub const MAX_ATTRIBUTES: usize = 20 << 10;
 
 fn namespace(command: NamespaceCommand) -> Command {
     Command::Namespace(command)
@@ -417,62 +404,11 @@ pub(crate) fn algorithms(checksums: &[Checksum]) -> impl Iterator<Item = Checksu
     checksums.iter().map(|checksum| checksum.algorithm)
 }
 
-/// Refuses attributes that are longer than S3 allows.
-pub(crate) fn bounded_attributes(attributes: &Attributes) -> Result<(), MetadataError> {
-    let length = codec::encode(attributes).len();
-    if length > MAX_ATTRIBUTES {
-        let text = format!("attributes of {length} bytes; {MAX_ATTRIBUTES} are allowed");
-        return Err(MetadataError::Malformed(text));
-    }
-    Ok(())
-}
-
 pub(crate) fn committed_place(place: WrittenLocation) -> CommittedLocation {
     match place {
         WrittenLocation::Inline { sealed } => CommittedLocation::Inline { sealed },
         WrittenLocation::Runs { profile, runs } => CommittedLocation::Runs { profile, runs },
     }
-}
-
-/// Refuses a location before it reaches the log, if `apply` would refuse it anyway or store it without need.
-pub(crate) fn bounded_place(place: &WrittenLocation) -> Result<(), MetadataError> {
-    let text = match place {
-        WrittenLocation::Inline { sealed } if sealed.len() as u64 > MAX_SEALED => {
-            format!("{} inline bytes; {MAX_SEALED} are allowed", sealed.len())
-        }
-        WrittenLocation::Runs { runs, .. } if runs.len() > MAX_RUNS => {
-            format!("{} runs; {MAX_RUNS} are allowed", runs.len())
-        }
-        WrittenLocation::Runs { runs, .. } if !runs.iter().all(names_each_slot_once) => {
-            format!("a run that misses more than {MAX_SHARDS} slots, or one slot twice")
-        }
-        _ => return Ok(()),
-    };
-    Err(MetadataError::Malformed(text))
-}
-
-fn names_each_slot_once(run: &WrittenRun) -> bool {
-    run.missing.len() <= MAX_SHARDS
-        && run.missing.iter().collect::<BTreeSet<_>>().len() == run.missing.len()
-}
-
-fn bounded_bucket(request: &CreateBucket) -> Result<(), MetadataError> {
-    let length = request.owner.len();
-    if length > MAX_OWNER {
-        let text = format!("an owner of {length} bytes; {MAX_OWNER} are allowed");
-        return Err(MetadataError::Malformed(text));
-    }
-    bounded_label(&request.label)
-}
-
-pub(crate) fn bounded_label(label: &Label) -> Result<(), MetadataError> {
-    let ids = label.compartments.len() + label.releasability.len();
-    if ids > MAX_LABEL_IDS {
-        let text =
-            format!("a label of {ids} compartments and nations; {MAX_LABEL_IDS} are allowed");
-        return Err(MetadataError::Malformed(text));
-    }
-    Ok(())
 }
 
 /// Cluster time, and the version of the bucket's key for new wraps, if the session has not expired.
@@ -522,5 +458,24 @@ pub(super) fn copied(source: &CopySource) -> CopiedVersion {
         bucket: source.bucket,
         key: source.key.clone(),
         version: source.version,
+    }
+}
+
+/// The command that writes an object for this purpose.
+pub(crate) fn received(
+    purpose: Option<&WritePurpose>,
+    command: NamespaceCommand,
+) -> NamespaceCommand {
+    match purpose {
+        Some(&WritePurpose::Received { turn, modified }) => NamespaceCommand::Received {
+            turn,
+            modified,
+            command: command.into(),
+        },
+        Some(&WritePurpose::CarriedOver { modified }) => NamespaceCommand::CarriedOver {
+            modified,
+            command: command.into(),
+        },
+        _ => command,
     }
 }

@@ -1,7 +1,8 @@
 //! What operators ask about servers, disks, groups and the cluster as a whole.
 
-use super::{Registrar, certificates, read_servers};
+use super::{Registrar, certificates};
 use crate::BootstrapError;
+use crate::rows::read_servers;
 use metadata_raft::MembershipError;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;

@@ -1,8 +1,8 @@
 //! Approvals by two operators.
 
 use super::CallingOperator;
-use crate::objects::write::bounded_label;
-use crate::server::unexpected_reply;
+use crate::errors::unexpected_reply;
+use crate::objects::limits::bounded_label;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;

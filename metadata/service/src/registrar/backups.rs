@@ -7,14 +7,11 @@
 //!
 //! There is one backup at a time. The result of the last one is known until another begins, or this server stops.
 
-use super::{BackupFolder, POLL_INTERVAL, Registrar, RegistrarConfig};
-use crate::cluster_keys::ClusterKeys;
-use crate::server::MetadataServer;
-use crate::server_secrets::AuthorityKey;
-use bytes::Bytes;
+use super::{POLL_INTERVAL, Registrar};
+use crate::recovery::config::RegistrarConfig;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use metadata_raft::{BackupAttachments, BackupDescription, BackupError, RaftNode, stored_backups};
+use metadata_raft::{BackupAttachments, BackupDescription, BackupError, RaftNode};
 use metadata_state::feature_level;
 use metadata_state::store::describe;
 use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY};
@@ -28,7 +25,7 @@ use types::NodeId;
 use types::wire::admin::{BackupInfo, BackupProgress, SCHEDULED_BACKUP};
 use types::wire::metadata::MetadataError;
 use types::wire::recoding::{BackupSpan, KeptBackup};
-use types::wire::recovery::{BackupCopyStatus, BackupSummary, RecoveryPublicKey, RecoveryStatus};
+use types::wire::recovery::{BackupCopyStatus, RecoveryStatus};
 
 /// How long a call for the progress waits for the backup to end.
 const PROGRESS_WAIT: Duration = Duration::from_secs(1);
@@ -179,7 +176,7 @@ impl Registrar {
         let folder = &self.require_config()?.backups;
         self.server.record_newest_backup(folder);
         let status = self.server.recovery().await?;
-        status.ok_or_else(crate::server::unexpected_reply)
+        status.ok_or_else(crate::errors::unexpected_reply)
     }
 
     /// Whether deletions are held since a restore, as far as this server has applied the log. True if it cannot tell.
@@ -235,48 +232,6 @@ impl Registrar {
             settings: config.wrapped_settings(ring).into(),
             keys: keys.transpose()?,
         }))
-    }
-}
-
-impl RegistrarConfig {
-    /// The cluster's keys for a recovery key, with the ring keys from `oldest` to the one in use. A later one is not for
-    /// this recovery key: it may be the one that replaces it.
-    pub(crate) fn sealed_keys(
-        &self,
-        key: &RecoveryPublicKey,
-        oldest: u32,
-        in_use: &RingKey,
-    ) -> Result<Vec<u8>, String> {
-        let mut rings = self.secrets.rings();
-        rings.retain(|ring| (oldest..=in_use.version()).contains(&ring.version()));
-        let keys = ClusterKeys {
-            rings,
-            authority: AuthorityKey::new(self.authority.key()),
-            ca: ca::to_pem(self.authority.certificate()),
-            recovery_key: Some(key.clone()),
-        };
-        (keys.seal(key, self.cluster)).map_err(|error| error.to_string())
-    }
-
-    pub(crate) fn wrapped_settings(&self, ring: &RingKey) -> Bytes {
-        let (provider, settings) = (seal::provider::default(), self.shared_settings.as_bytes());
-        seal::wrap::wrap_settings(&*provider, ring, self.cluster, settings)
-    }
-}
-
-impl MetadataServer {
-    /// Records the newest backup in a folder, for the status and the metrics.
-    pub(super) fn record_newest_backup(&self, folder: &BackupFolder) {
-        let unlisted = folder.list().err();
-        metrics::gauge!("strongroom_metadata_backups_unlisted").set(u8::from(unlisted.is_some()));
-        let mut stored = stored_backups(&folder.path).unwrap_or_default();
-        let newest = stored.pop().map(BackupSummary::from);
-        let written = newest.as_ref().map_or(0, |newest| newest.written.0);
-        metrics::gauge!("strongroom_metadata_backup_timestamp_seconds")
-            .set(Duration::from_millis(written).as_secs_f64());
-        if let Some(backups) = &mut *self.own_backups() {
-            (backups.newest, backups.unlisted) = (newest, unlisted);
-        }
     }
 }
 

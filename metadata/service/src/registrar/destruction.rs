@@ -5,9 +5,10 @@
 //! leader notes which servers have done all of this.
 //! A server that is away does it later, since the state says from which version on ring keys are kept.
 
-use super::{Registrar, RegistrarConfig};
+use super::Registrar;
+use crate::errors::unavailable;
 use crate::peer_calls::{ERASED_PATH, RingErasure};
-use crate::server::{MetadataServer, unavailable};
+use crate::recovery::config::RegistrarConfig;
 use metadata_raft::BackupDescription;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::DestructionCommand;
@@ -17,13 +18,12 @@ use metadata_state::tables::{DestructionRow, NODES, RECOVERY, RING_KEY, RingRow}
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use types::NodeId;
-use types::codec;
 use types::wire::admin::ServerRole;
 use types::wire::destruction::ErasedBy;
 use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::KeptKeys;
+use types::{NodeId, codec};
 
 /// How long a new ring key is in use before the earlier ones go. What was sealed before is in the log by then, or lost.
 const SETTLED: Duration = Duration::from_secs(15);
@@ -235,13 +235,4 @@ pub(super) fn metadata_nodes(store: &Store, removed: bool) -> Result<BTreeSet<No
         }
     }
     Ok(nodes)
-}
-
-impl MetadataServer {
-    /// Notes that a metadata server has erased ring keys.
-    pub(crate) async fn note_erasure(&self, erasure: RingErasure) -> Result<(), MetadataError> {
-        let RingErasure { number, by } = erasure;
-        let erased = DestructionCommand::Erased { number, by };
-        self.propose_destruction(erased).await.map(drop)
-    }
 }

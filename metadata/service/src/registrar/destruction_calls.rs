@@ -2,20 +2,19 @@
 
 use super::CallingOperator;
 use super::destruction::metadata_nodes;
-use super::findings::waiting_objects;
+use crate::destruction::findings::waiting_objects;
+use crate::errors::unexpected_reply;
 use crate::keyring::targets::DestroyedTarget;
-use crate::leader::reseal_walk::resealing_walks;
-use crate::server::unexpected_reply;
+use crate::keys::reseal_walk::resealing_walks;
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::DestructionCommand;
 use metadata_state::queries::copies::CopySearch;
-use metadata_state::queries::deletion_plan;
-use metadata_state::queries::erasure;
 use metadata_state::queries::erasure::record_versions::record_versions;
 use metadata_state::queries::ring_seals::{
     is_ready_to_erase, old_accounts, old_bucket_keys, old_named_keys,
 };
 use metadata_state::queries::time::cluster_time_ms;
+use metadata_state::queries::{deletion_plan, erasure};
 use metadata_state::reply::{Reply, TransferRefusal};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY};

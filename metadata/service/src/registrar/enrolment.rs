@@ -3,8 +3,9 @@
 //! The cluster's keys leave a server only here, and only for the holder of a token for a metadata server. They go over
 //! a TLS connection between the two servers, and are in no log, store or snapshot.
 
-use super::{Registrar, RegistrarConfig};
-use crate::server::unexpected_reply;
+use super::Registrar;
+use crate::errors::unexpected_reply;
+use crate::recovery::config::RegistrarConfig;
 use ca::{AuthorityError, Identity, PeerCertificate, Role};
 use metadata_state::command::ClusterCommand;
 use metadata_state::reply::Reply;

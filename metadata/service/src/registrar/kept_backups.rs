@@ -4,8 +4,8 @@
 //! order, so a backup that moves meanwhile is found twice, and never missed.
 
 use super::Registrar;
-use crate::leader::recoding::BackupCensus;
 use crate::peer_calls::BACKUPS_PATH;
+use crate::recoder::BackupCensus;
 use futures::future::{BoxFuture, try_join_all};
 use metadata_raft::StoredBackup;
 use std::sync::{Arc, Weak};

@@ -1,63 +1,22 @@
 //! Tells operators whether the cluster could be restored, and records what they keep for that.
 
 use super::{CallingOperator, Registrar};
-use crate::server::{MetadataServer, unexpected_reply};
+use crate::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, RecoveryCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::reply::Reply;
-use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
-use parking_lot::MutexGuard;
-use std::sync::Arc;
+use metadata_state::store::StoreError;
 use types::cluster_settings::{Setting, SettingValue};
 use types::id::BucketId;
 use types::name::ObjectKey;
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::{
-    GiveUpStep, KeyFilesProof, KeyFilesState, RecoveryPublicKey, RecoveryStatus, ServerBackups,
+    GiveUpStep, KeyFilesProof, KeyFilesState, RecoveryPublicKey, RecoveryStatus,
 };
 
 /// The number in the certificate that a new cluster comes with.
 const FIRST_OPERATOR: u64 = 1;
-
-impl MetadataServer {
-    /// The state of this server's backups. `None` if it has no folder for them.
-    pub(super) fn own_backups(&self) -> MutexGuard<'_, Option<ServerBackups>> {
-        self.backups.lock()
-    }
-
-    /// Whether the cluster could be restored. `None` if this server writes no backups.
-    pub(crate) async fn recovery(&self) -> Result<Option<RecoveryStatus>, MetadataError> {
-        let Some(backups) = self.own_backups().clone() else {
-            return Ok(None);
-        };
-        let (copy, settings) = (Arc::clone(&self.disk_copy), Arc::clone(&self.settings));
-        let read = move |store: &Store| {
-            let has_level = feature_level::of_cluster(store)? >= feature_level::DISK_COPY;
-            let disk_copy = has_level.then(|| copy.status(store, &settings));
-            Ok(Some(RecoveryStatus {
-                disk_copy: disk_copy.transpose()?,
-                keys: kept_keys(store)?,
-                backups,
-                deletions_held: DELETION_HOLD.contains(store, &())?,
-                owner_only_buckets: count_owner_only(store)?,
-            }))
-        };
-        self.read(read).await
-    }
-}
-
-fn count_owner_only(store: &Store) -> Result<u64, StoreError> {
-    // Only a restore closes buckets.
-    if !INCARNATION.contains(store, &())? {
-        return Ok(0);
-    }
-    let buckets = BUCKETS.scan(store, &[]);
-    buckets
-        .map(|row| Ok(u64::from(row?.1.bucket.owner_only)))
-        .sum()
-}
 
 impl Registrar {
     /// Turns on the copy on the data disks in a new cluster. It begins once there is a recovery key.

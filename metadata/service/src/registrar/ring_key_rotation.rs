@@ -11,10 +11,11 @@
 //! could not become leader. Servers keep older keys, since rows are sealed under them, until a destruction
 //! (`destruction.rs`).
 
+use super::Registrar;
 use super::destruction::{RingKeyAge, RowRewrite};
-use super::{Registrar, RegistrarConfig};
+use crate::errors::unexpected_reply;
 use crate::peer_calls::send_ring_key;
-use crate::server::unexpected_reply;
+use crate::recovery::config::RegistrarConfig;
 use crate::server_secrets::{FIRST, SecretsError};
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::certificates_of;

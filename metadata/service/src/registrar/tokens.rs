@@ -1,7 +1,7 @@
 //! Tokens, with which servers join the cluster.
 
 use super::Registrar;
-use crate::server::unexpected_reply;
+use crate::errors::unexpected_reply;
 use ca::{AuthorityError, MAX_LABEL_IDS};
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;

@@ -3,9 +3,8 @@
 use super::choice::{Choice, choose_next, choose_version};
 use super::erasures::MAX_ERASURES;
 use super::refused;
-use crate::server::MetadataServer;
-use crate::server::random;
-use crate::server::unexpected_reply;
+use crate::errors::unexpected_reply;
+use crate::server::{MetadataServer, random};
 use metadata_state::command::{NewExport, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{

@@ -1,10 +1,9 @@
 //! The receiver's calls. The state decides what may arrive; here it is proven who has sent it.
 
 use super::{damaged, refused};
+use crate::objects::limits::{bounded_attributes, bounded_label};
 use crate::objects::tags::{self, MAX_TAGS};
-use crate::objects::write::{bounded_attributes, bounded_label};
-use crate::server::MetadataServer;
-use crate::server::random;
+use crate::server::{MetadataServer, random};
 use metadata_state::command::{
     Command, IncomingTransfer, NamespaceCommand, SealedMirrorChange, TransferCommand,
 };
@@ -14,7 +13,6 @@ use metadata_state::reply::TransferRefusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DATASETS, HEADS, MIRRORS, MirrorRow, RECEIVED};
 use types::ClusterId;
-use types::attributes::WritePurpose;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::secret::OutsideKey;
@@ -31,25 +29,6 @@ struct VerifiedHeader {
     contents: TransferContents,
     /// In seconds since 1970.
     signed: u64,
-}
-
-/// The command that writes an object for this purpose.
-pub(crate) fn received(
-    purpose: Option<&WritePurpose>,
-    command: NamespaceCommand,
-) -> NamespaceCommand {
-    match purpose {
-        Some(&WritePurpose::Received { turn, modified }) => NamespaceCommand::Received {
-            turn,
-            modified,
-            command: command.into(),
-        },
-        Some(&WritePurpose::CarriedOver { modified }) => NamespaceCommand::CarriedOver {
-            modified,
-            command: command.into(),
-        },
-        _ => command,
-    }
 }
 
 impl MetadataServer {

@@ -19,6 +19,7 @@ mod exports;
 pub(crate) mod held_requests;
 mod imports;
 mod incoming_requests;
+mod key_histories;
 mod letters;
 mod outgoing_requests;
 mod sites;
@@ -27,12 +28,10 @@ mod upkeep;
 
 pub(crate) use upkeep::TransferUpkeep;
 
-pub(crate) use imports::received;
-
+use crate::errors::unopened;
 use crate::server::MetadataServer;
-use crate::server::unopened;
 use bytes::Bytes;
-use ca::{Identity, Role, TextSignature};
+use ca::{Role, TextSignature};
 use metadata_state::command::{Command, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::site_of;
@@ -190,15 +189,6 @@ impl MetadataServer {
                 RecoveryKey::from_bytes(&plain).map_err(|_| MetadataError::RowDamaged)
             })
             .transpose()
-    }
-
-    fn cluster_id(&self) -> Result<ClusterId, MetadataError> {
-        let own = self
-            .credentials
-            .get()
-            .and_then(|own| Identity::from_certificate(&own.certificate()).ok());
-        own.map(|own| own.cluster)
-            .ok_or_else(|| MetadataError::Unavailable("this server has no certificate".to_owned()))
     }
 
     /// A line of JSON, and the line with its signature.

@@ -169,7 +169,7 @@ impl MetadataServer {
         self.remove_site_secret(&name).await
     }
 
-    pub(super) async fn outstanding_erasures(
+    pub(crate) async fn outstanding_erasures(
         &self,
     ) -> Result<Vec<OutstandingErasure>, MetadataError> {
         let all = self.outgoing_requests(None).await?;

@@ -1,7 +1,6 @@
 //! What operators ask about sites, and what receipts of destructions cite.
 
 use super::refused;
-use crate::registrar::CallingOperator;
 use crate::server::MetadataServer;
 use metadata_state::command::TransferCommand;
 use metadata_state::queries::lag::lags;
@@ -20,23 +19,10 @@ use types::wire::sites::{
     ExportScope, OutstandingExports, Site, SiteIdentity, SitesHealth, SitesReport,
 };
 
-types::site_calls!(answered by CallingOperator);
-
-impl CallingOperator {
-    async fn site_identity(&self) -> Result<SiteIdentity, MetadataError> {
-        self.server().site_identity(None).await
-    }
-
-    async fn replace_site_key(
-        &self,
-        old: RecoveryPublicKey,
-    ) -> Result<SiteIdentity, MetadataError> {
-        self.server().site_identity(Some(old)).await
-    }
-
-    async fn add_site(&self, site: Site) -> Result<bool, MetadataError> {
+impl MetadataServer {
+    pub(crate) async fn add_site(&self, by: u64, site: Site) -> Result<bool, MetadataError> {
         site.check().map_err(refused)?;
-        let own = self.server().cluster_id()?;
+        let own = self.cluster_id()?;
         if site.identity.cluster == own {
             return Err(refused(
                 "that introduction is this cluster's own; take the other site's",
@@ -45,29 +31,46 @@ impl CallingOperator {
         seal_transfer_key(&site.identity.key, own, &OutsideKey::new([0; 32]))
             .map_err(|_| refused("the site key in the introduction is damaged"))?;
         Ok(self
-            .server()
-            .propose_transfer(TransferCommand::AddSite {
-                by: self.number,
-                site,
-            })
+            .propose_transfer(TransferCommand::AddSite { by, site })
             .await?
             == Reply::Done)
     }
 
-    async fn remove_site(&self, name: String) -> Result<(), MetadataError> {
-        self.server()
-            .propose_transfer(TransferCommand::RemoveSite { name })
+    pub(crate) async fn decline_erasures(&self, bucket: BucketId) -> Result<(), MetadataError> {
+        self.answer_requests(bucket, true).await?;
+        let (was, _) = self.erasures_asked_in(bucket).await?;
+        self.set_site_secret(&SiteSecret::erasures(bucket), was, None)
             .await
-            .map(drop)
     }
 
-    async fn approve_export(&self, scope: ExportScope) -> Result<bool, MetadataError> {
-        match self
-            .server()
-            .propose_transfer(TransferCommand::Approve {
-                by: self.number,
-                scope,
+    pub(crate) async fn sites(&self) -> Result<SitesReport, MetadataError> {
+        let erasures = self.requested_erasures().await?;
+        let outstanding = self.outstanding_erasures().await?;
+        self.read(move |store| {
+            Ok(SitesReport {
+                sites: SITES
+                    .scan(store, &[])
+                    .map(|row| Ok(row?.1))
+                    .collect::<Result<_, StoreError>>()?,
+                approvals: EXPORT_APPROVALS
+                    .scan(store, &[])
+                    .map(|row| Ok(row?.1))
+                    .collect::<Result<_, StoreError>>()?,
+                lags: lags(store, &[])?,
+                erasures,
+                outstanding,
             })
+        })
+        .await
+    }
+
+    pub(crate) async fn approve_export(
+        &self,
+        by: u64,
+        scope: ExportScope,
+    ) -> Result<bool, MetadataError> {
+        match self
+            .propose_transfer(TransferCommand::Approve { by, scope })
             .await
         {
             Err(MetadataError::NameReserved) => Err(refused(
@@ -77,54 +80,8 @@ impl CallingOperator {
         }
     }
 
-    async fn withdraw_exports(&self, bucket: BucketId, site: String) -> Result<(), MetadataError> {
-        self.server()
-            .propose_transfer(TransferCommand::Withdraw { bucket, site })
-            .await
-            .map(drop)
-    }
-
-    async fn decline_erasures(&self, bucket: BucketId) -> Result<(), MetadataError> {
-        self.server().answer_requests(bucket, true).await?;
-        let (was, _) = self.server().erasures_asked_in(bucket).await?;
-        self.server()
-            .set_site_secret(&SiteSecret::erasures(bucket), was, None)
-            .await
-    }
-
-    async fn allow_carry_over(&self, bucket: BucketId, for_ms: u64) -> Result<(), MetadataError> {
-        self.server()
-            .propose_transfer(TransferCommand::AllowCarryOver { bucket, for_ms })
-            .await
-            .map(drop)
-    }
-
-    async fn sites(&self) -> Result<SitesReport, MetadataError> {
-        let erasures = self.server().requested_erasures().await?;
-        let outstanding = self.server().outstanding_erasures().await?;
-        self.server()
-            .read(move |store| {
-                Ok(SitesReport {
-                    sites: SITES
-                        .scan(store, &[])
-                        .map(|row| Ok(row?.1))
-                        .collect::<Result<_, StoreError>>()?,
-                    approvals: EXPORT_APPROVALS
-                        .scan(store, &[])
-                        .map(|row| Ok(row?.1))
-                        .collect::<Result<_, StoreError>>()?,
-                    lags: lags(store, &[])?,
-                    erasures,
-                    outstanding,
-                })
-            })
-            .await
-    }
-}
-
-impl MetadataServer {
     /// Makes a site key if there is none, or if it is `replaced`.
-    async fn site_identity(
+    pub(crate) async fn site_identity(
         &self,
         replaced: Option<RecoveryPublicKey>,
     ) -> Result<SiteIdentity, MetadataError> {

@@ -1,0 +1,148 @@
+//! Roles. Their texts are sealed like policies.
+
+use super::{cluster, owned_by, random_user_id};
+use crate::keyring::accounts::{DESCRIPTION, TRUST};
+use crate::server::MetadataServer;
+use bytes::Bytes;
+use metadata_state::command::{ClusterCommand, PolicyCommand, RoleCommand};
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{ROLES, RoleRow};
+use seal::access_key::PolicyContext;
+use types::wire::accounts::is_user_name;
+use types::wire::metadata::MetadataError;
+use types::wire::policies::{PolicyChange, PolicyRefusal};
+use types::wire::roles::{
+    MAX_DESCRIPTION_BYTES, MAX_ROLE_SESSION_SECONDS, MAX_TRUST_POLICY_BYTES, Role,
+};
+
+/// The range of a role's limit for its sessions, as on AWS.
+const SESSION_LIMITS: std::ops::RangeInclusive<u32> = 3600..=MAX_ROLE_SESSION_SECONDS;
+
+impl MetadataServer {
+    /// Creates, changes or removes a role.
+    pub(crate) async fn change_role(&self, change: PolicyChange) -> Result<(), MetadataError> {
+        let command = match change {
+            PolicyChange::AddRole {
+                name,
+                tenant,
+                trust,
+                description,
+                max_seconds,
+            } => {
+                if !is_user_name(&name) {
+                    return malformed("a role's name has 1 to 64 letters, digits and +=,.@_-");
+                }
+                check(Some(&trust), Some(&description), Some(max_seconds))?;
+                self.note_level().await?;
+                let id = random_user_id();
+                RoleCommand::Add {
+                    trust: self.seal_text(&id, TRUST, &trust),
+                    description: self.seal_text(&id, DESCRIPTION, &description),
+                    name,
+                    id,
+                    tenant,
+                    max_seconds,
+                }
+            }
+            PolicyChange::ChangeRole {
+                name,
+                trust,
+                description,
+                max_seconds,
+            } => {
+                check(trust.as_deref(), description.as_deref(), max_seconds)?;
+                self.note_level().await?;
+                let id = self.role_row(&name).await?.id;
+                RoleCommand::Change {
+                    trust: trust.map(|text| self.seal_text(&id, TRUST, &text)),
+                    description: description.map(|text| self.seal_text(&id, DESCRIPTION, &text)),
+                    name,
+                    id,
+                    max_seconds,
+                }
+            }
+            PolicyChange::RemoveRole { name } => {
+                let id = self.role_row(&name).await?.id;
+                let owner = id.clone();
+                // As for users, a bucket can appear in between: see `accounts.rs`.
+                let owned = self.read(move |store| owned_by(store, &owner)).await?;
+                if !owned.is_empty() {
+                    return Err(MetadataError::PolicyRefused(PolicyRefusal::RoleOwnsBuckets));
+                }
+                RoleCommand::Remove { name, id }
+            }
+            _ => return Err(MetadataError::NoSuchCall),
+        };
+        let command = ClusterCommand::Policy(PolicyCommand::Role(command));
+        self.propose(cluster(command)).await.map(drop)
+    }
+
+    /// All roles, or the one with this name.
+    pub(crate) async fn roles(&self, name: Option<String>) -> Result<Vec<Role>, MetadataError> {
+        let rows = self.read(move |store| rows(store, name)).await?;
+        let open = |(name, row): (String, RoleRow)| -> Result<Role, MetadataError> {
+            let trust = row.trust.as_ref();
+            let trust = trust.map(|sealed| self.open_text(&row.id, TRUST, sealed));
+            Ok(Role {
+                trust: trust.transpose()?,
+                description: self.open_text(&row.id, DESCRIPTION, &row.description)?,
+                name,
+                id: row.id,
+                tenant: row.tenant,
+                created: row.created,
+                max_seconds: row.max_seconds,
+            })
+        };
+        rows.into_iter().map(open).collect()
+    }
+
+    async fn role_row(&self, name: &str) -> Result<RoleRow, MetadataError> {
+        let name = name.to_owned();
+        let row = self.read(move |store| ROLES.get(store, &name)).await?;
+        row.ok_or(MetadataError::PolicyRefused(PolicyRefusal::NoSuchRole))
+    }
+
+    fn seal_text(&self, role: &str, name: &str, text: &str) -> Bytes {
+        let context = PolicyContext { holder: role, name };
+        self.keys.seal_policy(&context, text)
+    }
+
+    fn open_text(&self, role: &str, name: &str, sealed: &[u8]) -> Result<String, MetadataError> {
+        let context = PolicyContext { holder: role, name };
+        self.keys.open_policy(&context, sealed).map_err(|error| {
+            tracing::error!(role, %error, "a text of a role does not open");
+            MetadataError::RowDamaged
+        })
+    }
+}
+
+fn rows(store: &Store, name: Option<String>) -> Result<Vec<(String, RoleRow)>, StoreError> {
+    match name {
+        None => ROLES.entries(store, &[]).collect(),
+        Some(name) => {
+            let row = ROLES.get(store, &name)?;
+            Ok(row.map(|row| (name, row)).into_iter().collect())
+        }
+    }
+}
+
+fn check(
+    trust: Option<&str>,
+    description: Option<&str>,
+    max_seconds: Option<u32>,
+) -> Result<(), MetadataError> {
+    if trust.is_some_and(|trust| trust.len() > MAX_TRUST_POLICY_BYTES) {
+        return malformed("a trust policy has at most 4096 bytes");
+    }
+    if description.is_some_and(|text| text.len() > MAX_DESCRIPTION_BYTES) {
+        return malformed("the description of a role has at most 1000 bytes");
+    }
+    match max_seconds.is_none_or(|seconds| SESSION_LIMITS.contains(&seconds)) {
+        true => Ok(()),
+        false => malformed("the sessions of a role last at most 3600 to 43200 seconds"),
+    }
+}
+
+fn malformed<T>(text: &str) -> Result<T, MetadataError> {
+    Err(MetadataError::Malformed(text.to_owned()))
+}

@@ -1,0 +1,186 @@
+//! What the leader does with the targets of a destruction: it deletes them, searches for their copies, and seals their
+//! names.
+//!
+//! The objects of a data set version are known only until it is deleted, so its copies are searched before. Those of
+//! other targets are searched afterwards, when nobody can copy them any more.
+
+use super::erasure::KeyWalk;
+use crate::keyring::targets::DestroyedTarget;
+use crate::server::MetadataServer;
+use bytes::Bytes;
+use jobs::{Failure, Job, Outcome, Turn};
+use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
+use metadata_state::feature_level;
+use metadata_state::queries::copies::{CopySearch, dead_records};
+use metadata_state::queries::deletion_plan;
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{DESTRUCTIONS, DestructionRow, SEALED_TARGETS};
+use std::sync::Arc;
+use tokio::time::Instant;
+use types::wire::destruction::DestructionTarget;
+use types::wire::metadata::MetadataError;
+
+/// Most buckets with copies that are named for one target. A command holds the row twice when it is sealed again.
+const MAX_HOLDERS: usize = 1000;
+
+/// A target that is not sealed yet.
+pub(super) struct UnsealedTarget {
+    /// The number of its destruction, and its place there.
+    at: (u64, u32),
+    target: DestructionTarget,
+    /// Whether its copies can be found. If not, it was deleted too early for that.
+    is_searchable: bool,
+}
+
+/// The leader's searches for the copies of one target, and for their keys.
+#[derive(Default)]
+pub(crate) struct TargetSearch {
+    copies: Option<((u64, u32), CopySearch)>,
+    keys: Option<KeyWalk>,
+}
+
+impl MetadataServer {
+    /// Deletes what the operators have named, for a while.
+    pub(super) async fn delete_targets(
+        &self,
+        number: u64,
+        state: &mut TargetSearch,
+        deadline: Instant,
+    ) -> Result<(), MetadataError> {
+        let delete = Command::DeleteTarget(DeleteTarget { number });
+        let mut deletes = true;
+        while deletes {
+            if !self.erasure_step(&mut state.keys).await? {
+                self.propose(delete.clone()).await?;
+                let row = self.read(move |store| DESTRUCTIONS.get(store, &number));
+                deletes = row.await?.is_some_and(|row| row.next_target().is_some());
+            }
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        if !deletes {
+            tracing::warn!(number, "what the operators have named is deleted");
+            self.record_deleted_targets(number).await;
+        }
+        Ok(())
+    }
+
+    /// Searches for the copies of these targets for a while, and seals each one whose search is done.
+    pub(super) async fn seal_targets(
+        &self,
+        targets: Vec<UnsealedTarget>,
+        state: &mut TargetSearch,
+        deadline: Instant,
+    ) -> Result<(), MetadataError> {
+        for UnsealedTarget {
+            at,
+            target,
+            is_searchable,
+        } in targets
+        {
+            let search = match state.copies.take().filter(|(of, _)| *of == at) {
+                Some((_, search)) => search,
+                // An erasure has followed the copies itself.
+                None if is_searchable && target.versions().is_empty() => CopySearch::new(&target),
+                None => CopySearch::default(),
+            };
+            let search = self.search_copies(&target, search, deadline).await?;
+            if !search.is_done() {
+                state.copies = Some((at, search));
+                return Ok(());
+            }
+            let mut copies = search.found();
+            let is_complete = is_searchable && copies.len() <= MAX_HOLDERS;
+            copies.truncate(MAX_HOLDERS);
+            let destroyed = DestroyedTarget {
+                target,
+                copies,
+                is_complete,
+            };
+            self.note_level().await?;
+            let seal = DestructionCommand::SealTarget {
+                number: at.0,
+                index: at.1,
+                sealed: self.keys.seal_target(at, &destroyed),
+            };
+            self.propose_destruction(seal).await?;
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Goes on with a search until it is done, or until the deadline.
+    pub(crate) async fn search_copies(
+        &self,
+        target: &DestructionTarget,
+        mut search: CopySearch,
+        deadline: Instant,
+    ) -> Result<CopySearch, MetadataError> {
+        loop {
+            let target = target.clone();
+            let step = move |store: &Store| search.step(store, &target).map(|()| search);
+            search = self.read(step).await?;
+            if search.is_done() || Instant::now() >= deadline {
+                return Ok(search);
+            }
+        }
+    }
+}
+
+/// Removes the dead records of copies, one stretch in each step.
+#[derive(Default)]
+pub(crate) struct CopyRecords {
+    next: Bytes,
+}
+
+impl Job<MetadataServer> for CopyRecords {
+    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+        let first = self.next.clone();
+        let dead = server
+            .read(move |store| dead_records(store, &first))
+            .await?;
+        if !dead.keys.is_empty() {
+            let forget = NamespaceCommand::ForgetCopies {
+                from: self.next.clone(),
+            };
+            server.propose(Command::Namespace(forget)).await?;
+        }
+        self.next = dead.next.unwrap_or_default();
+        Ok(Outcome::Idle)
+    }
+}
+
+/// The targets that have to be sealed before the destruction `number` goes on. At the end these are also those of earlier
+/// destructions.
+pub(super) fn unsealed_targets(
+    store: &Store,
+    number: u64,
+    row: &DestructionRow,
+) -> Result<Vec<UnsealedTarget>, StoreError> {
+    let mut unsealed = Vec::new();
+    if feature_level::of_cluster(store)? < feature_level::SEALED_TARGETS {
+        return Ok(unsealed);
+    }
+    let is_deleted = row.next_target().is_none();
+    for destruction in DESTRUCTIONS.entries(store, &[]) {
+        let (of, destruction) = destruction?;
+        for (index, target) in (0..).zip(destruction.targets) {
+            let is_dataset = matches!(target, DestructionTarget::Dataset { .. });
+            let is_due = is_deleted || is_dataset && of == number;
+            if is_due && !SEALED_TARGETS.contains(store, &(of, index))? {
+                let is_searchable =
+                    of == number && (!is_dataset || deletion_plan::exists(store, &target)?);
+                let at = (of, index);
+                unsealed.push(UnsealedTarget {
+                    at,
+                    target,
+                    is_searchable,
+                });
+            }
+        }
+    }
+    Ok(unsealed)
+}

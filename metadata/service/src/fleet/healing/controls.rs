@@ -1,0 +1,120 @@
+//! What operators set: maintenance, and the pace of moves and repairs. Also what their commands for a disk do while it
+//! is healed.
+
+use super::outages::Outages;
+use crate::server::MetadataServer;
+use metadata_state::command::{ClusterCommand, Command, HealingCommand};
+use metadata_state::feature_level;
+use metadata_state::queries::time::cluster_time_ms;
+use metadata_state::reply::{Refusal, Reply};
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::NODES;
+use types::ByteCount;
+use types::id::DiskId;
+use types::size::GIB;
+use types::wire::healing::{
+    MAINTENANCE_SECONDS, MAX_MAINTENANCES, MIN_REPAIR_LIMIT, MaintenanceScope,
+};
+use types::wire::metadata::MetadataError;
+
+/// One new disk rebuilds less than this within minutes, or some hours under load.
+const TOO_MUCH_FOR_ONE_DISK: u64 = 256 * GIB;
+
+impl MetadataServer {
+    /// Declares a maintenance that ends after so many seconds of cluster time, or ends it now.
+    ///
+    /// # Errors
+    /// When the time is out of range, there is no such server or rack, the feature level is too low, or the service
+    /// does not answer.
+    pub async fn set_maintenance(
+        &self,
+        scope: MaintenanceScope,
+        seconds: Option<u64>,
+    ) -> Result<(), MetadataError> {
+        if seconds.is_some_and(|seconds| !MAINTENANCE_SECONDS.contains(&seconds)) {
+            let text = "a maintenance lasts a minute to 30 days".to_owned();
+            return Err(MetadataError::Malformed(text));
+        }
+        self.require_level(feature_level::HEALING).await?;
+        let named = scope.clone();
+        let read = move |store: &Store| {
+            let now_ms = cluster_time_ms(store)?;
+            Ok((now_ms, has_servers(store, &named)?))
+        };
+        let (now_ms, exists) = self.read(read).await?;
+        // A maintenance can be ended after its server was removed.
+        if !exists && seconds.is_some() {
+            let text =
+                format!("there is no {scope}; `strongroom server ls` lists servers and racks");
+            return Err(MetadataError::MembersUnchanged(text));
+        }
+        let command = ClusterCommand::Healing(HealingCommand::Maintenance {
+            scope,
+            now_ms,
+            until_ms: now_ms + seconds.unwrap_or(0) * 1000,
+        });
+        match self.propose_raw(Command::Cluster(command)).await? {
+            Reply::Refused(Refusal::TooLarge) => Err(MetadataError::MembersUnchanged(format!(
+                "there are {MAX_MAINTENANCES} maintenances already: end some, or declare one for a rack or the cluster"
+            ))),
+            reply => reply.into_result().map(drop),
+        }
+    }
+
+    /// Pauses healing, moves and repairs, or lets them go on.
+    ///
+    /// # Errors
+    /// When the feature level is too low, or the service does not answer.
+    pub async fn pause_repairs(&self, paused: bool) -> Result<(), MetadataError> {
+        self.require_level(feature_level::HEALING).await?;
+        self.propose_healing(HealingCommand::Pause { paused }).await
+    }
+
+    /// Sets or removes the most bytes that healing, moves and repairs write to one disk in a second.
+    ///
+    /// # Errors
+    /// When the limit is too low, the feature level is too low, or the service does not answer.
+    pub async fn limit_repairs(&self, limit: Option<ByteCount>) -> Result<(), MetadataError> {
+        if limit.is_some_and(|limit| limit < MIN_REPAIR_LIMIT) {
+            return Err(MetadataError::Malformed(format!(
+                "the limit is at least {MIN_REPAIR_LIMIT} a second; `strongroom repair pause` stops all work"
+            )));
+        }
+        self.require_level(feature_level::HEALING).await?;
+        self.propose_healing(HealingCommand::Limit { limit }).await
+    }
+
+    /// Whether all disks should heal a replaced one. Otherwise its successor gets the slots that it still has.
+    pub(in crate::fleet) async fn is_left_to_healing(
+        &self,
+        lost: DiskId,
+    ) -> Result<bool, MetadataError> {
+        let (placement, outages) = self.read_with_placement(Outages::read).await?;
+        let Some(away_for) = outages.away_for(lost) else {
+            return Ok(false);
+        };
+        let slots = placement.slots_of(lost);
+        let reports = self.fleet.disk_reports.lock();
+        let memory = &reports.healing;
+        let is_healing = slots.iter().any(|(it, _)| memory.spare.contains_key(it));
+        let is_large = reports.space.bytes_left_on(lost, &placement) >= TOO_MUCH_FOR_ONE_DISK;
+        let is_due = self.heal_after().is_some_and(|after| away_for >= after);
+        Ok(is_due && is_healing || is_large)
+    }
+
+    /// Whether a disk is absent, and other disks have all its slots.
+    pub(in crate::fleet) async fn is_healed(&self, disk: DiskId) -> Result<bool, MetadataError> {
+        let (placement, outages) = self.read_with_placement(Outages::read).await?;
+        Ok(outages.absent.contains_key(&disk) && placement.slots_of(disk).is_empty())
+    }
+}
+
+fn has_servers(store: &Store, scope: &MaintenanceScope) -> Result<bool, StoreError> {
+    for row in NODES.entries(store, &[]) {
+        let (node, row) = row?;
+        if row.removed.is_none() && scope.covers(node, row.rack.as_deref()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,41 @@
+//! Hands out the group table: whole, or what has changed in it.
+
+use super::placement_index::PlacementIndex;
+use crate::server::MetadataServer;
+use metadata_state::queries::removals::removals_are_held;
+use metadata_state::store::Store;
+use metadata_state::tables::{REPAIRS, SHARD_DELETIONS};
+use types::placement::{GroupTable, TableUpdate};
+use types::wire::metadata::MetadataError;
+use types::wire::upkeep_news::{UpkeepNews, WaitingTasks};
+
+impl MetadataServer {
+    pub(crate) async fn group_table(
+        &self,
+        known: u64,
+    ) -> Result<Option<GroupTable>, MetadataError> {
+        let (placement, ()) = self.read_with_placement(|_, _| Ok(())).await?;
+        Ok((placement.version != known).then(|| placement.table()))
+    }
+
+    pub(crate) async fn table_update(
+        &self,
+        known: u64,
+    ) -> Result<Option<TableUpdate>, MetadataError> {
+        let (placement, ()) = self.read_with_placement(|_, _| Ok(())).await?;
+        Ok(placement.update_since(known))
+    }
+
+    pub(crate) async fn news(&self, known: u64) -> Result<UpkeepNews, MetadataError> {
+        let waiting = |store: &Store, _: &PlacementIndex| {
+            let delete = SHARD_DELETIONS.scan(store, &[]).next().transpose()?;
+            Ok(WaitingTasks {
+                deletes: delete.is_some() && !removals_are_held(store)?,
+                repairs: REPAIRS.scan(store, &[]).next().transpose()?.is_some(),
+            })
+        };
+        let (placement, waiting) = self.read_with_placement(waiting).await?;
+        let table = placement.update_since(known);
+        Ok(UpkeepNews { table, waiting })
+    }
+}

@@ -1,0 +1,155 @@
+//! The checkup: the leader finds out now whether every gateway can write and read, and whether every metadata server
+//! keeps up (`docs/design/verdict.md`).
+//!
+//! Nothing is probed while nobody asks. The leader proposes nothing for a checkup; each gateway renews its session.
+//!
+//! | file | job |
+//! | --- | --- |
+//! | `gateways` | what the leader has heard from gateways, and what follows for each |
+//! | `vitals` | the reports of servers about their own work, and the answers to them |
+//! | `troubles` | who is to blame for what they report |
+//! | `disk_times` | which data disks hang or are slow |
+//! | `job_reports` | the background jobs of all servers |
+//! | `stopping` | whether servers may stop now |
+
+pub(crate) mod disk_times;
+pub(crate) mod gateways;
+pub(crate) mod job_reports;
+mod stopping;
+pub(crate) mod troubles;
+mod vitals;
+
+use crate::fleet::healing::Maintenances;
+use crate::server::MetadataServer;
+use gateways::ExpectedGateway;
+use metadata_state::apply::SESSION_TTL_MS;
+use metadata_state::queries::time::cluster_time_ms;
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{NODES, SESSIONS};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+use types::NodeId;
+use types::wire::admin::ServerRole;
+use types::wire::checkup::{Checkup, GatewayCheck, Part, ProbeReport, ReplicaCheck};
+use types::wire::jobs::ServerJobs;
+use types::wire::metadata::MetadataError;
+
+/// How long gateways have for a probe, and replicas to catch up, before the checkup says what it knows.
+const CHECKUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Between two looks at what the gateways have reported.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+impl MetadataServer {
+    pub(crate) async fn next_probe(
+        &self,
+        gateway: NodeId,
+        report: ProbeReport,
+    ) -> Result<Option<u64>, MetadataError> {
+        let roll_call = pin!(self.roll_call.notified());
+        let asked = report.asked;
+        let wanted = {
+            let mut sightings = self.sightings.lock();
+            let away = sightings.gateways.hear(gateway, report, Instant::now());
+            sightings.note_interruption(Part::Server(gateway), away);
+            sightings.gateways.wanted()
+        };
+        if wanted == asked {
+            drop(timeout(gateways::QUESTION_LASTS, roll_call).await);
+        }
+        Ok(self.sightings.lock().gateways.wanted())
+    }
+
+    pub(crate) async fn checkup(&self, max_age_ms: u64) -> Result<Checkup, MetadataError> {
+        let gateways = self.check_gateways(Duration::from_millis(max_age_ms));
+        let (gateways, replicas, flapping, jobs) = tokio::join!(
+            gateways,
+            self.check_replicas(CHECKUP_TIMEOUT),
+            self.flapping(),
+            self.jobs_of_cluster()
+        );
+        Ok(Checkup {
+            gateways: gateways?,
+            replicas,
+            flapping: flapping?,
+            troubles: self.troubles(),
+            failing_jobs: jobs?.iter().flat_map(ServerJobs::failing).collect(),
+        })
+    }
+
+    /// Empty if the log is not Raft's.
+    pub(crate) async fn check_replicas(&self, limit: Duration) -> Vec<ReplicaCheck> {
+        match self.raft_node() {
+            Some(node) => node.check_replicas(limit).await,
+            None => Vec::new(),
+        }
+    }
+
+    async fn check_gateways(&self, max_age: Duration) -> Result<Vec<GatewayCheck>, MetadataError> {
+        let began = Instant::now();
+        let roll_call = self
+            .sightings
+            .lock()
+            .gateways
+            .begin(began, max_age, self.log.wall_now().0);
+        self.roll_call.notify_waiters();
+        let expected = self.expected_gateways().await?;
+        loop {
+            let now = Instant::now();
+            let is_over = now >= began + CHECKUP_TIMEOUT;
+            let checks = self
+                .sightings
+                .lock()
+                .gateways
+                .checks(&expected, roll_call, now, is_over);
+            match checks {
+                Some(checks) => return Ok(checks),
+                None => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    /// The state of each gateway as last known, without a probe.
+    pub(crate) async fn known_gateways(&self) -> Result<Vec<GatewayCheck>, MetadataError> {
+        let expected = self.expected_gateways().await?;
+        Ok(self
+            .sightings
+            .lock()
+            .gateways
+            .last_known(&expected, Instant::now()))
+    }
+
+    async fn expected_gateways(&self) -> Result<Vec<ExpectedGateway>, MetadataError> {
+        let heard = self.sightings.lock().gateways.heard();
+        self.read(move |store| read_expected(store, &heard)).await
+    }
+}
+
+/// The servers that have joined as gateways, and those that act as one with a certificate that was made by hand.
+fn read_expected(store: &Store, heard: &[NodeId]) -> Result<Vec<ExpectedGateway>, StoreError> {
+    let now_ms = cluster_time_ms(store)?;
+    let mut renewed = BTreeMap::<NodeId, Option<u64>>::new();
+    for row in SESSIONS.scan(store, &[]) {
+        let (_, session) = row?;
+        if session.expires_ms > now_ms {
+            let known = renewed.entry(session.gateway).or_default();
+            *known = (*known).max(Some(session.expires_ms.saturating_sub(SESSION_TTL_MS)));
+        }
+    }
+    for row in NODES.entries(store, &[]) {
+        let (node, row) = row?;
+        if row.removed.is_some() {
+            renewed.remove(&node);
+        } else if row.role == Some(ServerRole::Gateway) || heard.contains(&node) {
+            renewed.entry(node).or_default();
+        }
+    }
+    let maintenances = Maintenances::read(store)?;
+    let expected = renewed.into_iter().map(|(node, at_ms)| ExpectedGateway {
+        node,
+        renewed_ago: at_ms.map(|at_ms| Duration::from_millis(now_ms.saturating_sub(at_ms))),
+        in_maintenance: maintenances.cover(node),
+    });
+    Ok(expected.collect())
+}

@@ -1,0 +1,4 @@
+//! Whether the cluster works.
+
+pub(crate) mod checkup;
+mod events;

@@ -1,0 +1,66 @@
+//! Gives a bucket another label. Everybody goes by it at once; what is stored is sealed again in the background
+//! (`leader/key_rotation.rs`).
+
+use crate::errors::unexpected_reply;
+use crate::objects::limits::bounded_label;
+use crate::server::MetadataServer;
+use metadata_state::command::{Command, RelabelBucket};
+use metadata_state::feature_level;
+use metadata_state::reply::Reply;
+use types::Label;
+use types::id::BucketId;
+use types::wire::labels::{Relabel, Relabelled};
+use types::wire::metadata::MetadataError;
+
+/// Stands for a bucket's owner. Operators have numbers from 1 on.
+const OWNER: u64 = 0;
+
+impl MetadataServer {
+    /// Gives a bucket a label that covers its present one, for its owner.
+    pub(crate) async fn raise_label(
+        &self,
+        bucket: BucketId,
+        from: Label,
+        to: Label,
+    ) -> Result<(), MetadataError> {
+        if !to.dominates(&from) {
+            let text = "this label would let others read the bucket: ask two operators".to_owned();
+            return Err(MetadataError::Malformed(text));
+        }
+        let reason = String::new();
+        let change = Relabel {
+            bucket,
+            from,
+            to,
+            reason,
+        };
+        self.relabel(OWNER, change).await.map(drop)
+    }
+
+    /// Gives a bucket another label for an operator, or asks for that as one of two.
+    ///
+    /// # Errors
+    /// When the label is not allowed, or the service does not answer.
+    pub async fn relabel(&self, by: u64, change: Relabel) -> Result<Relabelled, MetadataError> {
+        bounded_label(&change.to)?;
+        // A server of an earlier build could no longer read the log.
+        self.require_level(feature_level::RELABELLING).await?;
+        let bucket = change.bucket;
+        let relabel = RelabelBucket {
+            by,
+            kek_version: self.install_next(bucket).await?,
+            change,
+        };
+        match self.propose(Command::Relabel(relabel)).await? {
+            Reply::Done => {
+                tracing::warn!(operator = by, %bucket, "a bucket has another label");
+                Ok(Relabelled::Done)
+            }
+            Reply::Ids { first: request, .. } => {
+                tracing::warn!(operator = by, %bucket, request, "an operator asks for another label of a bucket");
+                Ok(Relabelled::Waiting { request })
+            }
+            _ => Err(unexpected_reply()),
+        }
+    }
+}

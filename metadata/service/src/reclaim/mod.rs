@@ -1,0 +1,4 @@
+//! Removes what has expired.
+
+pub(crate) mod lifecycle;
+pub(crate) mod sweep;

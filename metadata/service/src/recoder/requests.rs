@@ -1,0 +1,161 @@
+//! Begins and stops recodings.
+
+use crate::fleet::bootstrap::BootstrapError;
+use crate::server::MetadataServer;
+use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
+use metadata_state::command::RecodeCommand;
+use metadata_state::feature_level;
+use metadata_state::placement::fallback_profile::closest_profile;
+use metadata_state::placement::racks::Racks;
+use metadata_state::placement::spread::Together;
+use metadata_state::queries::datasets::shown_bucket;
+use metadata_state::store::Store;
+use metadata_state::tables::{BUCKETS, LAYOUTS, RECODINGS};
+use std::collections::BTreeSet;
+use types::id::BucketId;
+use types::profile::Profile;
+use types::wire::metadata::MetadataError;
+use types::wire::recoding::RecodeGoal;
+
+impl MetadataServer {
+    /// Begins to recode a bucket or a data set version. Makes the groups that the goal needs first. A class without a
+    /// coding means the profile that is in use there.
+    ///
+    /// # Errors
+    /// When there is no such bucket, the goal does not fit the disks, the feature level is too low, or the service does
+    /// not answer.
+    pub async fn start_recoding(
+        &self,
+        id: BucketId,
+        goal: RecodeGoal,
+    ) -> Result<(), MetadataError> {
+        self.require_level(feature_level::RECODING).await?;
+        let bucket = self.read(move |store| shown_bucket(store, id)).await?;
+        let profile = bucket.ok_or(MetadataError::NoSuchBucket)?.profile;
+        let goal = match goal.class_alone() {
+            Some(class) => self
+                .profile_in(id, class)
+                .await?
+                .map_or(goal, RecodeGoal::move_to),
+            None => goal,
+        };
+        self.start_recodings(vec![(id, profile)], goal).await
+    }
+
+    /// The same for every bucket. Returns how many there are.
+    ///
+    /// # Errors
+    /// As [`Self::start_recoding`].
+    pub async fn start_recoding_all(&self, goal: RecodeGoal) -> Result<u64, MetadataError> {
+        self.require_level(feature_level::RECODING).await?;
+        let read = |store: &Store| {
+            let rows = BUCKETS.entries(store, &[]);
+            rows.map(|row| row.map(|(id, row)| (id, row.bucket.profile)))
+                .collect()
+        };
+        let buckets: Vec<_> = self.read(read).await?;
+        let count = buckets.len() as u64;
+        let goal = match goal.class_alone() {
+            Some(class) => self
+                .profile_of_class(class)
+                .await?
+                .map_or(goal, RecodeGoal::move_to),
+            None => goal,
+        };
+        self.start_recodings(buckets, goal).await?;
+        Ok(count)
+    }
+
+    /// Stops the recoding of a bucket or a data set version, or all of them. Returns how many had not ended, or had
+    /// failures left.
+    ///
+    /// # Errors
+    /// When the service does not answer.
+    pub async fn stop_recodings(&self, only: Option<BucketId>) -> Result<u64, MetadataError> {
+        let read = move |store: &Store| {
+            let mut running = Vec::new();
+            for row in RECODINGS.entries(store, &[]) {
+                let (id, row) = row?;
+                if only.is_none_or(|only| only == id) && (!row.has_ended() || row.failed.blobs > 0)
+                {
+                    running.push(id);
+                }
+            }
+            Ok(running)
+        };
+        let running = self.read(read).await?;
+        for buckets in running.chunks(ITEMS_PER_COMMAND) {
+            let buckets = buckets.to_vec();
+            self.propose_recode(RecodeCommand::Stop { buckets }).await?;
+        }
+        self.jobs.wake(super::JOB);
+        Ok(running.len() as u64)
+    }
+
+    /// Makes the groups of a profile, unless it has some. `DisksUnchanged` if they would not tolerate the loss of a server,
+    /// or that of a rack although the `present` profile does.
+    pub(super) async fn prepare_groups(
+        &self,
+        wanted: Profile,
+        present: Option<Profile>,
+    ) -> Result<(), MetadataError> {
+        let read =
+            move |store: &Store| Ok((LAYOUTS.contains(store, &wanted)?, Racks::read(store)?));
+        let (is_laid_out, racks) = self.read(read).await?;
+        let disks = self.usable_disks().await?;
+        let tolerates_rack =
+            |it: Profile| Together::least(&disks, it, &racks).in_rack <= it.parity_shards();
+        let (shards, parity) = (wanted.total_shards(), wanted.parity_shards());
+        let found = disks.iter().filter(|it| it.class == wanted.class()).count();
+        let lacks = if found < shards {
+            Some(format!("there are {found}. Add disks first"))
+        } else if closest_profile(&disks, wanted) != Some(wanted) {
+            Some(format!(
+                "at most {parity} of them on one server. Add servers first"
+            ))
+        } else if racks.are_named()
+            && present.is_some_and(tolerates_rack)
+            && !tolerates_rack(wanted)
+        {
+            Some(format!(
+                "at most {parity} of them in one rack, or the loss of a rack is no longer tolerated. Add racks first"
+            ))
+        } else {
+            None
+        };
+        if let Some(lacks) = lacks.filter(|_| !is_laid_out) {
+            let goal = RecodeGoal::profile(wanted);
+            let text = format!("nothing is recoded: {goal} takes {shards} disks, and {lacks}");
+            return Err(MetadataError::DisksUnchanged(text));
+        }
+        self.create_groups(wanted)
+            .await
+            .map_err(|error| match error {
+                BootstrapError::Service(error) => error,
+                error => MetadataError::DisksUnchanged(error.to_string()),
+            })
+    }
+
+    async fn start_recodings(
+        &self,
+        buckets: Vec<(BucketId, Profile)>,
+        goal: RecodeGoal,
+    ) -> Result<(), MetadataError> {
+        let profiles: BTreeSet<_> = buckets.iter().map(|(_, profile)| *profile).collect();
+        for present in profiles {
+            self.prepare_groups(goal.applied_to(present), Some(present))
+                .await?;
+        }
+        for some in buckets.chunks(ITEMS_PER_COMMAND) {
+            let buckets = some.iter().map(|(id, _)| *id).collect();
+            self.propose_recode(RecodeCommand::Start { buckets, goal })
+                .await?;
+            self.recoding
+                .running
+                .lock()
+                .extend(some.iter().map(|(id, _)| *id));
+        }
+        self.jobs.wake(super::JOB);
+        Ok(())
+    }
+}

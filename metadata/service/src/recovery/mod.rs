@@ -1,0 +1,70 @@
+//! What a restore needs.
+
+pub(crate) mod backup_folder;
+pub(crate) mod config;
+pub mod disk_copy;
+
+use crate::server::MetadataServer;
+use backup_folder::BackupFolder;
+use metadata_raft::stored_backups;
+use metadata_state::feature_level;
+use metadata_state::queries::ring_seals::kept_keys;
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
+use parking_lot::MutexGuard;
+use std::sync::Arc;
+use std::time::Duration;
+use types::wire::metadata::MetadataError;
+use types::wire::recovery::{BackupSummary, RecoveryStatus, ServerBackups};
+
+impl MetadataServer {
+    /// The state of this server's backups. `None` if it has no folder for them.
+    pub(super) fn own_backups(&self) -> MutexGuard<'_, Option<ServerBackups>> {
+        self.backups.lock()
+    }
+
+    /// Whether the cluster could be restored. `None` if this server writes no backups.
+    pub(crate) async fn recovery(&self) -> Result<Option<RecoveryStatus>, MetadataError> {
+        let Some(backups) = self.own_backups().clone() else {
+            return Ok(None);
+        };
+        let (copy, settings) = (Arc::clone(&self.disk_copy), Arc::clone(&self.settings));
+        let read = move |store: &Store| {
+            let has_level = feature_level::of_cluster(store)? >= feature_level::DISK_COPY;
+            let disk_copy = has_level.then(|| copy.status(store, &settings));
+            Ok(Some(RecoveryStatus {
+                disk_copy: disk_copy.transpose()?,
+                keys: kept_keys(store)?,
+                backups,
+                deletions_held: DELETION_HOLD.contains(store, &())?,
+                owner_only_buckets: count_owner_only(store)?,
+            }))
+        };
+        self.read(read).await
+    }
+
+    /// Records the newest backup in a folder, for the status and the metrics.
+    pub(super) fn record_newest_backup(&self, folder: &BackupFolder) {
+        let unlisted = folder.list().err();
+        metrics::gauge!("strongroom_metadata_backups_unlisted").set(u8::from(unlisted.is_some()));
+        let mut stored = stored_backups(&folder.path).unwrap_or_default();
+        let newest = stored.pop().map(BackupSummary::from);
+        let written = newest.as_ref().map_or(0, |newest| newest.written.0);
+        metrics::gauge!("strongroom_metadata_backup_timestamp_seconds")
+            .set(Duration::from_millis(written).as_secs_f64());
+        if let Some(backups) = &mut *self.own_backups() {
+            (backups.newest, backups.unlisted) = (newest, unlisted);
+        }
+    }
+}
+
+fn count_owner_only(store: &Store) -> Result<u64, StoreError> {
+    // Only a restore closes buckets.
+    if !INCARNATION.contains(store, &())? {
+        return Ok(0);
+    }
+    let buckets = BUCKETS.scan(store, &[]);
+    buckets
+        .map(|row| Ok(u64::from(row?.1.bucket.owner_only)))
+        .sum()
+}

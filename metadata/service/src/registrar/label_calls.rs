@@ -1,0 +1,32 @@
+//! Answers operators who change the names of labels, or the label of a bucket.
+
+use super::CallingOperator;
+use types::label_catalogue::LabelEntry;
+use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
+use types::wire::metadata::MetadataError;
+
+types::label_calls!(answered by CallingOperator);
+
+impl CallingOperator {
+    async fn labels(&self) -> Result<Vec<LabelEntry>, MetadataError> {
+        self.registrar.server.label_names().await
+    }
+
+    async fn review_labels(
+        &self,
+        entries: Vec<LabelEntry>,
+    ) -> Result<Vec<GuardedChange>, MetadataError> {
+        self.registrar.server.review_labels(entries).await
+    }
+
+    async fn load_labels(&self, entries: Vec<LabelEntry>) -> Result<LabelLoad, MetadataError> {
+        self.registrar
+            .server
+            .load_labels(self.number, entries)
+            .await
+    }
+
+    async fn relabel(&self, change: Relabel) -> Result<Relabelled, MetadataError> {
+        self.registrar.server.relabel(self.number, change).await
+    }
+}

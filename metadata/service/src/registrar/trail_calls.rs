@@ -1,0 +1,48 @@
+//! Answers operators and auditors who read the audit trail.
+
+use super::CallingOperator;
+use types::wire::metadata::MetadataError;
+use types::wire::trail::{TrailAnchor, TrailCheckpoint, TrailPage, TrailPosition, TrailQuery};
+
+types::trail_calls!(answered by CallingOperator);
+
+impl CallingOperator {
+    async fn trail(&self, from: Option<TrailPosition>) -> Result<TrailPage, MetadataError> {
+        self.signed_page(from, None).await
+    }
+
+    async fn search_trail(
+        &self,
+        from: Option<TrailPosition>,
+        query: TrailQuery,
+    ) -> Result<TrailPage, MetadataError> {
+        match query.former {
+            Some(former) => self.server().stored_trail_page(former, from, query).await,
+            None => self.signed_page(from, Some(query)).await,
+        }
+    }
+
+    /// The first page has a checkpoint.
+    async fn signed_page(
+        &self,
+        from: Option<TrailPosition>,
+        query: Option<TrailQuery>,
+    ) -> Result<TrailPage, MetadataError> {
+        let mut page = self.server().own_trail_page(from, query).await?;
+        if from.is_none() && (page.on || page.head.records > 0) {
+            let checkpoint = TrailCheckpoint {
+                audit_records: page.head.records,
+                hash: hex::encode(page.head.hash),
+                signed: self.server().log.wall_now().0 / 1000,
+            };
+            let text = checkpoint.to_text();
+            let signature = self.server().sign(&text)?.to_text();
+            page.checkpoint = Some(text + &signature);
+        }
+        Ok(page)
+    }
+
+    async fn trail_anchors(&self) -> Result<Vec<TrailAnchor>, MetadataError> {
+        self.server().anchors().await
+    }
+}
