@@ -41,21 +41,22 @@ impl Jobs {
         self.start(name, schedule, &self.nobody, job);
     }
 
-    /// Starts a job that takes steps only while the server leads. Each term begins with a `new` one, because another
+    /// Starts a job that takes steps only while `leader` leads. Each term begins with a `new` one, because another
     /// leader may have made its memory wrong.
     pub fn start_on_leader<S, J>(
         &self,
         name: &'static str,
         schedule: Schedule,
+        leader: &Arc<impl Leader + Send + Sync + 'static>,
         server: &Arc<S>,
         new: fn() -> J,
     ) where
-        S: Leader + Send + Sync + 'static,
+        S: Send + Sync + 'static,
         J: Job<S>,
     {
-        let mut known = None;
+        let (leader, mut known) = (Arc::downgrade(leader), None);
         let duty = move |server: &S, job: &mut J| {
-            let term = server.term();
+            let term = leader.upgrade().and_then(|leader| leader.term());
             let before = std::mem::replace(&mut known, term);
             if term.is_none() || before.is_some() && before != term {
                 *job = new();

@@ -160,6 +160,7 @@ async fn a_leaders_job_remembers_nothing_of_an_earlier_term() {
         "job",
         Schedule::every(5 * SECOND),
         &server,
+        &server,
         Scripted::default,
     );
     for (term, until) in [

@@ -30,6 +30,7 @@
 //! | `usage_calls::rotate_key` | the path, arguments and answer of one call |
 //! | `usage_calls::Fake` | the trait for tests, in which every call that is left out answers `NoSuchCall` |
 //! | `usage_calls!(answered by T)` | the implementation by the `async fn`s of `T` that are named like the calls |
+//! | `usage_calls!(answered by T through parts)` | the same by parts of `T`: the function `parts::rotate_key` returns the part that has `rotate_key` |
 //! | `usage_calls!(scoped by T)` | the implementation that applies each `scope` and then calls `T`'s field `server` |
 
 use super::calls::RetrySafety;
@@ -175,6 +176,14 @@ macro_rules! service {
                 impl $crate::wire::$service for $server {$(
                     fn $name(&self, $($argument: calls::$name::$argument),*) -> MetadataFuture<'_, calls::$name::Answer> {
                         Box::pin($server::$name(self, $($argument),*))
+                    }
+                )+}
+            }; };
+            (answered by $server:ident through $parts:ident) => { const _: () = {
+                use $crate::wire::{$calls as calls, metadata::MetadataFuture};
+                impl $crate::wire::$service for $server {$(
+                    fn $name(&self, $($argument: calls::$name::$argument),*) -> MetadataFuture<'_, calls::$name::Answer> {
+                        Box::pin($parts::$name(self).$name($($argument),*))
                     }
                 )+}
             }; };

@@ -1,362 +1,38 @@
-//! Users and access keys. Secrets are sealed on their way into the log, and opened only for gateways.
-//!
-//! A user can be removed only without keys and without buckets. Keys belong to the same half as users, so `apply`
-//! checks them. Buckets belong to the other half, so this module checks them before it proposes the removal. A bucket
-//! can therefore appear in between: from a request that a gateway admitted before the user's last key was removed, that
-//! is within the half second for which gateways cache keys, or while such a request lasts. Nobody owns that bucket
-//! then, and no later user does either, since user ids are random. [`MetadataServer::change_owner`] gives it to another
-//! user.
+//! Who may sign requests: users and their access keys, groups, policies, roles and sessions.
 
 mod policies;
 mod roles;
 pub(crate) mod temporary_keys;
+mod users;
 
-use crate::errors::{unavailable, unexpected_reply};
-use crate::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
-use crate::server::{MetadataServer, random};
-use bytes::Bytes;
-use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
-use metadata_state::feature_level;
-use metadata_state::queries::policies::{AppliedPolicy, all_groups, policies_for_user};
-use metadata_state::reply::{Refusal, Reply, not_approved};
-use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{
-    ACCESS_KEYS, AccessKeyRow, BUCKETS, DISCLOSED_KEYS, TableKey, USER_KEYS, USERS,
-};
-use seal::access_key::{AccessKeyContext, random_access_key};
-use std::time::Duration;
-use types::codec;
-use types::id::{BucketId, NodeId, TenantId};
-use types::wire::accounts::{
-    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, MAX_ACCESS_KEY_LENGTH,
-    NewAccessKey, PolicyDocument, User, is_access_key_id, is_user_name,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::policies::UserGroup;
-use types::wire::trail::RefusedRequest;
+use crate::base::Core;
+use jobs::Schedule;
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::sync::Arc;
+use temporary_keys::TokenKeys;
+use types::NodeId;
 
-/// Most disclosures that are remembered.
-const MAX_REMEMBERED_DISCLOSURES: usize = 100_000;
-/// How long the leader may take to record that a gateway learns a key.
-const DISCLOSURE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Shortest secret that a user may choose, in characters. It has to be hard to guess.
-const MIN_SECRET_LENGTH: usize = 16;
-
-pub(crate) fn cluster(command: ClusterCommand) -> Command {
-    Command::Cluster(command)
+/// Answers the calls about users, keys, policies and roles.
+pub struct Accounts {
+    core: Arc<Core>,
+    /// Disclosures of access keys to gateways that are recorded. Ids are never used again, so they stay right.
+    disclosed_keys: Mutex<HashSet<(String, NodeId)>>,
 }
 
-types::account_calls!(answered by MetadataServer);
-
-impl MetadataServer {
-    /// The audit has read the requests from the call.
-    async fn note_refused(&self, _: Vec<RefusedRequest>, _: u64) -> Result<(), MetadataError> {
-        Ok(())
-    }
-
-    async fn users(&self) -> Result<Vec<User>, MetadataError> {
-        self.read(all_users).await
-    }
-
-    async fn keys(&self, user: Option<String>) -> Result<Vec<AccessKeyInfo>, MetadataError> {
-        self.read(move |store| keys(store, user)).await?
-    }
-
-    async fn set_key_state(&self, id: String, state: AccessKeyState) -> Result<(), MetadataError> {
-        let set = ClusterCommand::SetKeyState { id, state };
-        self.propose(cluster(set)).await.map(drop)
-    }
-
-    async fn remove_key(&self, id: String) -> Result<(), MetadataError> {
-        let remove = ClusterCommand::RemoveKey { id };
-        self.propose(cluster(remove)).await.map(drop)
-    }
-
-    async fn groups(&self) -> Result<Vec<UserGroup>, MetadataError> {
-        self.read(all_groups).await
-    }
-
-    /// Gives every bucket of `from` to `to`, and returns how many there were. Both are values of `Bucket::owner`.
-    ///
-    /// # Errors
-    /// When the service does not answer. Some buckets have changed then, and another call changes the rest.
-    pub async fn change_owner(&self, from: String, to: String) -> Result<usize, MetadataError> {
-        let owner = from.clone();
-        let owned = self.read(move |store| owned_by(store, &owner)).await?;
-        for bucket in &owned {
-            let change = NamespaceCommand::ChangeOwner {
-                bucket: *bucket,
-                from: from.clone(),
-                to: to.clone(),
-            };
-            self.propose(Command::Namespace(change)).await?;
-        }
-        Ok(owned.len())
-    }
-
-    async fn add_user(&self, name: String, tenant: TenantId) -> Result<User, MetadataError> {
-        if !is_user_name(&name) {
-            let text = "a user's name has 1 to 64 letters, digits and +=,.@_-";
-            return Err(MetadataError::Malformed(text.to_owned()));
-        }
-        let id = random_user_id();
-        let add = ClusterCommand::AddUser { name, id, tenant };
-        match self.propose(cluster(add)).await? {
-            Reply::User(user) => Ok(user),
-            _ => Err(unexpected_reply()),
-        }
-    }
-
-    async fn remove_user(&self, name: String) -> Result<(), MetadataError> {
-        let asked = name.clone();
-        let (user, buckets) = self
-            .read(move |store| {
-                let Some(row) = USERS.get(store, &asked)? else {
-                    return Ok(Err(MetadataError::NoSuchUser));
-                };
-                let buckets = owned_by(store, &row.user.id)?;
-                Ok(Ok((row.user, buckets)))
-            })
-            .await??;
-        if !buckets.is_empty() {
-            return Err(MetadataError::UserInUse);
-        }
-        let remove = ClusterCommand::RemoveUser { name, id: user.id };
-        self.propose(cluster(remove)).await.map(drop)
-    }
-
-    async fn add_key(&self, new: NewAccessKey) -> Result<Credential, MetadataError> {
-        self.make_key(new, None).await
-    }
-
-    async fn add_own_key(&self, of: String) -> Result<Credential, MetadataError> {
-        let id = of.clone();
-        let read = move |store: &Store| {
-            Ok((
-                ACCESS_KEYS.get(store, &id)?,
-                feature_level::of_cluster(store)?,
-            ))
-        };
-        let (Some(AccessKeyRow::Held { key, .. }), level) = self.read(read).await? else {
-            return Err(MetadataError::NoSuchKey);
-        };
-        let new = NewAccessKey {
-            user: key.user,
-            label: key.label,
-            given: None,
-        };
-        // At earlier levels a user who has a key needs no approval for another.
-        let of = (level >= feature_level::OWN_KEYS).then_some(of);
-        self.make_key(new, of).await
-    }
-
-    /// Creates a key. `of` is the key with the same user and label that asks for it, if one does.
-    async fn make_key(
-        &self,
-        new: NewAccessKey,
-        of: Option<String>,
-    ) -> Result<Credential, MetadataError> {
-        let (id, secret) = new.given.unwrap_or_else(random_access_key);
-        well_formed(&id, &secret)?;
-        crate::objects::limits::bounded_label(&new.label)?;
-        let name = new.user.clone();
-        let row = self.read(move |store| USERS.get(store, &name)).await?;
-        let user = row.ok_or(MetadataError::NoSuchUser)?.user;
-        let context = AccessKeyContext {
-            user: &user.id,
-            key: &id,
-            label_digest: new.label.digest(),
-        };
-        self.note_level().await?;
-        let sealed = self.keys.seal_secret(&context, &secret);
-        let add = match of {
-            Some(of) => ClusterCommand::AddOwnKey {
-                id,
-                of,
-                secret: sealed,
-            },
-            None => ClusterCommand::AddKey {
-                id,
-                user: new.user,
-                user_id: user.id.clone(),
-                label: new.label,
-                secret: sealed,
-            },
-        };
-        let reply = match self.propose_raw(cluster(add)).await? {
-            Reply::Refused(Refusal::NotApproved { user, label }) => {
-                let label = self.label_text(&label).await?;
-                return Err(MetadataError::NotApproved(not_approved(&user, label)));
-            }
-            reply => reply.into_result()?,
-        };
-        match reply {
-            Reply::Key(key) => Ok(Credential {
-                key,
-                user,
-                secret,
-                policies: Vec::new(),
-            }),
-            _ => Err(unexpected_reply()),
-        }
-    }
-
-    /// Records that a gateway learns the secret of an access key, before the gateway gets it. When the gateway is
-    /// removed, the key has to be replaced.
-    pub(super) async fn record_key_disclosure(
-        &self,
-        gateway: NodeId,
-        id: &str,
-    ) -> Result<(), MetadataError> {
-        let learnt = (id.to_owned(), gateway);
-        if self.disclosed_keys.lock().contains(&learnt) {
-            return Ok(());
-        }
-        let key = learnt.clone();
-        let read = self.read(move |store| {
-            let noted = feature_level::of_cluster(store)? >= feature_level::KEY_DISCLOSURES;
-            Ok(noted.then_some(DISCLOSED_KEYS.contains(store, &key)?))
+impl Accounts {
+    pub(crate) fn start(core: &Arc<Core>) -> Arc<Self> {
+        let accounts = Arc::new(Self {
+            core: Arc::clone(core),
+            disclosed_keys: Mutex::default(),
         });
-        match read.await? {
-            // A server of an earlier build could no longer read the log.
-            None => return Ok(()),
-            Some(true) => {}
-            // A gateway that cannot reach the leader still gets its answer.
-            Some(false) if !self.log.leads() => {
-                let key = id.to_owned();
-                let disclosure = codec::encode(&KeyDisclosure { gateway, key });
-                let recorded =
-                    self.log
-                        .call_leader(KEY_DISCLOSURE_PATH, disclosure, DISCLOSURE_TIMEOUT);
-                recorded.await.map_err(unavailable)?;
-            }
-            Some(false) => {
-                let (id, gateway) = learnt.clone();
-                let learn = ClusterCommand::LearnKey { id, gateway };
-                self.propose(cluster(learn)).await?;
-            }
-        }
-        let mut known = self.disclosed_keys.lock();
-        if known.len() >= MAX_REMEMBERED_DISCLOSURES {
-            known.clear();
-        }
-        known.insert(learnt);
-        Ok(())
+        let seldom = Schedule::every(core.config.pace.look_interval());
+        core.lead(
+            "keys of session tokens",
+            seldom,
+            &accounts,
+            TokenKeys::default,
+        );
+        accounts
     }
-
-    /// The existing access keys whose secrets a gateway has learnt.
-    pub(super) async fn keys_disclosed_to(
-        &self,
-        gateway: NodeId,
-    ) -> Result<Vec<AccessKeyInfo>, MetadataError> {
-        self.read(move |store| {
-            let mut keys = Vec::new();
-            for key in ACCESS_KEYS.scan(store, &[]) {
-                if let (_, AccessKeyRow::Held { key, .. }) = key?
-                    && DISCLOSED_KEYS.contains(store, &(key.id.clone(), gateway))?
-                {
-                    keys.push(key);
-                }
-            }
-            Ok(keys)
-        })
-        .await
-    }
-
-    pub(crate) async fn credential(&self, id: String) -> Result<Option<Credential>, MetadataError> {
-        let found = self.read_few(move |store| key_and_user(store, &id)).await?;
-        let Some((key, user, sealed, policies)) = found else {
-            return Ok(None);
-        };
-        let context = AccessKeyContext {
-            user: &user.id,
-            key: &key.id,
-            label_digest: key.label.digest(),
-        };
-        let secret = self.keys.open_secret(&context, &sealed).map_err(|error| {
-            tracing::error!(key = key.id, %error, "the secret of an access key does not open");
-            MetadataError::RowDamaged
-        })?;
-        let open = |policy| self.open_policy(policy).map(PolicyDocument);
-        let policies = policies.iter().map(open).collect::<Result<_, _>>()?;
-        Ok(Some(Credential {
-            key,
-            user,
-            secret,
-            policies,
-        }))
-    }
-}
-
-fn well_formed(id: &str, secret: &AccessKeySecret) -> Result<(), MetadataError> {
-    let secret = secret.expose();
-    let printable = secret.bytes().all(|byte| byte.is_ascii_graphic());
-    let text = if !is_access_key_id(id) {
-        format!("an access key's id has 1 to {MAX_ACCESS_KEY_LENGTH} letters, digits, _ and -")
-    } else if !printable || !(MIN_SECRET_LENGTH..=MAX_ACCESS_KEY_LENGTH).contains(&secret.len()) {
-        format!(
-            "a secret has {MIN_SECRET_LENGTH} to {MAX_ACCESS_KEY_LENGTH} visible characters of ASCII"
-        )
-    } else {
-        return Ok(());
-    };
-    Err(MetadataError::Malformed(text))
-}
-
-/// 256 random bits in hex, as S3's canonical user ids.
-pub(crate) fn random_user_id() -> String {
-    hex::encode(random::<32>())
-}
-
-fn all_users(store: &Store) -> Result<Vec<User>, StoreError> {
-    let rows = USERS.scan(store, &[]);
-    rows.map(|row| row.map(|(_, row)| row.user)).collect()
-}
-
-type KeysResult = Result<Vec<AccessKeyInfo>, MetadataError>;
-
-/// The existing keys, of all users or of one.
-fn keys(store: &Store, user: Option<String>) -> Result<KeysResult, StoreError> {
-    let mut keys = Vec::new();
-    let mut tell = |row| match row {
-        Some(AccessKeyRow::Held { key, .. }) => keys.push(key),
-        Some(AccessKeyRow::Removed { .. }) | None => {}
-    };
-    match user {
-        None => {
-            for row in ACCESS_KEYS.scan(store, &[]) {
-                tell(Some(row?.1));
-            }
-        }
-        Some(user) if !USERS.contains(store, &user)? => return Ok(Err(MetadataError::NoSuchUser)),
-        Some(user) => {
-            for row in USER_KEYS.scan(store, &user.bytes()) {
-                tell(ACCESS_KEYS.get(store, &row?.1)?);
-            }
-        }
-    }
-    Ok(Ok(keys))
-}
-
-/// An existing key, its user, its sealed secret, and the policies that apply to the user.
-type SealedCredential = (AccessKeyInfo, User, Bytes, Vec<AppliedPolicy>);
-
-fn key_and_user(store: &Store, id: &String) -> Result<Option<SealedCredential>, StoreError> {
-    let Some(AccessKeyRow::Held { key, secret }) = ACCESS_KEYS.get(store, id)? else {
-        return Ok(None);
-    };
-    let row = USERS.get(store, &key.user)?.ok_or(StoreError::Damaged)?;
-    let policies = policies_for_user(store, &key.user)?;
-    Ok(Some((key, row.user, secret, policies)))
-}
-
-pub(crate) fn owned_by(store: &Store, owner: &str) -> Result<Vec<BucketId>, StoreError> {
-    let mut owned = Vec::new();
-    for row in BUCKETS.scan(store, &[]) {
-        let bucket = row?.1.bucket;
-        if bucket.owner == owner {
-            owned.push(bucket.id);
-        }
-    }
-    Ok(owned)
 }

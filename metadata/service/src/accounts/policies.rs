@@ -1,8 +1,8 @@
 //! Groups of users, and policies. Documents are sealed on their way into the log, and opened when they are read.
 
-use super::{cluster, random_user_id};
+use super::Accounts;
+use super::users::{cluster, random_user_id};
 use crate::keyring::accounts::description_of;
-use crate::server::MetadataServer;
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, PolicyCommand, SealedPolicy};
 use metadata_state::queries::policies::{
@@ -17,7 +17,7 @@ use types::wire::policies::{
     PolicyRefusal, is_policy_name, is_provider_name,
 };
 
-impl MetadataServer {
+impl Accounts {
     pub(crate) async fn change_policies(&self, change: PolicyChange) -> Result<(), MetadataError> {
         let command = match change {
             PolicyChange::AddGroup { name, tenant } => PolicyCommand::AddGroup {
@@ -66,7 +66,7 @@ impl MetadataServer {
             role => return self.change_role(role).await,
         };
         let command = cluster(ClusterCommand::Policy(command));
-        self.propose(command).await.map(drop)
+        self.core.propose(command).await.map(drop)
     }
 
     async fn sealed(
@@ -88,10 +88,12 @@ impl MetadataServer {
             return Err(MetadataError::Malformed(text));
         }
         let (holder_id, _) = self.holder(&holder).await?;
-        self.note_level().await?;
+        self.core.note_level().await?;
         let seal = |name: &str, text: &str| {
             let holder = &holder_id;
-            self.keys.seal_policy(&PolicyContext { holder, name }, text)
+            self.core
+                .keyring
+                .seal_policy(&PolicyContext { holder, name }, text)
         };
         let document = document.map(|document| SealedPolicy {
             sealed: seal(&name, &document),
@@ -115,7 +117,10 @@ impl MetadataServer {
         holder: &PolicyHolder,
     ) -> Result<(String, types::TenantId), MetadataError> {
         let asked = holder.clone();
-        let found = self.read(move |store| policy_holder(store, &asked)).await?;
+        let found = self
+            .core
+            .read(move |store| policy_holder(store, &asked))
+            .await?;
         found.ok_or(match holder {
             PolicyHolder::User(_) => MetadataError::NoSuchUser,
             PolicyHolder::Role(_) => MetadataError::PolicyRefused(PolicyRefusal::NoSuchRole),
@@ -135,7 +140,7 @@ impl MetadataServer {
             };
             Ok::<_, StoreError>((policies_of(store, &holder)?, attached))
         };
-        let (policies, mut attached) = self.read(read).await?;
+        let (policies, mut attached) = self.core.read(read).await?;
         let open = |policy: AppliedPolicy| -> Result<HeldPolicy, MetadataError> {
             Ok(HeldPolicy {
                 document: self.open_policy(&policy)?,
@@ -168,7 +173,7 @@ impl MetadataServer {
         sealed: &[u8],
     ) -> Result<String, MetadataError> {
         let context = PolicyContext { holder, name };
-        let opened = self.keys.open_policy(&context, sealed);
+        let opened = self.core.keyring.open_policy(&context, sealed);
         opened.map_err(|error| {
             tracing::error!(holder, %error, "a policy does not open");
             MetadataError::RowDamaged

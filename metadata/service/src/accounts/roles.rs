@@ -1,8 +1,8 @@
 //! Roles. Their texts are sealed like policies.
 
-use super::{cluster, owned_by, random_user_id};
+use super::Accounts;
+use super::users::{cluster, owned_by, random_user_id};
 use crate::keyring::accounts::{DESCRIPTION, TRUST};
-use crate::server::MetadataServer;
 use bytes::Bytes;
 use metadata_state::command::{ClusterCommand, PolicyCommand, RoleCommand};
 use metadata_state::store::{Store, StoreError};
@@ -18,7 +18,7 @@ use types::wire::roles::{
 /// The range of a role's limit for its sessions, as on AWS.
 const SESSION_LIMITS: std::ops::RangeInclusive<u32> = 3600..=MAX_ROLE_SESSION_SECONDS;
 
-impl MetadataServer {
+impl Accounts {
     /// Creates, changes or removes a role.
     pub(crate) async fn change_role(&self, change: PolicyChange) -> Result<(), MetadataError> {
         let command = match change {
@@ -33,7 +33,7 @@ impl MetadataServer {
                     return malformed("a role's name has 1 to 64 letters, digits and +=,.@_-");
                 }
                 check(Some(&trust), Some(&description), Some(max_seconds))?;
-                self.note_level().await?;
+                self.core.note_level().await?;
                 let id = random_user_id();
                 RoleCommand::Add {
                     trust: self.seal_text(&id, TRUST, &trust),
@@ -51,7 +51,7 @@ impl MetadataServer {
                 max_seconds,
             } => {
                 check(trust.as_deref(), description.as_deref(), max_seconds)?;
-                self.note_level().await?;
+                self.core.note_level().await?;
                 let id = self.role_row(&name).await?.id;
                 RoleCommand::Change {
                     trust: trust.map(|text| self.seal_text(&id, TRUST, &text)),
@@ -65,7 +65,7 @@ impl MetadataServer {
                 let id = self.role_row(&name).await?.id;
                 let owner = id.clone();
                 // As for users, a bucket can appear in between: see `accounts.rs`.
-                let owned = self.read(move |store| owned_by(store, &owner)).await?;
+                let owned = self.core.read(move |store| owned_by(store, &owner)).await?;
                 if !owned.is_empty() {
                     return Err(MetadataError::PolicyRefused(PolicyRefusal::RoleOwnsBuckets));
                 }
@@ -74,12 +74,12 @@ impl MetadataServer {
             _ => return Err(MetadataError::NoSuchCall),
         };
         let command = ClusterCommand::Policy(PolicyCommand::Role(command));
-        self.propose(cluster(command)).await.map(drop)
+        self.core.propose(cluster(command)).await.map(drop)
     }
 
     /// All roles, or the one with this name.
     pub(crate) async fn roles(&self, name: Option<String>) -> Result<Vec<Role>, MetadataError> {
-        let rows = self.read(move |store| rows(store, name)).await?;
+        let rows = self.core.read(move |store| rows(store, name)).await?;
         let open = |(name, row): (String, RoleRow)| -> Result<Role, MetadataError> {
             let trust = row.trust.as_ref();
             let trust = trust.map(|sealed| self.open_text(&row.id, TRUST, sealed));
@@ -98,21 +98,24 @@ impl MetadataServer {
 
     async fn role_row(&self, name: &str) -> Result<RoleRow, MetadataError> {
         let name = name.to_owned();
-        let row = self.read(move |store| ROLES.get(store, &name)).await?;
+        let row = self.core.read(move |store| ROLES.get(store, &name)).await?;
         row.ok_or(MetadataError::PolicyRefused(PolicyRefusal::NoSuchRole))
     }
 
     fn seal_text(&self, role: &str, name: &str, text: &str) -> Bytes {
         let context = PolicyContext { holder: role, name };
-        self.keys.seal_policy(&context, text)
+        self.core.keyring.seal_policy(&context, text)
     }
 
     fn open_text(&self, role: &str, name: &str, sealed: &[u8]) -> Result<String, MetadataError> {
         let context = PolicyContext { holder: role, name };
-        self.keys.open_policy(&context, sealed).map_err(|error| {
-            tracing::error!(role, %error, "a text of a role does not open");
-            MetadataError::RowDamaged
-        })
+        self.core
+            .keyring
+            .open_policy(&context, sealed)
+            .map_err(|error| {
+                tracing::error!(role, %error, "a text of a role does not open");
+                MetadataError::RowDamaged
+            })
     }
 }
 

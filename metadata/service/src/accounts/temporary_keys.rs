@@ -8,7 +8,7 @@ mod tokens;
 
 pub(crate) use tokens::TokenKeys;
 
-use crate::server::MetadataServer;
+use super::Accounts;
 use metadata_state::feature_level;
 use metadata_state::queries::policies::{AppliedPolicy, policies_for_user, policies_of};
 use metadata_state::store::{Store, StoreError};
@@ -63,12 +63,12 @@ struct Asker {
     is_session: bool,
 }
 
-impl MetadataServer {
+impl Accounts {
     pub(crate) async fn issue_session(
         &self,
         new: NewSession,
     ) -> Result<IssuedSession, MetadataError> {
-        if self.read(feature_level::of_cluster).await? < feature_level::ROLES {
+        if self.core.read(feature_level::of_cluster).await? < feature_level::ROLES {
             return Err(MetadataError::LevelTooLow(feature_level::ROLES));
         }
         let asker = self.asker(&new.origin).await?;
@@ -91,7 +91,7 @@ impl MetadataServer {
         }
 
         let (id, secret) = random_session_key();
-        let issued = self.log.wall_now();
+        let issued = self.core.log.wall_now();
         let (holder, holder_id, role_session, policy) = match (new.role, asker.user) {
             (Some(role), _) => (role.name, role.id, Some(role.session), role.policy),
             (None, Some((name, id))) => (name, id, None, None),
@@ -127,7 +127,7 @@ impl MetadataServer {
         // A transfer outlives the time of its session, but not its access key, user or role. So these come first.
         Ok(match self.credential_of(key, session).await? {
             None => FoundSession::Invalid,
-            Some(found) if found.expires <= self.log.wall_now() => FoundSession::Expired,
+            Some(found) if found.expires <= self.core.log.wall_now() => FoundSession::Expired,
             Some(found) => FoundSession::Active(Box::new(found)),
         })
     }
@@ -136,7 +136,10 @@ impl MetadataServer {
         match origin {
             SessionOrigin::Key(id) => {
                 let asked = id.clone();
-                let found = self.read(move |store| active_key(store, &asked)).await?;
+                let found = self
+                    .core
+                    .read(move |store| active_key(store, &asked))
+                    .await?;
                 let (key, user) = found.ok_or(MetadataError::NoSuchKey)?;
                 Ok(Asker {
                     tenant: user.tenant,
@@ -188,7 +191,7 @@ impl MetadataServer {
             return malformed("the policy of a session has at most 2048 bytes");
         }
         let name = role.name.clone();
-        let row = self.read(move |store| ROLES.get(store, &name)).await?;
+        let row = self.core.read(move |store| ROLES.get(store, &name)).await?;
         let row = row.filter(|row| row.id == role.id && row.tenant == asker.tenant);
         let row = row.ok_or(MetadataError::PolicyRefused(PolicyRefusal::NoSuchRole))?;
         Ok(row.max_seconds)
@@ -201,6 +204,7 @@ impl MetadataServer {
         session: SealedSession,
     ) -> Result<Option<SessionCredential>, MetadataError> {
         let (session, found) = self
+            .core
             .read(move |store| {
                 let found = holder(store, &session)?;
                 Ok((session, found))

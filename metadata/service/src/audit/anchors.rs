@@ -1,11 +1,10 @@
 //! Ends of the audit trails in the log of the metadata servers: whoever cuts off or rewrites one server's trail would
 //! have to change the rows of all of them.
 
-use super::CallAudit;
 use super::switch::{AuditSettings, FOLLOW_INTERVAL};
+use super::{Audit, CallAudit};
 use crate::errors::unavailable;
 use crate::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
-use crate::server::MetadataServer;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata_state::apply::DAY_MS;
@@ -26,12 +25,12 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long the leader may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-impl MetadataServer {
+impl Audit {
     /// Opens the trail for the rest of this run.
-    pub(crate) async fn start_audit(self: &Arc<Self>, audit: CallAudit) {
-        let _already_set = self.audit.set(audit);
+    pub(crate) async fn start_audit(self: &Arc<Self>, recorder: CallAudit) {
+        let _already_set = self.recorder.set(recorder);
         self.active_audit().await;
-        let jobs = &self.jobs;
+        let jobs = &self.core.jobs;
         jobs.start(
             "settings of the audit",
             Schedule::every(FOLLOW_INTERVAL),
@@ -52,9 +51,9 @@ impl MetadataServer {
 /// Removes records that are older than they have to be.
 struct Trimming;
 
-impl Job<MetadataServer> for Trimming {
-    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
-        server.trim_trail().await?;
+impl Job<Audit> for Trimming {
+    async fn step(&mut self, audit: &Arc<Audit>, _: &Turn) -> Result<Outcome, Failure> {
+        audit.trim_trail().await?;
         Ok(Outcome::Idle)
     }
 }
@@ -64,12 +63,12 @@ struct Anchors {
     anchored: TrailHead,
 }
 
-impl Job<MetadataServer> for Anchors {
-    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
-        let audit = server.audit.get().ok_or("there is no audit trail")?;
-        let (node, head, key) = (audit.node, audit.trail.head(), Bytes::new());
+impl Job<Audit> for Anchors {
+    async fn step(&mut self, audit: &Arc<Audit>, _: &Turn) -> Result<Outcome, Failure> {
+        let recorder = audit.recorder.get().ok_or("there is no audit trail")?;
+        let (node, head, key) = (recorder.node, recorder.trail.head(), Bytes::new());
         if head != self.anchored {
-            let sent = server.report_trail_end(TRAIL_PATH, TrailEnd { node, head, key });
+            let sent = audit.report_trail_end(TRAIL_PATH, TrailEnd { node, head, key });
             tokio::time::timeout(TIMEOUT, sent)
                 .await
                 .or(Err("the leader does not answer"))??;
@@ -79,17 +78,20 @@ impl Job<MetadataServer> for Anchors {
     }
 }
 
-impl MetadataServer {
+impl Audit {
     /// Has the leader put an end of this server's trail into the log. `path` says which end it is.
     pub(super) async fn report_trail_end(
         &self,
         path: &str,
         end: TrailEnd,
     ) -> Result<(), MetadataError> {
-        if self.log.leads() {
+        if self.core.log.leads() {
             return self.note_trail_end(path, end).await;
         }
-        let sent = self.log.call_leader(path, codec::encode(&end), TIMEOUT);
+        let sent = self
+            .core
+            .log
+            .call_leader(path, codec::encode(&end), TIMEOUT);
         sent.await.map(drop).map_err(unavailable)
     }
 
@@ -103,18 +105,18 @@ impl MetadataServer {
             ClusterCommand::TrimTrail { node, begins: head }
         } else if !key.is_empty() {
             ClusterCommand::KeepTrailKey { node, key }
-        } else if self.read(feature_level::of_cluster).await? >= feature_level::AUDIT_TRAILS {
+        } else if self.core.read(feature_level::of_cluster).await? >= feature_level::AUDIT_TRAILS {
             ClusterCommand::AnchorTrail { node, head }
         } else {
             // A server of an earlier build could no longer read the log.
             return Ok(());
         };
-        self.propose(Command::Cluster(command)).await.map(drop)
+        self.core.propose(Command::Cluster(command)).await.map(drop)
     }
 
     /// The last anchor of each server's trail.
     pub(crate) async fn anchors(&self) -> Result<Vec<TrailAnchor>, MetadataError> {
-        let rows = self.read(|store| {
+        let rows = self.core.read(|store| {
             let rows = TRAIL_ANCHORS.entries(store, &[]);
             rows.collect::<Result<Vec<_>, _>>()
         });
@@ -132,12 +134,14 @@ impl MetadataServer {
     /// Removes files whose records are all older than `audit_days` of running time. The log notes it first: a trail that
     /// begins later than the log says is not whole.
     async fn trim_trail(&self) -> Result<(), MetadataError> {
-        let (Some(audit), Some(_)) = (self.audit.get(), self.settings.number(Setting::AUDIT_DAYS))
-        else {
+        let (Some(recorder), Some(_)) = (
+            self.recorder.get(),
+            self.core.settings.number(Setting::AUDIT_DAYS),
+        ) else {
             return Ok(());
         };
-        let (node, settings) = (audit.node, Arc::clone(&self.settings));
-        let old = self.read(move |store| {
+        let (node, settings) = (recorder.node, Arc::clone(&self.core.settings));
+        let old = self.core.read(move |store| {
             let days = settings.number(Setting::AUDIT_DAYS).unwrap_or(u64::MAX);
             let now_ms = CLOCK.get(store, &())?.unwrap_or_default().running_ms();
             let Some(day) = (now_ms / DAY_MS).checked_sub(days) else {
@@ -155,7 +159,7 @@ impl MetadataServer {
         let Some(expired) = old.await? else {
             return Ok(());
         };
-        let first = audit.trail.first_unexpired(expired).await;
+        let first = recorder.trail.first_unexpired(expired).await;
         let failed = |error: std::io::Error| MetadataError::Unavailable(error.to_string());
         let Some((file, begins)) = first.map_err(failed)? else {
             return Ok(());
@@ -166,7 +170,7 @@ impl MetadataServer {
             key: Bytes::new(),
         };
         self.report_trail_end(TRAIL_BEGINS_PATH, end).await?;
-        audit.trail.remove_before(file).await.map_err(failed)?;
+        recorder.trail.remove_before(file).await.map_err(failed)?;
         tracing::info!(
             records = begins.records,
             "old records of the audit trail were removed"

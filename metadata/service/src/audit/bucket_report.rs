@@ -4,13 +4,13 @@
 //! whose reader or bucket has a label that the owner's key does not dominate. The position between two pages is sealed,
 //! because it counts the records of all labels.
 
+use super::Audit;
 use super::handover::ask_peer;
 use super::reading::{TrailReading, ends_of};
 use super::selection::RecordSelection;
 use crate::errors::unexpected_reply;
 use crate::peer_calls::TrailPageRequest;
 use crate::rows::read_servers;
-use crate::server::MetadataServer;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use metadata_raft::RaftNode;
@@ -69,15 +69,15 @@ struct ReportScan {
     found: RecordSelection,
 }
 
-impl MetadataServer {
+impl Audit {
     pub(crate) async fn bucket_report(
         &self,
         request: BucketReport,
     ) -> Result<BucketReportPage, MetadataError> {
-        let raft = self.log_as::<Arc<RaftNode>>();
+        let raft = self.core.log_as::<Arc<RaftNode>>();
         let raft = raft.ok_or(MetadataError::NoSuchCall)?;
         let id = request.bucket;
-        let bucket = self.read(move |store| shown_bucket(store, id)).await?;
+        let bucket = self.core.read(move |store| shown_bucket(store, id)).await?;
         let bucket = bucket.filter(|bucket| request.label.dominates(&bucket.label));
         let bucket = bucket.ok_or(MetadataError::NoSuchBucket)?;
         let mut view = OwnerView {
@@ -105,9 +105,15 @@ impl MetadataServer {
         }
         let mut gaps = at.reading.take_gaps();
         gaps.retain(|gap| view.filter.suffers_from(gap));
-        let names = LabelCatalogue::of_checked(self.label_names().await?);
-        self.note_level().await?;
-        let seal = || URL_SAFE_NO_PAD.encode(self.keys.seal_session(&purpose, &codec::encode(&at)));
+        let names = LabelCatalogue::of_checked(self.core.label_names().await?);
+        self.core.note_level().await?;
+        let seal = || {
+            URL_SAFE_NO_PAD.encode(
+                self.core
+                    .keyring
+                    .seal_session(&purpose, &codec::encode(&at)),
+            )
+        };
         Ok(BucketReportPage {
             rows: found.into_rows(&names),
             not_covered: gaps.iter().map(GapRow::from).collect(),
@@ -116,7 +122,7 @@ impl MetadataServer {
     }
 
     async fn first_position(&self, raft: &RaftNode) -> Result<ReportPosition, MetadataError> {
-        let (servers, anchors) = (self.read(read_servers).await?, self.anchors().await?);
+        let (servers, anchors) = (self.core.read(read_servers).await?, self.anchors().await?);
         let members: Vec<NodeId> = raft.members().iter().rev().map(|it| it.node).collect();
         Ok(ReportPosition {
             reading: TrailReading::new(&members, &servers, &anchors, &BTreeMap::new()),
@@ -130,7 +136,8 @@ impl MetadataServer {
 
     fn open_position(&self, purpose: &str, token: &str) -> Result<ReportPosition, MetadataError> {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok();
-        let opened = sealed.and_then(|sealed| self.keys.open_session(purpose, &sealed).ok());
+        let opened =
+            sealed.and_then(|sealed| self.core.keyring.open_session(purpose, &sealed).ok());
         let at = opened.and_then(|opened| codec::decode(&opened).ok());
         at.ok_or_else(|| {
             let text = "the position is not of a report on this bucket, or is too old: begin the report again";

@@ -1,8 +1,8 @@
 //! Finds the name and the label of the bucket that a call is about.
 
+use super::Audit;
 use super::subject::CallSubject;
 use crate::base::reads::NamedBucket;
-use crate::server::MetadataServer;
 use std::collections::HashMap;
 use std::sync::Arc;
 use types::wire::metadata::MetadataError;
@@ -10,15 +10,15 @@ use types::{BucketId, BucketName, Label};
 
 /// Finds the buckets of one call. It may have thousands of subjects, so no row is read twice.
 pub(super) struct BucketFinder<'a> {
-    server: &'a MetadataServer,
+    audit: &'a Audit,
     missing: Vec<BucketId>,
     by_name: HashMap<BucketName, Vec<Arc<NamedBucket>>>,
 }
 
 impl<'a> BucketFinder<'a> {
-    pub(super) fn new(server: &'a MetadataServer) -> Self {
+    pub(super) fn new(audit: &'a Audit) -> Self {
         Self {
-            server,
+            audit,
             missing: Vec::new(),
             by_name: HashMap::new(),
         }
@@ -43,7 +43,7 @@ impl<'a> BucketFinder<'a> {
         if self.missing.contains(&id) {
             return Ok(None);
         }
-        let named = self.server.named_bucket(id).await?;
+        let named = self.audit.core.named_bucket(id).await?;
         self.missing.extend(named.is_none().then_some(id));
         Ok(named)
     }
@@ -58,7 +58,7 @@ impl<'a> BucketFinder<'a> {
             return Ok(None);
         };
         if !self.by_name.contains_key(&name) {
-            let named = self.server.buckets_named(name.clone()).await?;
+            let named = self.audit.core.buckets_named(name.clone()).await?;
             let named = named.into_iter().map(|bucket| Arc::new(bucket.into()));
             self.by_name.insert(name.clone(), named.collect());
         }

@@ -1,8 +1,8 @@
 //! Commands that concern whole buckets: new labels, data set versions, destructions. Their records name the data, so
 //! that reports on an object or a data set have them. Copies by reference name the bytes that they take.
 
+use super::Audit;
 use super::subject::CallSubject;
-use crate::server::MetadataServer;
 use metadata_state::queries::versions::find_object;
 use metadata_state::tables::DESTRUCTIONS;
 use serde::Deserialize;
@@ -12,11 +12,12 @@ use types::wire::approval_calls::set_cluster_setting;
 use types::wire::destruction::DestructionTarget;
 use types::wire::destruction_calls::{cancel_destruction, destroy};
 use types::wire::label_calls::relabel;
-use types::wire::metadata::{CopySource, MetadataError, TransferHeader, WantedExport};
-use types::wire::metadata::{DatasetIdentity, NameDataset};
-use types::wire::metadata_calls::{begin_export, confirm_export, open_import};
+use types::wire::metadata::{
+    CopySource, DatasetIdentity, MetadataError, NameDataset, TransferHeader, WantedExport,
+};
 use types::wire::metadata_calls::{
-    copy_object, copy_part, drop_dataset, name_dataset, name_described_dataset, raise_label,
+    begin_export, confirm_export, copy_object, copy_part, drop_dataset, name_dataset,
+    name_described_dataset, open_import, raise_label,
 };
 use types::wire::service::AuditRule;
 use types::wire::site_calls::{add_site, approve_export};
@@ -30,7 +31,7 @@ struct OfBucket {
     bucket: BucketId,
 }
 
-impl MetadataServer {
+impl Audit {
     /// Makes the subjects of a call name the data that it concerns. Those of other calls stay as they are.
     pub(super) async fn name_data(
         &self,
@@ -132,7 +133,10 @@ impl MetadataServer {
             }
             set_cluster_setting::PATH => {
                 let set_cluster_setting::Arguments { name, value } = decode(body)?;
-                let present = name.parse().ok().and_then(|it| self.settings.in_force(it));
+                let present = name
+                    .parse()
+                    .ok()
+                    .and_then(|it| self.core.settings.in_force(it));
                 first.text = match present.map(|it| it.to_string()).filter(|it| *it != value) {
                     Some(present) => {
                         format!("changes the setting {name} from {present} to {value}")
@@ -187,7 +191,9 @@ impl MetadataServer {
         number: u64,
         what: &str,
     ) -> Result<Vec<CallSubject>, MetadataError> {
-        let row = self.read(move |store| DESTRUCTIONS.get(store, &number));
+        let row = self
+            .core
+            .read(move |store| DESTRUCTIONS.get(store, &number));
         let targets = row.await?.map(|row| row.targets).unwrap_or_default();
         Ok(of_targets(targets, &format!("destruction {number} {what}")))
     }
@@ -199,12 +205,17 @@ impl MetadataServer {
             key,
             version,
         } = source;
-        let head = self.read(move |store| find_object(store, &(bucket, key), version));
+        let head = self
+            .core
+            .read(move |store| find_object(store, &(bucket, key), version));
         Ok(head.await?.map(|head| (0, head.length.get())))
     }
 
     async fn new_label(&self, from: &Label, to: &Label) -> Result<String, MetadataError> {
-        let (from, to) = (self.label_text(from).await?, self.label_text(to).await?);
+        let (from, to) = (
+            self.core.label_text(from).await?,
+            self.core.label_text(to).await?,
+        );
         Ok(format!("changes the label from {from} to {to}"))
     }
 }

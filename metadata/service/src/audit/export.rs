@@ -1,7 +1,6 @@
 //! Hands every record of this server's trail to an [`AuditSink`], once it is durable.
 
-use super::CallAudit;
-use crate::server::MetadataServer;
+use super::{Audit, CallAudit};
 use futures::future::BoxFuture;
 use std::convert::Infallible;
 use std::error::Error;
@@ -38,35 +37,37 @@ pub trait AuditSink: Send + 'static {
     fn flush(&mut self) -> BoxFuture<'_, Result<(), String>>;
 }
 
-impl MetadataServer {
+impl Audit {
     /// Hands the records of this server's audit trail to `sink` until the server stops.
-    pub fn export_audit(&self, sink: Box<dyn AuditSink>) {
-        self.jobs
-            .run_beside("export of the audit", Box::pin(export(self.shared(), sink)));
+    pub fn export_audit(self: &Arc<Self>, sink: Box<dyn AuditSink>) {
+        self.core.jobs.run_beside(
+            "export of the audit",
+            Box::pin(export(Arc::clone(self), sink)),
+        );
     }
 }
 
-async fn export(server: Arc<MetadataServer>, mut sink: Box<dyn AuditSink>) {
-    let Some(audit) = server.audit.get() else {
+async fn export(audit: Arc<Audit>, mut sink: Box<dyn AuditSink>) {
+    let Some(recorder) = audit.recorder.get() else {
         return;
     };
     let mut outage = Outage::new(sink.name());
-    audit.exported.lock().insert(sink.name(), 0);
+    recorder.exported.lock().insert(sink.name(), 0);
     loop {
-        let Err(error) = export_until_error(audit, &mut *sink, &mut outage).await;
+        let Err(error) = export_until_error(recorder, &mut *sink, &mut outage).await;
         outage.note(&*error);
         sleep(RETRY_INTERVAL).await;
     }
 }
 
 async fn export_until_error(
-    audit: &CallAudit,
+    recorder: &CallAudit,
     sink: &mut dyn AuditSink,
     outage: &mut Outage,
 ) -> Result<Infallible, Box<dyn Error + Send + Sync>> {
-    let mut sent = sink.resume(audit.trail.head().records);
-    let mut follower = audit.trail.follow(sent);
-    let mut closed = audit.closed_until.subscribe();
+    let mut sent = sink.resume(recorder.trail.head().records);
+    let mut follower = recorder.trail.follow(sent);
+    let mut closed = recorder.closed_until.subscribe();
     loop {
         let (before, records) = {
             // It goes on between two checks: to find a place in a long trail takes longer.
@@ -77,7 +78,7 @@ async fn export_until_error(
                     next = &mut next => break next?,
                     Ok(()) = closed.changed() => {
                         sink.flush().await?;
-                        audit.exported.lock().insert(sink.name(), sent);
+                        recorder.exported.lock().insert(sink.name(), sent);
                     }
                     () = sleep(CHECK_INTERVAL) => sink.send(0, &[]).await?,
                 }

@@ -1,6 +1,6 @@
 //! Checks the fence of a commit before its record is written, so that the answer `BucketChanged` leaves no record.
 
-use crate::server::MetadataServer;
+use super::Audit;
 use serde::Deserialize;
 use types::wire::metadata::{BucketFence, MetadataError};
 use types::wire::metadata_calls::commit_object;
@@ -19,7 +19,7 @@ struct FencedCommit {
     fence: Option<BucketFence>,
 }
 
-impl MetadataServer {
+impl Audit {
     /// Checks the fence of an encoded call, if it is a commit. `label` is that of the caller.
     pub(crate) async fn check_encoded_fence(
         &self,
@@ -36,6 +36,6 @@ impl MetadataServer {
         if let Some(fence) = &mut fence {
             fence.up_to = label.cloned().map(Box::new);
         }
-        self.check_fence(bucket, fence).await
+        self.core.check_fence(bucket, fence).await
     }
 }

@@ -7,9 +7,9 @@
 //! The frames stay as they are, so their chain and their anchor still verify them. They now leave with the leader's own
 //! trail, and expire with it. A server that does not answer is removed without its trail; reports name the gap.
 
-use crate::audit::state::{CallAudit, HandoverProgress};
+use super::Audit;
+use super::state::{CallAudit, HandoverProgress};
 use crate::peer_calls::{PeerPage, TRAIL_PAGE_PATH, TrailPageRequest};
-use crate::server::MetadataServer;
 use metadata_raft::RaftNode;
 use metadata_state::tables::TRAIL_ANCHORS;
 use metadata_trail::chain::TrailFrame;
@@ -37,7 +37,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Bytes of frames in one record, unless one frame is larger.
 const RECORD_BYTES: usize = 512 << 10;
 
-impl MetadataServer {
+impl Audit {
     /// Copies the trail of a member for a while. Returns how it ends, once the member has stopped to answer.
     ///
     /// # Errors
@@ -48,8 +48,8 @@ impl MetadataServer {
         server: NodeId,
     ) -> Result<HandoverPart, MetadataError> {
         let began = Instant::now();
-        let mut saved = match self.audit.get() {
-            Some(audit) => Some(audit.handover.lock().await),
+        let mut saved = match self.recorder.get() {
+            Some(recorder) => Some(recorder.handover.lock().await),
             None => None,
         };
         let mut unsaved = None;
@@ -109,7 +109,7 @@ impl MetadataServer {
 
     /// Records that a server is no member any more. Without this record, reports name a gap after its last one.
     pub(crate) async fn record_departure(&self, server: NodeId, part: HandoverPart) {
-        let Some(audit) = self.audit.get().filter(|it| it.trail.head().records > 0) else {
+        let Some(recorder) = self.recorder.get().filter(|it| it.trail.head().records > 0) else {
             return;
         };
         let text = match &part {
@@ -119,7 +119,7 @@ impl MetadataServer {
             ),
             _ => format!("{server} has left without handing over its trail"),
         };
-        if let Err(error) = self.keep(audit, Handover { server, part }, text).await {
+        if let Err(error) = self.keep(recorder, Handover { server, part }, text).await {
             tracing::warn!(%server, %error, "the audit does not know when a metadata server has left");
         }
     }
@@ -130,11 +130,15 @@ impl MetadataServer {
         request: TrailPageRequest,
     ) -> Result<PeerPage, MetadataError> {
         let mut is_exported = true;
-        if let (Some(audit), Some(close)) = (self.audit.get(), request.close) {
+        if let (Some(recorder), Some(close)) = (self.recorder.get(), request.close) {
             let until = close.then(|| Instant::now() + CLOSED_FOR);
-            audit.closed_until.send_replace(until);
-            let records = audit.trail.head().records;
-            is_exported = audit.exported.lock().values().all(|sent| *sent >= records);
+            recorder.closed_until.send_replace(until);
+            let records = recorder.trail.head().records;
+            is_exported = recorder
+                .exported
+                .lock()
+                .values()
+                .all(|sent| *sent >= records);
         }
         let page = match request.close {
             Some(false) => TrailPage::default(),
@@ -149,15 +153,15 @@ impl MetadataServer {
         from: Option<TrailPosition>,
         query: Option<TrailQuery>,
     ) -> Result<TrailPage, MetadataError> {
-        let Some(audit) = self.audit.get() else {
+        let Some(recorder) = self.recorder.get() else {
             return Ok(TrailPage::default());
         };
         let page = match query {
-            Some(query) => audit.trail.search(audit.node, from, query).await,
-            None => audit.trail.read(from).await,
+            Some(query) => recorder.trail.search(recorder.node, from, query).await,
+            None => recorder.trail.read(from).await,
         };
         let mut page = page.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
-        page.on = self.is_audited();
+        page.on = self.core.is_audited();
         Ok(page)
     }
 
@@ -165,7 +169,9 @@ impl MetadataServer {
     async fn is_given_up(&self, raft: &RaftNode, server: NodeId) -> Result<bool, MetadataError> {
         let member = raft.members().into_iter().find(|it| it.node == server);
         let silent_ms = member.and_then(|member| member.silent_ms);
-        let is_anchored = self.read(move |store| TRAIL_ANCHORS.contains(store, &server));
+        let is_anchored = self
+            .core
+            .read(move |store| TRAIL_ANCHORS.contains(store, &server));
         Ok(silent_ms.is_none_or(|silent| silent > SILENT_MS) || !is_anchored.await?)
     }
 
@@ -190,7 +196,7 @@ impl MetadataServer {
         });
         let mut pieces = pieces.collect::<Vec<_>>().into_iter().peekable();
         while pieces.peek().is_some() {
-            let audit = self.audit.get().ok_or_else(|| no_heir(server))?;
+            let recorder = self.recorder.get().ok_or_else(|| no_heir(server))?;
             let (mut kept, mut bytes, mut records) = (Vec::new(), 0, progress.records);
             while let Some((end, length, piece)) = pieces.next_if(|_| bytes < RECORD_BYTES) {
                 (bytes, records) = (bytes + length, records.max(end));
@@ -203,7 +209,7 @@ impl MetadataServer {
             let damage: Vec<String> = damage.collect();
             let text = format!("the trail of {server} up to record {records}");
             let part = HandoverPart::Pieces(kept);
-            self.keep(audit, Handover { server, part }, text).await?;
+            self.keep(recorder, Handover { server, part }, text).await?;
             progress.records = records;
             progress.damage.extend(damage);
         }
@@ -212,20 +218,20 @@ impl MetadataServer {
 
     async fn keep(
         &self,
-        audit: &CallAudit,
+        recorder: &CallAudit,
         handover: Handover,
         subject: String,
     ) -> Result<(), MetadataError> {
         let record = AuditRecord {
-            time: self.log.wall_now(),
+            time: self.core.log.wall_now(),
             kind: AuditKind::Command,
             call: "trail_handover".to_owned(),
-            caller: audit.own_name(),
+            caller: recorder.own_name(),
             subject,
             handover: Some(handover),
             ..AuditRecord::default()
         };
-        audit.append(&[record]).await
+        recorder.append(&[record]).await
     }
 }
 

@@ -3,10 +3,9 @@
 //! The files stay sealed under their server's trail key. Before the first one moves, that key goes into the server's
 //! anchor, sealed under the ring key. So backups have it, and it outlives a destruction, as the trail does.
 
-use super::CallAudit;
 use super::export::Outage;
+use super::{Audit, CallAudit};
 use crate::peer_calls::{TRAIL_PATH, TrailEnd};
-use crate::server::MetadataServer;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata_raft::RaftNode;
 use metadata_state::feature_level;
@@ -36,10 +35,10 @@ struct TrailMoves {
     former_due: Instant,
 }
 
-impl Job<MetadataServer> for TrailMoves {
-    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
-        let audit = server.audit.get().ok_or("there is no audit trail")?;
-        let moved = server.move_trail_files(audit, &mut self.mover, &mut self.former_due);
+impl Job<Audit> for TrailMoves {
+    async fn step(&mut self, audit: &Arc<Audit>, _: &Turn) -> Result<Outcome, Failure> {
+        let recorder = audit.recorder.get().ok_or("there is no audit trail")?;
+        let moved = audit.move_trail_files(recorder, &mut self.mover, &mut self.former_due);
         match moved.await.inspect_err(|error| self.outage.note(&**error)) {
             Err(error) if matches!(error.downcast_ref(), Some(MetadataError::LevelTooLow(_))) => {
                 return Ok(Outcome::waiting(error));
@@ -51,21 +50,22 @@ impl Job<MetadataServer> for TrailMoves {
     }
 }
 
-impl MetadataServer {
+impl Audit {
     /// Moves the finished files of this server's audit trail to a store, until the server stops.
-    pub fn move_audit_files(&self, store: Arc<dyn TrailStore>) {
-        let Some(audit) = self.audit.get() else {
+    pub fn move_audit_files(self: &Arc<Self>, store: Arc<dyn TrailStore>) {
+        let Some(recorder) = self.recorder.get() else {
             return;
         };
-        audit.trail.use_store(store, audit.node);
+        recorder.trail.use_store(store, recorder.node);
         let schedule = Schedule::every(MOVE_INTERVAL).retry_after(2 * MOVE_INTERVAL, LONGEST_PAUSE);
         let job = TrailMoves {
             mover: TrailMover::default(),
             outage: Outage::new("s3"),
             former_due: Instant::now(),
         };
-        self.jobs
-            .start("moving of the audit", schedule, &self.shared(), job);
+        self.core
+            .jobs
+            .start("moving of the audit", schedule, self, job);
     }
 
     /// A page of what a former server has moved. It is empty if this server has no store.
@@ -84,21 +84,24 @@ impl MetadataServer {
 
     async fn move_trail_files(
         &self,
-        audit: &CallAudit,
+        recorder: &CallAudit,
         mover: &mut TrailMover,
         former_due: &mut Instant,
     ) -> Result<(), MoveError> {
         // A server that waits to be added, or has just started, has nothing to complain of.
-        if audit.trail.head().records == 0 || !self.settings.is_confirmed() {
+        if recorder.trail.head().records == 0 || !self.core.settings.is_confirmed() {
             return Ok(());
         }
-        self.keep_trail_key(audit).await?;
+        self.keep_trail_key(recorder).await?;
         let retention = Retention {
-            days: self.settings.number(Setting::AUDIT_DAYS),
-            now: self.log.wall_now(),
+            days: self.core.settings.number(Setting::AUDIT_DAYS),
+            now: self.core.log.wall_now(),
         };
-        let moved = mover.move_files(&audit.trail, retention).await;
-        let leader = self.log_as::<Arc<RaftNode>>().filter(|_| self.log.leads());
+        let moved = mover.move_files(&recorder.trail, retention).await;
+        let leader = self
+            .core
+            .log_as::<Arc<RaftNode>>()
+            .filter(|_| self.core.log.leads());
         if let (Some(raft), true) = (leader, Instant::now() >= *former_due) {
             let members = raft.members();
             for anchor in self.anchors().await? {
@@ -114,22 +117,24 @@ impl MetadataServer {
     }
 
     /// Returns once the rows have the key of this server's files.
-    async fn keep_trail_key(&self, audit: &CallAudit) -> Result<(), MoveError> {
-        let (node, own) = (audit.node, audit.trail.key());
-        let row = || self.read(move |store| TRAIL_ANCHORS.get(store, &node));
+    async fn keep_trail_key(&self, recorder: &CallAudit) -> Result<(), MoveError> {
+        let (node, own) = (recorder.node, recorder.trail.key());
+        let row = || self.core.read(move |store| TRAIL_ANCHORS.get(store, &node));
         let mut sealed = row().await?.unwrap_or_default().key;
         if sealed.is_empty() {
-            self.require_level(feature_level::COMPACT_TRAILS).await?;
-            self.note_level().await?;
+            self.core
+                .require_level(feature_level::COMPACT_TRAILS)
+                .await?;
+            self.core.note_level().await?;
             let end = TrailEnd {
                 node,
-                head: audit.trail.head(),
-                key: self.keys.seal_trail_key(node, own),
+                head: recorder.trail.head(),
+                key: self.core.keyring.seal_trail_key(node, own),
             };
             self.report_trail_end(TRAIL_PATH, end).await?;
             sealed = row().await?.unwrap_or_default().key;
         }
-        match self.keys.open_trail_key(node, &sealed) {
+        match self.core.keyring.open_trail_key(node, &sealed) {
             Ok(kept) if kept == *own => Ok(()),
             _ => Err(
                 "the cluster does not keep the key of this server's trail, so no file is moved"
@@ -140,13 +145,15 @@ impl MetadataServer {
 
     /// `None`: the server has moved nothing, or this one has no store.
     async fn stored_trail(&self, server: NodeId) -> Result<Option<StoredTrail>, MetadataError> {
-        let row = self.read(move |store| TRAIL_ANCHORS.get(store, &server));
+        let row = self
+            .core
+            .read(move |store| TRAIL_ANCHORS.get(store, &server));
         let sealed = row.await?.unwrap_or_default().key;
-        let Some(audit) = self.audit.get().filter(|_| !sealed.is_empty()) else {
+        let Some(recorder) = self.recorder.get().filter(|_| !sealed.is_empty()) else {
             return Ok(None);
         };
-        let key = self.keys.open_trail_key(server, &sealed);
+        let key = self.core.keyring.open_trail_key(server, &sealed);
         let key = key.map_err(|_| MetadataError::RowDamaged)?;
-        Ok(audit.trail.stored_trail_of(server, key))
+        Ok(recorder.trail.stored_trail_of(server, key))
     }
 }

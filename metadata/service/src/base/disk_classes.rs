@@ -2,8 +2,8 @@
 //!
 //! The settings say what is wanted. A profile is used only once it has groups.
 
+use super::Core;
 use crate::known_settings::KnownSettings;
-use crate::server::MetadataServer;
 use metadata_state::feature_level;
 use metadata_state::placement::disk_weights::is_fallback;
 use metadata_state::store::{Store, StoreError};
@@ -13,7 +13,7 @@ use types::profile::DiskClass;
 use types::wire::metadata::MetadataError;
 use types::{Attributes, Profile, StorageClass};
 
-impl MetadataServer {
+impl Core {
     /// The profile of buckets that name none. They are on flash, if flash has groups.
     pub(crate) async fn default_profile(&self) -> Result<Profile, MetadataError> {
         let used = self.profiles_in_use().await?.first().copied();

@@ -3,7 +3,7 @@
 //! Recording never fails a caller: an event that cannot be written is only in the server's own log. Below its feature
 //! level there is no log of events.
 
-use crate::server::MetadataServer;
+use super::Core;
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
 use metadata_state::tables::{Descending, EVENTS, TableKey};
@@ -14,7 +14,7 @@ use types::wire::metadata::MetadataError;
 /// How long a caller waits for its event. Some commands of operators have to work without a quorum.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl MetadataServer {
+impl Core {
     /// Records what has just happened. The text names disks and servers by their ids, and no bucket, object or label.
     /// A state that lasts is better added to `observations.rs`: it is then recorded once, whoever leads.
     pub async fn record_event(&self, kind: EventKind, text: &str) {

@@ -1,7 +1,7 @@
 //! The names of labels.
 
+use super::Core;
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command, LabelWord};
 use metadata_state::feature_level;
 use metadata_state::queries::label_names::label_change;
@@ -12,7 +12,7 @@ use types::wire::labels::{GuardedChange, LabelLoad};
 use types::wire::metadata::MetadataError;
 use types::{Label, LabelCatalogue};
 
-impl MetadataServer {
+impl Core {
     /// The names of all labels.
     pub(crate) async fn label_names(&self) -> Result<Vec<LabelEntry>, MetadataError> {
         let row = self.read(|store| LABEL_NAMES.get(store, &()));

@@ -1,12 +1,12 @@
 //! The feature level: which commands every server can read.
 
-use crate::server::MetadataServer;
+use super::Core;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::{Command, RaiseLevel};
 use metadata_state::feature_level;
 use types::wire::metadata::MetadataError;
 
-impl MetadataServer {
+impl Core {
     /// The feature level of buckets and objects.
     pub(crate) async fn feature_level(&self) -> Result<u32, MetadataError> {
         self.read_few(feature_level::of_namespace).await
@@ -22,8 +22,8 @@ impl MetadataServer {
 
     /// Tells the keyring the feature level, which decides how it seals.
     pub(crate) async fn note_level(&self) -> Result<(), MetadataError> {
-        if !self.keys.seals_apart() {
-            self.keys
+        if !self.keyring.seals_apart() {
+            self.keyring
                 .note_level(self.read_few(feature_level::of_cluster).await?);
         }
         Ok(())
@@ -33,7 +33,7 @@ impl MetadataServer {
     pub(crate) async fn raise_level_to(&self, level: u32) -> Result<(), MetadataError> {
         let raise = Command::Raise(RaiseLevel { level });
         self.propose(raise).await?;
-        self.keys.note_level(level);
+        self.keyring.note_level(level);
         Ok(())
     }
 

@@ -1,9 +1,9 @@
 //! Opens the sealed rows that several parts read.
 
+use super::Core;
 use crate::errors::{report_damaged, unopened};
 use crate::keyring::BucketKey;
 use crate::keyring::targets::DestroyedTarget;
-use crate::server::MetadataServer;
 use metadata_state::store::Store;
 use metadata_state::tables::{SEALED_TARGETS, TableKey};
 use seal::row;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use types::id::BucketId;
 use types::wire::metadata::{BucketSetting, MetadataError};
 
-impl MetadataServer {
+impl Core {
     /// The key that seals a row.
     pub(crate) async fn opener(
         &self,
@@ -45,7 +45,7 @@ impl MetadataServer {
                 .collect::<Result<Vec<_>, _>>()
         };
         let rows = self.read(read).await?;
-        let keys = &self.keys;
+        let keys = &self.keyring;
         let opened = rows
             .iter()
             .map(|(at, sealed)| keys.open_target(*at, sealed));

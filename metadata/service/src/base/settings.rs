@@ -1,11 +1,11 @@
 //! The settings of the cluster, as this server knows them.
 
+use super::Core;
 use crate::known_settings::KnownSettings;
-use crate::server::MetadataServer;
 use types::cluster_settings::Setting;
 use types::wire::metadata::MetadataError;
 
-impl MetadataServer {
+impl Core {
     /// The settings as of the last read. Nothing may be removed by them, since they may be old.
     pub fn known_settings(&self) -> &KnownSettings {
         &self.settings

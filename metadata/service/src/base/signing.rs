@@ -1,15 +1,20 @@
 //! Signs lists, receipts and checkpoints with the certificate of this server.
 
-use crate::server::MetadataServer;
+use super::Core;
 use ca::{Credentials, Identity};
 use types::ClusterId;
 use types::wire::metadata::{ListLine, ListSignature, MetadataError};
 
-impl MetadataServer {
+impl Core {
     /// From now on, this server signs lists with this certificate.
     pub fn sign_with(&self, credentials: Credentials) {
         // There is one certificate for the life of a server.
         let _already_set = self.credentials.set(credentials);
+    }
+
+    /// `None` in tests without a network.
+    pub(crate) fn credentials(&self) -> Option<&Credentials> {
+        self.credentials.get()
     }
 
     /// The signature of this server for a text.

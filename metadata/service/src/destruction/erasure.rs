@@ -1,6 +1,6 @@
 //! The steps of an erasure that need the leader: it finds the keys of copies, asks other sites, and seals notes.
 
-use crate::server::MetadataServer;
+use super::Destructions;
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::queries::erasure::keys_after;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
@@ -32,13 +32,13 @@ enum LeaderStep {
     Name(Vec<HashedObject>),
 }
 
-impl MetadataServer {
+impl Destructions {
     /// Takes one step. Returns whether there was one.
     pub(super) async fn erasure_step(
         &self,
         walk: &mut Option<KeyWalk>,
     ) -> Result<bool, MetadataError> {
-        let Some((due, step)) = self.read(next_step).await? else {
+        let Some((due, step)) = self.core.read(next_step).await? else {
             return Ok(false);
         };
         match step {
@@ -48,7 +48,8 @@ impl MetadataServer {
                 is_in_bucket,
             } => {
                 // Afterwards nobody may know any more which object it was.
-                self.ask_sites((bucket, &key), &head, &due, Vec::new())
+                self.transfers
+                    .ask_sites((bucket, &key), &head, &due, Vec::new())
                     .await?;
                 let (object, version) = (HashedObject::new(bucket, &key), head.version);
                 match is_in_bucket {
@@ -77,6 +78,7 @@ impl MetadataServer {
     async fn search_keys(&self, mut walk: KeyWalk) -> Result<Option<KeyWalk>, MetadataError> {
         let (bucket, after) = (walk.bucket, walk.after.take());
         let (keys, next) = self
+            .core
             .read(move |store| keys_after(store, bucket, after))
             .await?;
         for key in keys {
@@ -102,7 +104,8 @@ impl MetadataServer {
     }
 
     pub(crate) async fn propose_erasure(&self, step: EraseStep) -> Result<(), MetadataError> {
-        self.propose_transfer(TransferCommand::Erase(step))
+        self.transfers
+            .propose_transfer(TransferCommand::Erase(step))
             .await
             .map(drop)
     }

@@ -1,6 +1,6 @@
 //! Checks the records that operators name, and says what became of each target of a destruction.
 
-use crate::server::MetadataServer;
+use super::Destructions;
 use metadata_state::feature_level;
 use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::queue::{Queued, due_erasure, ready};
@@ -15,7 +15,7 @@ use types::wire::destruction::DestructionTarget;
 use types::wire::metadata::{FILLER_NAME, MetadataError};
 use types::wire::records::{MAX_RECORD_VERSIONS, TargetFinding, TargetOutcome};
 
-impl MetadataServer {
+impl Destructions {
     /// Refuses a record whose key has never had one of its versions: nothing would be erased, and it would count as done.
     pub(crate) async fn check_record(
         &self,
@@ -31,7 +31,9 @@ impl MetadataServer {
         else {
             return Ok(());
         };
-        self.require_level(feature_level::EXACT_ERASURES).await?;
+        self.core
+            .require_level(feature_level::EXACT_ERASURES)
+            .await?;
         let malformed = |text: String| Err(MetadataError::Malformed(text));
         if member
             .as_ref()
@@ -50,7 +52,7 @@ impl MetadataServer {
         if !(1..=MAX_RECORD_VERSIONS).contains(&versions.len()) {
             return Err(TransferRefusal::Inexact.into());
         }
-        let unknown = self.read(move |store| {
+        let unknown = self.core.read(move |store| {
             let known = record_versions(store, &(bucket, key), &versions)?;
             Ok(versions
                 .into_iter()
@@ -69,15 +71,16 @@ impl MetadataServer {
         targets: &[DestructionTarget],
     ) -> Result<Vec<TargetFinding>, MetadataError> {
         let targets = targets.to_vec();
-        self.read(move |store| {
-            let row = DESTRUCTIONS.get(store, &number)?;
-            let ended = row.map_or(0, |row| row.begun.map_or(row.gone, |_| u32::MAX));
-            let found = (0..ended)
-                .zip(targets)
-                .map(|(index, it)| finding(store, (number, index), it));
-            found.filter_map(Result::transpose).collect()
-        })
-        .await
+        self.core
+            .read(move |store| {
+                let row = DESTRUCTIONS.get(store, &number)?;
+                let ended = row.map_or(0, |row| row.begun.map_or(row.gone, |_| u32::MAX));
+                let found = (0..ended)
+                    .zip(targets)
+                    .map(|(index, it)| finding(store, (number, index), it));
+                found.filter_map(Result::transpose).collect()
+            })
+            .await
     }
 
     /// The buckets that had a destruction's records, and those that still have some.
@@ -85,19 +88,20 @@ impl MetadataServer {
         &self,
         number: u64,
     ) -> Result<(Vec<BucketId>, Vec<CopyHolder>), MetadataError> {
-        self.read(move |store| {
-            let (mut had, mut holders) = (Vec::new(), Vec::new());
-            for row in ERASURE_OUTCOMES.scan(store, &number.bytes()) {
-                let outcome = row?.1;
-                had.extend(outcome.buckets);
-                for id in outcome.first_remaining.iter().map(|it| it.bucket) {
-                    let name = BUCKETS.get(store, &id)?.map(|row| row.bucket.name);
-                    holders.extend(name.map(|name| CopyHolder { name, id }));
+        self.core
+            .read(move |store| {
+                let (mut had, mut holders) = (Vec::new(), Vec::new());
+                for row in ERASURE_OUTCOMES.scan(store, &number.bytes()) {
+                    let outcome = row?.1;
+                    had.extend(outcome.buckets);
+                    for id in outcome.first_remaining.iter().map(|it| it.bucket) {
+                        let name = BUCKETS.get(store, &id)?.map(|row| row.bucket.name);
+                        holders.extend(name.map(|name| CopyHolder { name, id }));
+                    }
                 }
-            }
-            Ok((had, holders))
-        })
-        .await
+                Ok((had, holders))
+            })
+            .await
     }
 }
 

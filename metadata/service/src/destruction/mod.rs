@@ -1,4 +1,4 @@
-//! Destructions and erasures.
+//! Destructions, and erasures of single records. `steps.rs` has their course.
 
 mod erasure;
 pub(crate) mod findings;
@@ -6,3 +6,51 @@ pub(crate) mod replacement;
 mod rewrites;
 pub(crate) mod steps;
 pub(crate) mod targets;
+
+use crate::audit::Audit;
+use crate::base::Core;
+use crate::keys::Keys;
+use crate::objects::Objects;
+use crate::transfers::Transfers;
+use jobs::Schedule;
+use std::sync::Arc;
+use std::time::Duration;
+use steps::Destruction;
+use targets::CopyRecords;
+
+/// Carries out what two operators have approved.
+pub struct Destructions {
+    core: Arc<Core>,
+    audit: Arc<Audit>,
+    keys: Arc<Keys>,
+    objects: Arc<Objects>,
+    transfers: Arc<Transfers>,
+}
+
+impl Destructions {
+    pub(crate) fn start(
+        core: &Arc<Core>,
+        audit: &Arc<Audit>,
+        keys: &Arc<Keys>,
+        objects: &Arc<Objects>,
+        transfers: &Arc<Transfers>,
+    ) -> Arc<Self> {
+        let destructions = Arc::new(Self {
+            core: Arc::clone(core),
+            audit: Arc::clone(audit),
+            keys: Arc::clone(keys),
+            objects: Arc::clone(objects),
+            transfers: Arc::clone(transfers),
+        });
+        let seldom = Schedule::every(core.config.pace.look_interval());
+        let schedule = seldom.bulk(Duration::from_millis(250));
+        core.lead("destruction", schedule, &destructions, Destruction::default);
+        core.lead(
+            "records of copies",
+            seldom,
+            &destructions,
+            CopyRecords::default,
+        );
+        destructions
+    }
+}

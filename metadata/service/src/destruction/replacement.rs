@@ -1,8 +1,9 @@
 //! Seals the rows that take the place of an object version with an erased record.
 
+use super::Destructions;
+use crate::base::random;
 use crate::errors::report_damaged;
 use crate::keyring::BucketKey;
-use crate::server::{MetadataServer, random};
 use bytes::Bytes;
 use metadata_state::command::{Commit, ReplaceVersion, TransferCommand};
 use metadata_state::queries::erasure::queue::{self, due_erasure};
@@ -18,15 +19,15 @@ use types::attributes::{Attributes, Checksum};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteOffset;
-use types::wire::metadata::{Erasure, MetadataError, WallTime};
+use types::wire::metadata::{CommitObject, Erasure, MetadataError, WallTime};
 
 /// A shard that a gateway has written without a member.
-pub(crate) struct RewrittenShard {
-    pub(crate) commit: Commit,
+pub(super) struct RewrittenShard {
+    commit: Commit,
     /// What it lacks. Empty: it only gets a new ETag.
-    pub(crate) ranges: Vec<(u64, u64)>,
-    pub(crate) etag: String,
-    pub(crate) checksums: Vec<Checksum>,
+    ranges: Vec<(u64, u64)>,
+    etag: String,
+    checksums: Vec<Checksum>,
 }
 
 /// An object version, and what takes its place.
@@ -40,9 +41,32 @@ struct Replacement<'a> {
     now: WallTime,
 }
 
-impl MetadataServer {
+impl Destructions {
+    /// Commits a shard that a gateway has written again without these ranges, in the place of the version `replaces`.
+    pub(crate) async fn commit_rewritten_shard(
+        &self,
+        request: CommitObject,
+        replaces: VersionId,
+        ranges: Vec<(u64, u64)>,
+    ) -> Result<WallTime, MetadataError> {
+        let replace = |mut request: CommitObject| async move {
+            self.objects.take_purpose(&mut request.attributes).await?;
+            let (bucket, key) = (request.bucket, request.key.clone());
+            let shard = RewrittenShard {
+                ranges,
+                etag: request.attributes.etag.clone(),
+                checksums: request.attributes.checksums.clone(),
+                commit: self.objects.seal_commit(request).await?,
+            };
+            self.replace_version((bucket, &key), replaces, Some(shard))
+                .await?;
+            Ok(self.core.log.wall_now())
+        };
+        self.objects.commit_checked(request, replace).await
+    }
+
     /// Puts the shard in the place of a version, or without one, a note.
-    pub(crate) async fn replace_version(
+    pub(super) async fn replace_version(
         &self,
         (bucket, key): (BucketId, &ObjectKey),
         old: VersionId,
@@ -58,7 +82,7 @@ impl MetadataServer {
                 queue::is_ready(store, &object, old)?,
             ))
         };
-        let (is_done, due, rows, is_ready) = self.read(find).await?;
+        let (is_done, due, rows, is_ready) = self.core.read(find).await?;
         if is_done {
             return Ok(());
         }
@@ -67,7 +91,7 @@ impl MetadataServer {
         let (due, head) = (due.filter(|_| is_ready && is_whole)).ok_or(TransferRefusal::NotDue)?;
         let kek_version = match &shard {
             Some(shard) => shard.commit.kek_version,
-            None => self.bucket_row(bucket).await?.kek_version,
+            None => self.core.bucket_row(bucket).await?.kek_version,
         };
         let ranges = (shard.as_ref()).map_or_else(Vec::new, |it| it.ranges.clone());
         let keeps_bytes = shard.is_some() && ranges.is_empty();
@@ -75,7 +99,7 @@ impl MetadataServer {
             object: (bucket, key),
             old,
             new,
-            sealer: self.bucket_key(bucket, kek_version).await?,
+            sealer: self.core.bucket_key(bucket, kek_version).await?,
             erasure: Erasure {
                 destruction: due.at.0,
                 approved: due.approved.0 / 1000,
@@ -83,14 +107,16 @@ impl MetadataServer {
                 former_etags: Vec::new(),
             },
             shard: shard.as_ref(),
-            now: self.log.wall_now(),
+            now: self.core.log.wall_now(),
         };
         let (was, mut now) = (rows.iter().map(SealedRow::digest).collect(), Vec::new());
         for row in rows {
             now.extend(self.replaced_row(&replacement, row).await?);
         }
         if !ranges.is_empty() {
-            self.ask_sites((bucket, key), &head, &due, ranges).await?;
+            self.transfers
+                .ask_sites((bucket, key), &head, &due, ranges)
+                .await?;
         }
         let replace = ReplaceVersion {
             bucket,
@@ -103,7 +129,8 @@ impl MetadataServer {
             shard: shard.map(|shard| shard.commit),
             keeps_bytes,
         };
-        self.propose_transfer(TransferCommand::Replace(replace.into()))
+        self.transfers
+            .propose_transfer(TransferCommand::Replace(replace.into()))
             .await
             .map(drop)
     }
@@ -183,6 +210,7 @@ impl MetadataServer {
     ) -> Result<Bytes, MetadataError> {
         let (bucket, key) = with.object;
         let old = self
+            .core
             .opener(bucket, sealed)
             .await?
             .open_attributes(key, with.old, sealed);
@@ -238,7 +266,10 @@ impl MetadataServer {
             return Ok(None);
         };
         let (bucket, key) = with.object;
-        let tags = self.open_tags(bucket, key, with.old, sealed).await?;
+        let tags = self
+            .objects
+            .open_tags(bucket, key, with.old, sealed)
+            .await?;
         Ok(Some(with.sealer.seal_tags(key, with.new, &tags)))
     }
 }

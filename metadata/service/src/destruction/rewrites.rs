@@ -1,7 +1,7 @@
 //! Tells gateways which version of a shard an erasure waits for, and takes their verdicts.
 
+use super::Destructions;
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;
@@ -25,7 +25,7 @@ enum Place {
     Nowhere,
 }
 
-impl MetadataServer {
+impl Destructions {
     #[expect(clippy::unused_async, reason = "it answers a call")]
     pub(crate) async fn pending_rewrite(
         &self,
@@ -43,24 +43,28 @@ impl MetadataServer {
         key: ObjectKey,
         last: Option<ShardVerdict>,
     ) -> Result<Option<PendingRewrite>, MetadataError> {
-        self.require_level(feature_level::EXACT_ERASURES).await?;
+        self.core
+            .require_level(feature_level::EXACT_ERASURES)
+            .await?;
         let (object, row_key) = (HashedObject::new(bucket, &key), (bucket, key));
         if let Some(verdict) = last {
             let judged = row_key.clone();
             // The call may be a repetition.
             if self
+                .core
                 .read(move |store| queue::is_ready(store, &judged, verdict.version))
                 .await?
             {
                 // Another site's shard lacks the member, too.
-                if let (None, Some(due)) = (verdict.obstacle, self.read(due_erasure).await?) {
-                    self.forget_held(due.at, verdict.version).await?;
+                if let (None, Some(due)) = (verdict.obstacle, self.core.read(due_erasure).await?) {
+                    self.transfers.forget_held(due.at, verdict.version).await?;
                 }
                 self.propose_erasure(EraseStep::Judge { object, verdict })
                     .await?;
             }
         }
         let Some((pending, place)) = self
+            .core
             .read(move |store| find_pending(store, &row_key))
             .await?
         else {
@@ -75,7 +79,7 @@ impl MetadataServer {
                     revision,
                     for_erasure: true,
                 };
-                match self.propose_transfer(recall).await? {
+                match self.transfers.propose_transfer(recall).await? {
                     Reply::Dataset(dataset) => dataset.name.version_number(),
                     _ => return Err(unexpected_reply()),
                 }

@@ -14,10 +14,11 @@
 //!
 //! The key of a bucket that has lost something must be replaced, since it opens the data keys of deleted objects.
 
+use super::Destructions;
 use super::targets::{TargetSearch, UnsealedTarget, unsealed_targets};
+use crate::base::DELETIONS_HELD;
 use crate::peer_calls::RingErasure;
 use crate::rows::versions;
-use crate::server::{DELETIONS_HELD, MetadataServer};
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_raft::replicated_log::ReplicatedLog;
@@ -69,27 +70,27 @@ enum DestructionStep {
 #[derive(Default)]
 pub(crate) struct Destruction(TargetSearch);
 
-impl Job<MetadataServer> for Destruction {
+impl Job<Destructions> for Destruction {
     async fn step(
         &mut self,
-        server: &Arc<MetadataServer>,
+        destructions: &Arc<Destructions>,
         turn: &Turn,
     ) -> Result<Outcome, Failure> {
-        let Some(step) = server.read(due_step).await? else {
+        let Some(step) = destructions.core.read(due_step).await? else {
             return Ok(Outcome::Idle);
         };
         match step {
             DestructionStep::Wait(reason) => return Ok(Outcome::waiting(reason)),
             DestructionStep::Delete { number } => {
                 turn.report("deletes what the operators have named");
-                server
+                destructions
                     .delete_targets(number, &mut self.0, turn.deadline())
                     .await?;
             }
-            DestructionStep::ForgetQueue => server.propose_erasure(EraseStep::Forget).await?,
+            DestructionStep::ForgetQueue => destructions.propose_erasure(EraseStep::Forget).await?,
             DestructionStep::Seal(targets) => {
                 turn.report("searches for copies");
-                server
+                destructions
                     .seal_targets(targets, &mut self.0, turn.deadline())
                     .await?;
             }
@@ -97,16 +98,18 @@ impl Job<MetadataServer> for Destruction {
                 turn.report("the rows of deleted buckets are being removed")
             }
             DestructionStep::Begin { number } => {
-                server.begin_destruction_of_keys(number).await?;
+                destructions.begin_destruction_of_keys(number).await?;
                 return Ok(Outcome::waiting(NO_RING_KEY));
             }
-            DestructionStep::Replace { ring, .. } if server.keys.used_version() != ring => {
+            DestructionStep::Replace { ring, .. }
+                if destructions.core.keyring.used_version() != ring =>
+            {
                 return Ok(Outcome::waiting(NO_RING_KEY));
             }
             DestructionStep::Replace { buckets, rows, .. } => {
                 turn.report("replaces keys");
                 let has_more = buckets.len() == BUCKETS_AT_ONCE;
-                server.replace_keys(buckets, rows, turn).await?;
+                destructions.replace_keys(buckets, rows, turn).await?;
                 if !has_more {
                     return Ok(Outcome::waiting(
                         "old keys still exist: strongroom destroy status",
@@ -118,11 +121,12 @@ impl Job<MetadataServer> for Destruction {
     }
 }
 
-impl MetadataServer {
+impl Destructions {
     async fn begin_destruction_of_keys(&self, number: u64) -> Result<(), MetadataError> {
-        self.release_requests().await?;
+        self.transfers.release_requests().await?;
         // With nothing left to delete, this takes names out of stored answers.
-        self.propose(Command::DeleteTarget(DeleteTarget { number }))
+        self.core
+            .propose(Command::DeleteTarget(DeleteTarget { number }))
             .await?;
         let begin = DestructionCommand::Begin { number };
         self.propose_destruction(begin).await?;
@@ -142,10 +146,10 @@ impl MetadataServer {
             left?;
         }
         for old in rows {
-            match self.keys.reseal_account(&old) {
+            match self.core.keyring.reseal_account(&old) {
                 Ok(now) => {
                     let reseal = ClusterCommand::ResealAccount { was: old.row, now };
-                    self.propose(Command::Cluster(reseal)).await?;
+                    self.core.propose(Command::Cluster(reseal)).await?;
                 }
                 Err(error) => {
                     tracing::error!(%error, owner = old.owner, "a key or policy does not open: nothing is destroyed until it is removed");
@@ -159,30 +163,31 @@ impl MetadataServer {
     /// Puts a bucket under the ring key in use. Its own key stays only if that opens nothing that is gone.
     async fn leave_old_ring(&self, bucket: BucketId, version: u32) -> Result<(), MetadataError> {
         let key = (bucket, version);
-        let kept = self.read(move |store| {
+        let kept = self.core.read(move |store| {
             let is_last = versions(store, bucket)?.last() == Some(&version);
             match is_last && has_lost_nothing(store, key)? {
                 true => keepable_key(store, key),
                 false => Ok(None),
             }
         });
-        let rewrap = |kek: KekRow| self.keys.rewrap(bucket, version, &kek.wrapped).ok();
+        let rewrap = |kek: KekRow| self.core.keyring.rewrap(bucket, version, &kek.wrapped).ok();
         let Some(wrapped) = kept.await?.and_then(rewrap) else {
-            return self.rotate_key(bucket, version).await.map(drop);
+            return self.keys.rotate_key(bucket, version).await.map(drop);
         };
         let rewrap = ClusterCommand::RewrapKek {
             bucket,
             version,
             wrapped,
         };
-        self.propose(Command::Cluster(rewrap)).await.map(drop)
+        self.core.propose(Command::Cluster(rewrap)).await.map(drop)
     }
 
     pub(crate) async fn propose_destruction(
         &self,
         command: DestructionCommand,
     ) -> Result<Reply, MetadataError> {
-        self.propose(Command::Cluster(ClusterCommand::Destruction(command)))
+        self.core
+            .propose(Command::Cluster(ClusterCommand::Destruction(command)))
             .await
     }
 

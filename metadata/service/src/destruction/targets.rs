@@ -4,9 +4,9 @@
 //! The objects of a data set version are known only until it is deleted, so its copies are searched before. Those of
 //! other targets are searched afterwards, when nobody can copy them any more.
 
+use super::Destructions;
 use super::erasure::KeyWalk;
 use crate::keyring::targets::DestroyedTarget;
-use crate::server::MetadataServer;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
@@ -39,7 +39,7 @@ pub(crate) struct TargetSearch {
     keys: Option<KeyWalk>,
 }
 
-impl MetadataServer {
+impl Destructions {
     /// Deletes what the operators have named, for a while.
     pub(super) async fn delete_targets(
         &self,
@@ -51,8 +51,10 @@ impl MetadataServer {
         let mut deletes = true;
         while deletes {
             if !self.erasure_step(&mut state.keys).await? {
-                self.propose(delete.clone()).await?;
-                let row = self.read(move |store| DESTRUCTIONS.get(store, &number));
+                self.core.propose(delete.clone()).await?;
+                let row = self
+                    .core
+                    .read(move |store| DESTRUCTIONS.get(store, &number));
                 deletes = row.await?.is_some_and(|row| row.next_target().is_some());
             }
             if Instant::now() >= deadline {
@@ -61,7 +63,7 @@ impl MetadataServer {
         }
         if !deletes {
             tracing::warn!(number, "what the operators have named is deleted");
-            self.record_deleted_targets(number).await;
+            self.audit.record_deleted_targets(number).await;
         }
         Ok(())
     }
@@ -98,11 +100,11 @@ impl MetadataServer {
                 copies,
                 is_complete,
             };
-            self.note_level().await?;
+            self.core.note_level().await?;
             let seal = DestructionCommand::SealTarget {
                 number: at.0,
                 index: at.1,
-                sealed: self.keys.seal_target(at, &destroyed),
+                sealed: self.core.keyring.seal_target(at, &destroyed),
             };
             self.propose_destruction(seal).await?;
             if Instant::now() >= deadline {
@@ -122,7 +124,7 @@ impl MetadataServer {
         loop {
             let target = target.clone();
             let step = move |store: &Store| search.step(store, &target).map(|()| search);
-            search = self.read(step).await?;
+            search = self.core.read(step).await?;
             if search.is_done() || Instant::now() >= deadline {
                 return Ok(search);
             }
@@ -136,17 +138,25 @@ pub(crate) struct CopyRecords {
     next: Bytes,
 }
 
-impl Job<MetadataServer> for CopyRecords {
-    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
+impl Job<Destructions> for CopyRecords {
+    async fn step(
+        &mut self,
+        destructions: &Arc<Destructions>,
+        _: &Turn,
+    ) -> Result<Outcome, Failure> {
         let first = self.next.clone();
-        let dead = server
+        let dead = destructions
+            .core
             .read(move |store| dead_records(store, &first))
             .await?;
         if !dead.keys.is_empty() {
             let forget = NamespaceCommand::ForgetCopies {
                 from: self.next.clone(),
             };
-            server.propose(Command::Namespace(forget)).await?;
+            destructions
+                .core
+                .propose(Command::Namespace(forget))
+                .await?;
         }
         self.next = dead.next.unwrap_or_default();
         Ok(Outcome::Idle)

@@ -55,7 +55,7 @@ impl LabelScoped {
         let Some(label) = &self.label else {
             return Ok(());
         };
-        let label = self.server.label_text(label).await?;
+        let label = self.server.core.label_text(label).await?;
         let text =
             format!("this gateway serves up to {label} only: ask one that serves every label");
         Err(MetadataError::Malformed(text))
@@ -116,7 +116,7 @@ impl LabelScoped {
         let Some(gateway) = self.gateway else {
             return Ok(());
         };
-        match self.server.session_holder(*session).await? {
+        match self.server.objects.session_holder(*session).await? {
             Some(holder) if holder != gateway => {
                 tracing::warn!(caller = %gateway, %holder, %session, "a call was refused: the session is another gateway's");
                 Err(MetadataError::SessionExpired)
@@ -142,7 +142,7 @@ impl LabelScoped {
         if self.label.is_none() {
             return Ok(());
         }
-        match self.server.credential(id.to_owned()).await? {
+        match self.server.accounts.credential(id.to_owned()).await? {
             Some(found) if self.covers(&found.key.label) => Ok(()),
             _ => Err(MetadataError::NoSuchKey),
         }
@@ -150,7 +150,7 @@ impl LabelScoped {
 
     /// Checks that a named key exists, as far as the caller may know.
     async fn known_named_key(&self, name: &str) -> Result<(), MetadataError> {
-        let keys = self.covered(self.server.named_keys().await?).await?;
+        let keys = self.covered(self.server.keys.named_keys().await?).await?;
         match keys.iter().any(|key| key.name == name) {
             true => Ok(()),
             false => Err(MetadataError::NoSuchNamedKey),
@@ -201,7 +201,9 @@ impl LabelScoped {
     }
 
     async fn first_covered_bucket(&self, name: BucketName) -> Result<Bucket, MetadataError> {
-        let named = self.covered(self.server.buckets_named(name).await?).await?;
+        let named = self
+            .covered(self.server.core.buckets_named(name).await?)
+            .await?;
         named.into_iter().next().ok_or(MetadataError::NoSuchBucket)
     }
 
@@ -210,12 +212,14 @@ impl LabelScoped {
         request: RecodeRequest,
     ) -> Result<RecodeOrders, MetadataError> {
         self.server
+            .recoder
             .recode_tasks_up_to(self.label.clone(), request)
             .await
     }
 
     async fn commit_covered_recoded(&self, recoded: RecodedBlob) -> Result<(), MetadataError> {
         self.server
+            .recoder
             .commit_recoded_up_to(self.label.clone(), recoded)
             .await
     }
@@ -270,7 +274,7 @@ impl LabelScoped {
         if self.label.is_none() {
             return Ok(Some(true));
         }
-        let named = self.server.named_bucket(bucket).await?;
+        let named = self.server.core.named_bucket(bucket).await?;
         Ok(named.map(|named| self.covers(&named.label)))
     }
 
@@ -288,7 +292,12 @@ impl LabelScoped {
 
     async fn record_disclosure(&self, key: &str) -> Result<(), MetadataError> {
         match self.gateway {
-            Some(gateway) => self.server.record_key_disclosure(gateway, key).await,
+            Some(gateway) => {
+                self.server
+                    .accounts
+                    .record_key_disclosure(gateway, key)
+                    .await
+            }
             None => Ok(()),
         }
     }

@@ -29,7 +29,7 @@ impl NodeScoped {
     }
 
     async fn own_disk(&self, disk: &DiskId) -> Result<(), MetadataError> {
-        let node = self.server.node_of(*disk).await?;
+        let node = self.server.fleet.node_of(*disk).await?;
         self.check_owner(*disk, node)
     }
 
@@ -52,7 +52,7 @@ impl NodeScoped {
         disk: fn(&T) -> DiskId,
     ) -> Result<(), MetadataError> {
         let disks = reports.iter().map(disk).collect();
-        let mut nodes = self.server.nodes_of(disks).await?.into_iter();
+        let mut nodes = self.server.fleet.nodes_of(disks).await?.into_iter();
         reports.retain(|_| nodes.next() == Some(Some(self.node)));
         Ok(())
     }
@@ -61,7 +61,7 @@ impl NodeScoped {
     async fn own_slot_sizes(&self, sizes: &mut Vec<SlotSizes>) -> Result<(), MetadataError> {
         if !sizes.is_empty() {
             let disks = sizes.iter().map(|sizes| sizes.disk).collect();
-            let mut nodes = self.server.nodes_of(disks).await?.into_iter();
+            let mut nodes = self.server.fleet.nodes_of(disks).await?.into_iter();
             sizes.retain(|_| nodes.next() == Some(Some(self.node)));
         }
         Ok(())
@@ -69,14 +69,14 @@ impl NodeScoped {
 
     async fn replaceable(&self, lost: &DiskId, new: &Disk) -> Result<(), MetadataError> {
         // The replaced disk belongs to nobody any more. A repeated request for the same two disks changes nothing.
-        if self.server.successor(*lost).await? != Some(new.id) {
+        if self.server.fleet.successor(*lost).await? != Some(new.id) {
             self.check_lost(*lost).await?;
         }
         self.own_new_disk(new).await
     }
 
     async fn own_successor(&self, lost: DiskId) -> Result<Option<DiskId>, MetadataError> {
-        let new = self.server.successor(lost).await?;
+        let new = self.server.fleet.successor(lost).await?;
         match new {
             Some(new) => self.own_disk(&new).await?,
             None => self.check_lost(lost).await?,
@@ -86,7 +86,7 @@ impl NodeScoped {
 
     /// As `own_disk`, but any server may replace a disk of a removed server.
     async fn check_lost(&self, disk: DiskId) -> Result<(), MetadataError> {
-        match self.server.is_in_removed(disk).await? {
+        match self.server.fleet.is_in_removed(disk).await? {
             true => Ok(()),
             false => self.own_disk(&disk).await,
         }

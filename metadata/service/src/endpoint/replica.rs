@@ -159,11 +159,11 @@ impl Replica {
         };
         let keys = Keyring::new(config.provider, rings);
         let server = MetadataServer::start(Arc::clone(&raft), keys, config.service);
-        server.settings.assume(&raft.applied_rows());
-        server.sign_with(config.credentials.clone());
+        server.core.settings.assume(&raft.applied_rows());
+        server.core.sign_with(config.credentials.clone());
         if let Some((writes, audit)) = trail {
             raft.depend_on(writes);
-            server.start_audit(audit).await;
+            server.audit.start_audit(audit).await;
         }
         let trust = config.credentials.trust();
         let registrar = Registrar::start(Arc::clone(&server), raft, config.registrar_config, trust);

@@ -24,7 +24,7 @@ use super::label_scoped::LabelScoped;
 use super::node_scoped::NodeScoped;
 use super::permissions::is_allowed;
 use crate::MetadataServer;
-use crate::audit::PendingRecord;
+use crate::audit::recording::PendingRecord;
 use crate::peer_calls::{
     BACKUPS_PATH, ERASED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
     RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
@@ -124,7 +124,11 @@ impl RequestRouter {
         let call = find_call(path);
         if !is_allowed(caller.role, path, call) || !is_peer {
             if let Some(registrar) = self.registrar() {
-                registrar.server().record_forbidden(caller, path).await;
+                registrar
+                    .server()
+                    .audit
+                    .record_forbidden(caller, path)
+                    .await;
             }
             return forbidden(caller, path);
         }
@@ -202,7 +206,7 @@ async fn serve(
             biased;
             now = node.leadership_after(known, LEADER_POLL_TIMEOUT) => now,
             () = trust.wait_for_newer_than(version) => node.leadership(),
-            () = server.load.became_busy.notified() => node.leadership(),
+            () = server.core.load.became_busy.notified() => node.leadership(),
         };
         let (version, servers) = node.membership();
         let told = ClusterView {
@@ -228,7 +232,7 @@ async fn serve(
     }
     if path == TRAIL_PAGE_PATH {
         let page = match codec::decode(body) {
-            Ok(request) => server.trail_page_for_peer(request).await,
+            Ok(request) => server.audit.trail_page_for_peer(request).await,
             Err(error) => Err(MetadataError::Malformed(error.to_string())),
         };
         return match page {
@@ -237,7 +241,7 @@ async fn serve(
         };
     }
     if path == SETTINGS_PATH {
-        return match server.confirm_settings().await {
+        return match server.audit.confirm_settings().await {
             Ok(file) => make_response(StatusCode::OK, codec::encode(&file)),
             Err(error) => make_response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
         };
@@ -247,7 +251,7 @@ async fn serve(
         return make_response(StatusCode::OK, codec::encode(&backups));
     }
     if path == JOBS_PATH {
-        return make_response(StatusCode::OK, codec::encode(&server.jobs.records()));
+        return make_response(StatusCode::OK, codec::encode(&server.core.jobs.records()));
     }
     if path == RING_PATH {
         let taken = codec::decode::<RingKeyTransfer>(body)
@@ -270,7 +274,7 @@ async fn serve(
         return make_response(StatusCode::FORBIDDEN, "this server is no member");
     }
     if caller.role == Role::Auditor
-        && let Err(error) = server.require_level(feature_level::AUDITORS).await
+        && let Err(error) = server.core.require_level(feature_level::AUDITORS).await
     {
         // Below that level its certificate could not be revoked.
         return make_response(StatusCode::OK, codec::encode(&Err::<(), _>(error)));
@@ -283,11 +287,11 @@ async fn serve(
     }
     let is_gateway = caller.role == Role::Gateway;
     let term = node.leadership().term;
-    if is_gateway && !is_read_only && server.catch_up_as_leader(term).await.is_err() {
+    if is_gateway && !is_read_only && server.core.catch_up_as_leader(term).await.is_err() {
         return misdirected(node.leadership());
     }
-    let relabellings = server.buckets.relabellings();
-    let audited = match server.begin_audit(caller, path, body).await {
+    let relabellings = server.core.buckets.relabellings();
+    let audited = match server.audit.begin_audit(caller, path, body).await {
         Ok(audited) => audited,
         Err(MetadataError::Unavailable(_)) if !leads && !of_every_server => {
             return misdirected(node.leadership());
@@ -346,14 +350,17 @@ async fn serve(
     match answered {
         Some(Ok(encoded)) => {
             let encoded = encoded.await;
-            if is_gateway && is_read_only && server.buckets.relabellings() != relabellings {
+            if is_gateway && is_read_only && server.core.buckets.relabellings() != relabellings {
                 // The caller's limit and the record went by labels from before the rows that were read.
                 return misdirected(node.leadership());
             }
             if let Some(call) = call {
-                server.record_change(caller, call, body, &encoded).await;
+                server
+                    .health
+                    .record_change(caller, call, body, &encoded)
+                    .await;
             }
-            let encoded = server.finish_audit(audited, encoded).await;
+            let encoded = server.audit.finish_audit(audited, encoded).await;
             if !leads
                 && !of_every_server
                 && let Some(MetadataError::Unavailable(why)) = response_error(&encoded)
@@ -382,15 +389,15 @@ async fn note_for_peer(
     match path {
         KEY_DISCLOSURE_PATH => {
             let KeyDisclosure { gateway, key } = codec::decode(body).map_err(malformed)?;
-            server.record_key_disclosure(gateway, &key).await
+            server.accounts.record_key_disclosure(gateway, &key).await
         }
         TRAIL_PATH | TRAIL_BEGINS_PATH => {
             let end = codec::decode(body).map_err(malformed)?;
-            server.note_trail_end(path, end).await
+            server.audit.note_trail_end(path, end).await
         }
         ERASED_PATH => {
             let erasure = codec::decode(body).map_err(malformed)?;
-            server.note_erasure(erasure).await
+            server.destructions.note_erasure(erasure).await
         }
         _ => Err(MetadataError::NoSuchCall),
     }

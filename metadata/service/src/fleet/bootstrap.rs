@@ -1,8 +1,8 @@
 //! Sets up a cluster: admits servers and disks, and lays out groups. Operators call this, and so does `strongroom dev`.
 
+use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
 use metadata_state::apply::MAX_GROUPS;
 use metadata_state::command::{
     ClusterCommand, Command, GroupSummary, MAX_COMMAND_BYTES, NamespaceCommand,
@@ -44,14 +44,14 @@ pub enum BootstrapError {
     Service(#[from] MetadataError),
 }
 
-impl MetadataServer {
+impl Fleet {
     /// Allocates an id for a server of any role. It is never issued again.
     ///
     /// # Errors
     /// When the service does not answer.
     pub async fn admit_node(&self) -> Result<NodeId, MetadataError> {
         let command = Command::Cluster(ClusterCommand::AdmitNode);
-        match self.propose(command).await? {
+        match self.core.propose(command).await? {
             Reply::Node(node) => Ok(node),
             _ => Err(unexpected_reply()),
         }
@@ -63,7 +63,7 @@ impl MetadataServer {
     /// When the service does not answer.
     pub async fn reserve_disk_id(&self) -> Result<DiskId, MetadataError> {
         let command = Command::Cluster(ClusterCommand::ReserveDiskId);
-        match self.propose(command).await? {
+        match self.core.propose(command).await? {
             Reply::Disk(disk) => Ok(disk),
             _ => Err(unexpected_reply()),
         }
@@ -77,10 +77,12 @@ impl MetadataServer {
     pub async fn admit_disk(&self, disk: Disk) -> Result<(), MetadataError> {
         // Servers of earlier builds take every disk for one of the class of the first group.
         if disk.class != DiskClass::Flash {
-            self.require_level(feature_level::STORAGE_CLASSES).await?;
+            self.core
+                .require_level(feature_level::STORAGE_CLASSES)
+                .await?;
         }
         let command = Command::Cluster(ClusterCommand::AdmitDisk { disk });
-        self.propose(command).await.map(drop)
+        self.core.propose(command).await.map(drop)
     }
 
     /// The server in which a disk was admitted.
@@ -88,7 +90,7 @@ impl MetadataServer {
     /// # Errors
     /// When the service does not answer.
     pub async fn node_of(&self, disk: DiskId) -> Result<Option<NodeId>, MetadataError> {
-        let row = self.read(move |store| DISKS.get(store, &disk));
+        let row = self.core.read(move |store| DISKS.get(store, &disk));
         Ok(row.await?.map(|disk| disk.node))
     }
 
@@ -104,7 +106,7 @@ impl MetadataServer {
             let nodes = disks.iter().map(|disk| DISKS.get(store, disk));
             nodes.map(|row| Ok(row?.map(|disk| disk.node))).collect()
         };
-        self.read(nodes).await
+        self.core.read(nodes).await
     }
 
     /// Creates the groups of a profile on the admitted disks of its class, unless they exist, and announces them to
@@ -117,7 +119,7 @@ impl MetadataServer {
         if !self.is_laid_out(profile).await? {
             let disks = self.usable_disks().await?;
             let weights = self.weights(&disks);
-            let racks = self.read(Racks::read).await?;
+            let racks = self.core.read(Racks::read).await?;
             let planned = group_planner::plan_groups(&disks, profile, &weights, &racks)?;
             self.lay_out(profile, planned).await?;
         }
@@ -128,7 +130,7 @@ impl MetadataServer {
 
     async fn is_laid_out(&self, profile: Profile) -> Result<bool, MetadataError> {
         let row = move |store: &Store| LAYOUTS.contains(store, &profile);
-        self.read(row).await
+        self.core.read(row).await
     }
 
     /// The profile for new groups of each class that has disks: the configured one, if it fits the disks or has groups;
@@ -142,21 +144,21 @@ impl MetadataServer {
             if disks.iter().all(|disk| disk.class != class) {
                 continue;
             }
-            let wanted = self.settings.profile_on(class);
+            let wanted = self.core.settings.profile_on(class);
             let fitting = fallback_profile::closest_profile(&disks, wanted);
-            let used = self.profile_of_class(class).await?;
+            let used = self.core.profile_of_class(class).await?;
             let used = used.filter(|_| fitting != Some(wanted));
             profiles.push(used.or(fitting).unwrap_or(wanted));
         }
         if profiles.is_empty() {
-            profiles.push(self.settings.profile());
+            profiles.push(self.core.settings.profile());
         }
         Ok(profiles)
     }
 
     /// Creates groups of a fallback profile, if the existing groups need them.
     pub(crate) async fn complete_groups(&self) -> Result<(), MetadataError> {
-        for profile in self.profiles_in_use().await? {
+        for profile in self.core.profiles_in_use().await? {
             self.create_fallback(profile).await?;
         }
         Ok(())
@@ -164,13 +166,13 @@ impl MetadataServer {
 
     /// Does nothing below the level of fallback profiles, since servers of earlier builds could not handle such chunks.
     async fn create_fallback(&self, profile: Profile) -> Result<(), MetadataError> {
-        let level = self.read(feature_level::of_namespace).await?;
+        let level = self.core.read(feature_level::of_namespace).await?;
         if level < feature_level::FALLBACK_PROFILES {
             return Ok(());
         }
         let disks = self.usable_disks().await?;
         let groups = self.all_groups().await?;
-        let racks = self.read(Racks::read).await?;
+        let racks = self.core.read(Racks::read).await?;
         match fallback_profile::plan_fallback(&disks, &groups, profile, &racks) {
             Some(new) => self.add_groups(new).await,
             None => Ok(()),
@@ -184,7 +186,8 @@ impl MetadataServer {
             self.announce(groups.iter().map(summary).collect()).await?;
             // Earlier builds lay out a fallback profile again unless it is marked.
             let completes = Some(new.profile);
-            self.propose_cluster_change(ClusterCommand::CreateGroups { groups, completes })
+            self.core
+                .propose_cluster_change(ClusterCommand::CreateGroups { groups, completes })
                 .await?;
         }
         Ok(())
@@ -228,7 +231,8 @@ impl MetadataServer {
             let last = parts.peek().is_none();
             let groups = self.number_groups(profile, part).await?;
             let completes = last.then_some(profile);
-            self.propose_cluster_change(ClusterCommand::CreateGroups { groups, completes })
+            self.core
+                .propose_cluster_change(ClusterCommand::CreateGroups { groups, completes })
                 .await?;
             if last {
                 return Ok(());
@@ -244,7 +248,7 @@ impl MetadataServer {
     ) -> Result<Vec<Group>, MetadataError> {
         let count = u32::try_from(planned.len()).expect("a command makes few groups");
         let reserve = Command::Cluster(ClusterCommand::ReserveGroupIds { count });
-        let first = match self.propose(reserve).await? {
+        let first = match self.core.propose(reserve).await? {
             Reply::Ids { first, .. } => first,
             _ => return Err(unexpected_reply()),
         };
@@ -272,7 +276,7 @@ impl MetadataServer {
         for part in groups.chunks(GROUPS_PER_COMMAND) {
             let groups = part.to_vec();
             let learn = Command::Namespace(NamespaceCommand::LearnGroups { groups });
-            self.propose(learn).await?;
+            self.core.propose(learn).await?;
         }
         Ok(())
     }
@@ -288,8 +292,18 @@ impl MetadataServer {
         profile: Profile,
     ) -> Result<(), MetadataError> {
         let is_for_spinning = setting == Setting::SPINNING_PROFILE;
-        let has_own = self.settings.in_force(Setting::SPINNING_PROFILE).is_some();
-        for class in self.profiles_in_use().await?.iter().map(|it| it.class()) {
+        let has_own = self
+            .core
+            .settings
+            .in_force(Setting::SPINNING_PROFILE)
+            .is_some();
+        for class in self
+            .core
+            .profiles_in_use()
+            .await?
+            .iter()
+            .map(|it| it.class())
+        {
             let is_affected = match class {
                 DiskClass::Spinning => is_for_spinning || !has_own,
                 _ => !is_for_spinning,

@@ -4,7 +4,7 @@
 //! lie between the reads (`docs/design/repair.md`, "Orphans"). The epoch is that of the group table, so a storage
 //! server that has joined a slot since then judges again.
 
-use crate::server::MetadataServer;
+use super::Fleet;
 use metadata_state::apply::first_unissued_id;
 use metadata_state::queries::recoding::is_kept_whole;
 use metadata_state::queries::removals::removals_are_held;
@@ -21,13 +21,15 @@ use types::placement::Slot;
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::{ChunkCoverage, ChunkRange, CoveredRun, MAX_COVERED_RUNS};
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) async fn covered(
         &self,
         group: GroupId,
         from: ChunkId,
     ) -> Result<ChunkCoverage, MetadataError> {
-        let covered = self.read(move |store| read_covered(store, group, from));
+        let covered = self
+            .core
+            .read(move |store| read_covered(store, group, from));
         let unknown = || MetadataError::Malformed(format!("there is no {group}"));
         covered.await?.ok_or_else(unknown)
     }

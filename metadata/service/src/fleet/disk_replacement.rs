@@ -8,8 +8,9 @@
 //! healing. The leader then ends the replacement, and the successor gets only the slots that healing cannot move. It
 //! gets its share as any new disk does (`following.rs`).
 
+use super::Fleet;
+use crate::base::run_to_completion;
 use crate::errors::unexpected_reply;
-use crate::server::{MetadataServer, run_to_completion};
 use metadata_state::apply::MAX_SWAPS;
 use metadata_state::command::{ClusterCommand, Command, MemberSwap, NamespaceCommand};
 use metadata_state::placement::replacement_planner::{self, ReplacementStep};
@@ -29,24 +30,24 @@ const GROUPS_AT_ONCE: usize = 16;
 /// After this many rounds somebody else seems to keep changing the groups.
 const ROUNDS: usize = 10_000;
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) async fn replace_disk(&self, lost: DiskId, new: Disk) -> Result<(), MetadataError> {
         self.cluster(ClusterCommand::BeginReplacement { lost, new })
             .await?;
         if self.is_left_to_healing(lost).await? {
             return Ok(());
         }
-        let turn = Arc::clone(&self.fleet.replacing).lock_owned().await;
+        let turn = Arc::clone(&self.replacing).lock_owned().await;
         run_to_completion(self.shared().swap_all(lost, turn)).await
     }
 
     /// Ends a replacement in the background, unless one is being ended.
     pub(super) fn finish_replacement_soon(&self, lost: DiskId) {
-        if let Ok(turn) = Arc::clone(&self.fleet.replacing).try_lock_owned() {
-            let server = self.shared();
+        if let Ok(turn) = Arc::clone(&self.replacing).try_lock_owned() {
+            let fleet = self.shared();
             // It ends at its next step once this server stops or no longer leads.
             tokio::spawn(essential("replacement of a disk", async move {
-                if let Err(error) = server.swap_all(lost, turn).await {
+                if let Err(error) = fleet.swap_all(lost, turn).await {
                     tracing::debug!(%lost, %error, "the replacement of the disk is ended later");
                 }
             }));
@@ -59,20 +60,16 @@ impl MetadataServer {
         lost: DiskId,
         _turn: OwnedMutexGuard<()>,
     ) -> Result<(), MetadataError> {
-        self.fleet.disk_reports.lock().healing.swapping.insert(lost);
+        self.disk_reports.lock().healing.swapping.insert(lost);
         let swapped = self.move_slots_to_successor(lost).await;
-        self.fleet
-            .disk_reports
-            .lock()
-            .healing
-            .swapping
-            .remove(&lost);
+        self.disk_reports.lock().healing.swapping.remove(&lost);
         swapped
     }
 
     /// The disk that replaces a lost one, or has replaced it.
     pub(crate) async fn successor(&self, lost: DiskId) -> Result<Option<DiskId>, MetadataError> {
         let row = self
+            .core
             .read(move |store| REPLACEMENTS.get(store, &lost))
             .await?;
         Ok(row.map(|row| row.new))
@@ -108,7 +105,7 @@ impl MetadataServer {
     }
 
     async fn cluster(&self, command: ClusterCommand) -> Result<(), MetadataError> {
-        self.propose(Command::Cluster(command)).await.map(drop)
+        self.core.propose(Command::Cluster(command)).await.map(drop)
     }
 
     /// The first groups in which the disk has a slot, and what commits know about them.
@@ -137,7 +134,7 @@ impl MetadataServer {
             ReplacementStep::Learn(learnt) => {
                 let groups = vec![learnt];
                 let learn = NamespaceCommand::LearnGroups { groups };
-                self.propose(Command::Namespace(learn)).await?;
+                self.core.propose(Command::Namespace(learn)).await?;
             }
             ReplacementStep::Raise { slot, epoch } => {
                 let raise = Command::Namespace(NamespaceCommand::RaiseEpoch {
@@ -145,7 +142,7 @@ impl MetadataServer {
                     epoch,
                     slots: vec![slot],
                 });
-                match self.propose_raw(raise).await? {
+                match self.core.propose_raw(raise).await? {
                     // Somebody else has raised it. The reason is read again.
                     Reply::Refused(Refusal::EpochNotRaised { .. }) => {}
                     reply => drop(reply.into_result()?),
@@ -169,7 +166,7 @@ impl MetadataServer {
                 slot: swap.slot,
                 from,
             });
-            next = match self.propose(record).await? {
+            next = match self.core.propose(record).await? {
                 Reply::Walked { next } => next,
                 _ => return Err(unexpected_reply()),
             };
@@ -179,7 +176,7 @@ impl MetadataServer {
 
     async fn swap(&self, lost: DiskId, swaps: Vec<MemberSwap>) -> Result<(), MetadataError> {
         let swap = Command::Cluster(ClusterCommand::SwapMembers { lost, swaps });
-        match self.propose_raw(swap).await? {
+        match self.core.propose_raw(swap).await? {
             // Somebody else was faster, or has changed a group. The rows are read again.
             Reply::Refused(Refusal::GroupChanged | Refusal::NoSuchDisk) => Ok(()),
             reply => reply.into_result().map(drop),

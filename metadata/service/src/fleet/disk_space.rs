@@ -3,9 +3,9 @@
 //! A disk reports its space every few seconds, and counts the bytes of each slot every hour. An absent disk reports
 //! nothing. Its slots are as large as the other slots of their groups, so their sizes are taken from the other disks.
 
+use super::Fleet;
 use super::healing::ABSENT_AFTER;
 use super::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use tokio::time::Instant;
 use types::ByteCount;
@@ -37,24 +37,24 @@ pub(super) struct KeptSlot {
     pub(super) copy: SoleCopy,
 }
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) async fn note_slot_sizes(
         &self,
         disks: Vec<SlotSizes>,
     ) -> Result<u64, MetadataError> {
-        super::bounded(disks.len())?;
+        super::tasks::bounded(disks.len())?;
         if let Some(long) = disks.iter().find(|disk| disk.slots.len() > MAX_SLOT_SIZES) {
             let text = format!("{} reports more than {MAX_SLOT_SIZES} slots", long.disk);
             return Err(MetadataError::Malformed(text));
         }
-        let space = &mut self.fleet.disk_reports.lock().space;
+        let space = &mut self.disk_reports.lock().space;
         for SlotSizes { disk, slots } in disks {
             let sizes = slots.iter().map(|(_, size)| size.get());
             let sum = sizes.fold(0, u64::saturating_add);
             let slots = slots.into_iter().collect();
             space.counts.insert(disk, SlotCount { slots, sum });
         }
-        Ok(*space.id.get_or_insert_with(|| self.log.wall_now().0))
+        Ok(*space.id.get_or_insert_with(|| self.core.log.wall_now().0))
     }
 }
 

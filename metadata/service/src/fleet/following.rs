@@ -8,9 +8,9 @@
 //!
 //! Each class of disks is judged on its own. All of it is decided from the rows and from what disks report, so a new leader continues it.
 
+use super::Fleet;
 use super::disk_reports::{DiskReports, MoveGoals};
 use super::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
 use metadata_state::feature_level;
 use metadata_state::placement::disk_weights::{DiskWeights, is_fallback};
 use metadata_state::placement::group_growth::{plan_growth, plan_missing_fallback};
@@ -183,14 +183,14 @@ impl DiskReports {
     }
 }
 
-impl MetadataServer {
+impl Fleet {
     /// Notes what has changed in the cluster, completes `wanted` with that, and adds the groups that are missing.
     pub(super) async fn follow_cluster(&self, placement: &PlacementIndex, wanted: &mut MoveGoals) {
         if !wanted.rules.follows {
             return;
         }
         let (ready, heard, calm) = {
-            let mut reports = self.fleet.disk_reports.lock();
+            let mut reports = self.disk_reports.lock();
             let takers = reports.takers(&wanted.takers);
             let heard = &takers.ready | &takers.full;
             // A dead disk that has no slot left is no place for groups to spread to.
@@ -244,7 +244,7 @@ impl MetadataServer {
     ) -> Option<Vec<PlannedMove>> {
         let (heard, nobody) = (ready | full, BTreeSet::new());
         let mut weights = self.weights(&wanted.disks);
-        let reports = self.fleet.disk_reports.lock();
+        let reports = self.disk_reports.lock();
         let bytes = reports.space.counted_slots(placement, &heard);
         let calm = reports.layout.calm.iter();
         let calm = calm.flat_map(|class| wanted.disks_of(*class));
@@ -274,7 +274,7 @@ impl MetadataServer {
         }
         let layout: SlotLayout<'_> = wanted.layout(placement, ready, balanced, &weights);
         let planned = move_planner::plan_moves(&layout, rules);
-        let memory = &mut self.fleet.disk_reports.lock().layout;
+        let memory = &mut self.disk_reports.lock().layout;
         if is_automatic && planned.is_empty() && placement.moving.is_empty() {
             // A full disk may get room without any other change.
             memory.settled = full.is_empty().then_some((placement.version, weights));

@@ -1,14 +1,14 @@
 //! What storage servers ask and report when they find an empty disk in one of their folders.
 
-use crate::server::MetadataServer;
+use super::Fleet;
 use types::DiskId;
 use types::cluster_settings::Setting;
 use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) async fn admits_empty_disks(&self) -> Result<bool, MetadataError> {
-        let settings = self.current_settings().await?;
+        let settings = self.core.current_settings().await?;
         Ok(settings.is_on(Setting::ADMIT_EMPTY_DISKS))
     }
 
@@ -23,7 +23,7 @@ impl MetadataServer {
         let place = replaced.map(|lost| format!(", in place of {lost}"));
         let place = place.unwrap_or_default();
         let text = format!("{node} has found an empty disk and admitted it as {disk}{place}");
-        self.record_event(EventKind::Action, &text).await;
+        self.core.record_event(EventKind::Action, &text).await;
         Ok(())
     }
 }

@@ -7,11 +7,11 @@
 use super::unreadable_objects::{
     ANSWERED_WITHIN, DegradedGroups, RunJudge, SearchPosition, is_readable, page,
 };
-use super::unreadable_uploads;
 use super::wanted_chunks::chunks_with;
+use super::{Fleet, unreadable_uploads};
+use crate::base::Core;
 use crate::recovery::disk_copy::disks::CopyDisks;
 use crate::recovery::disk_copy::placement::DiskMap;
-use crate::registrar::Registrar;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::versions::VersionCursor;
@@ -79,24 +79,26 @@ impl RunJudge for Suspects<'_> {
     }
 }
 
-impl Registrar {
+impl Fleet {
     /// Gives up the lost objects after a key, for a few seconds.
     pub(crate) async fn give_up(
         &self,
+        disks: CopyDisks,
         (by, objects): (u64, u64),
         after: Option<(BucketId, ObjectKey)>,
     ) -> Result<GiveUpStep, MetadataError> {
-        let server = self.server();
-        server.require_level(feature_level::GIVING_UP).await?;
-        let disks = self.all_disks().await?;
-        let approval =
-            |command| server.propose(Command::Cluster(ClusterCommand::Approval(command)));
+        self.core.require_level(feature_level::GIVING_UP).await?;
+        let disks = self.all_disks(disks).await?;
+        let approval = |command| {
+            self.core
+                .propose(Command::Cluster(ClusterCommand::Approval(command)))
+        };
         if let Reply::Ids { first, .. } = approval(ApprovalCommand::GiveUp { by, objects }).await? {
             return Ok(GiveUpStep::Waiting { request: first });
         }
         let mut search = Search {
-            registrar: self,
-            groups: Arc::new(server.find_degraded_groups(None).await?),
+            core: &self.core,
+            groups: Arc::new(self.find_degraded_groups(None).await?),
             disks,
             began: Instant::now(),
             deleted: Vec::new(),
@@ -117,19 +119,19 @@ impl Registrar {
     }
 
     /// The disks that answer. Fails unless every disk does that is not being replaced. Also one without slots may have the last shards.
-    async fn all_disks(&self) -> Result<(CopyDisks, DiskMap, Vec<DiskId>), MetadataError> {
-        let (server, cluster) = (self.server(), self.require_config()?.cluster);
-        let credentials = server
-            .credentials
-            .get()
-            .ok_or_else(crate::errors::unexpected_reply)?;
-        let disks = CopyDisks::new(cluster, credentials.clone());
-        disks.learn_addresses(self.storage());
-        let fleet = server.read(DiskMap::read).await?;
+    async fn all_disks(
+        &self,
+        disks: CopyDisks,
+    ) -> Result<(CopyDisks, DiskMap, Vec<DiskId>), MetadataError> {
+        let fleet = self.core.read(DiskMap::read).await?;
         let listing = disks.list(&fleet).await;
         let mut absent = Vec::new();
         for disk in fleet.all().filter(|disk| !listing.contains_key(disk)) {
-            if !self.applied(|rows| REPLACEMENTS.contains(rows, &disk))? {
+            if !self
+                .core
+                .read_few(move |rows| REPLACEMENTS.contains(rows, &disk))
+                .await?
+            {
                 absent.push(disk.to_string());
             }
         }
@@ -145,7 +147,7 @@ impl Registrar {
 
 /// The work of one call. Its searches return the cursor of the next call if their time runs out.
 struct Search<'r> {
-    registrar: &'r Registrar,
+    core: &'r Core,
     groups: Arc<DegradedGroups>,
     disks: (CopyDisks, DiskMap, Vec<DiskId>),
     began: Instant,
@@ -159,10 +161,10 @@ impl Search<'_> {
     ) -> Result<Option<(BucketId, ObjectKey)>, MetadataError> {
         let from = after.map(VersionCursor::after_key);
         let mut from = from.unwrap_or_else(|| VersionCursor::at(Vec::new()));
-        let server = self.registrar.server();
         loop {
             let judge = Arc::clone(&self.groups);
-            let (found, next) = server
+            let (found, next) = self
+                .core
                 .read(move |store| page(store, &*judge, &from))
                 .await?;
             let mut found = found.into_iter().peekable();
@@ -197,10 +199,10 @@ impl Search<'_> {
         &mut self,
         mut from: Option<UploadKey>,
     ) -> Result<Option<(BucketId, ObjectKey)>, MetadataError> {
-        let server = self.registrar.server();
         loop {
             let judge = Arc::clone(&self.groups);
-            let (found, next) = server
+            let (found, next) = self
+                .core
                 .read(move |store| unreadable_uploads::page(store, &*judge, from.as_ref()))
                 .await?;
             for upload in found {
@@ -236,8 +238,7 @@ impl Search<'_> {
         give_up: NamespaceCommand,
         object: UnreadableObject,
     ) -> Result<(), MetadataError> {
-        let server = self.registrar.server();
-        if server.propose_raw(Command::Namespace(give_up)).await? == Reply::Done {
+        if self.core.propose_raw(Command::Namespace(give_up)).await? == Reply::Done {
             self.deleted.push(object);
         }
         Ok(())
@@ -250,7 +251,7 @@ impl Search<'_> {
     ) -> Result<bool, MetadataError> {
         let (disks, fleet, all) = &self.disks;
         let groups = Arc::clone(&self.groups);
-        let suspects = self.registrar.server().read(move |store| {
+        let suspects = self.core.read(move |store| {
             let suspects = Suspects(&groups, Mutex::default());
             walk(store, &suspects)?;
             Ok(std::mem::take(&mut *suspects.1.lock()))

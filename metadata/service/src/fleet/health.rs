@@ -6,9 +6,10 @@
 //! tenth of a core, and an answer may be that old. Only records about a replaced disk and about reported shards count
 //! at once.
 
+use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
 use super::repair_tally::{RepairTally, TallyBuilder};
-use crate::server::{MetadataServer, run_to_completion};
+use crate::base::run_to_completion;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BLOBS;
 use std::collections::BTreeSet;
@@ -21,48 +22,40 @@ use types::wire::upkeep::ClusterHealth;
 /// If this many blobs in a row are dead, there may be a living one. That errs on the safe side.
 const BLOBS_LOOKED_AT: usize = 1024;
 
-impl MetadataServer {
-    pub(crate) async fn health(&self, away: Vec<DiskId>) -> Result<ClusterHealth, MetadataError> {
+impl Fleet {
+    /// How safe the data is while these disks are away.
+    pub(crate) async fn health_of_data(
+        &self,
+        named: BTreeSet<DiskId>,
+    ) -> Result<ClusterHealth, MetadataError> {
         let tally = self.tally().await?;
-        let recovery = self.recovery().await?;
-        let sites = self.sites_health().await?;
-        let is_set = self.settings.cluster().get(Setting::PROFILE).is_some();
-        let profile = is_set.then(|| self.settings.profile());
-        let class_profiles = self.profiles_with_spinning().await?;
-        let named = away.iter().copied().collect();
+        let mut away = named.clone();
         let health = self.read_placed(move |store, placement| {
-            let mut away = BTreeSet::from_iter(away);
             // The caller may not know these yet.
             away.extend(disks_of_removed_servers(store)?);
             let health = tally.health(placement, &away);
             Ok(ClusterHealth {
                 only_small_objects: health.tolerates.is_none() && has_living_blob(store)?,
-                recovery,
-                sites,
-                profile,
-                class_profiles,
                 ..health
             })
         });
-        let mut health = health.await?;
-        health.healing = self.healing_status_with(&health.repairs).await?;
-        self.with_losses(health, named).await
+        self.with_losses(health.await?, named).await
     }
 
     /// Makes the latest records count at once.
     pub(crate) async fn invalidate_tally(&self) {
-        *self.fleet.tally.lock().await = None;
+        *self.tally.lock().await = None;
     }
 
     /// The tally, which may be a little old.
     pub(crate) async fn tally(&self) -> Result<Arc<RepairTally>, MetadataError> {
-        let mut held = Arc::clone(&self.fleet.tally).lock_owned().await;
+        let mut held = Arc::clone(&self.tally).lock_owned().await;
         if let Some(tally) = held.as_ref().filter(|tally| tally.is_fresh()) {
             return Ok(tally.clone());
         }
-        let server = self.shared();
+        let fleet = self.shared();
         run_to_completion(async move {
-            let tally = Arc::new(server.build_tally(held.as_deref()).await?);
+            let tally = Arc::new(fleet.build_tally(held.as_deref()).await?);
             *held = Some(tally.clone());
             Ok(tally)
         })
@@ -73,7 +66,7 @@ impl MetadataServer {
         &self,
         earlier: Option<&RepairTally>,
     ) -> Result<RepairTally, MetadataError> {
-        let reclaim_after_ms = self.settings.millis(Setting::RECLAIM_AFTER);
+        let reclaim_after_ms = self.core.settings.millis(Setting::RECLAIM_AFTER);
         let mut count = TallyBuilder::new(earlier, reclaim_after_ms);
         while !count.done() {
             count = self

@@ -1,8 +1,14 @@
-//! What storage servers ask and report: tasks to keep data whole, and to remove dead data.
+//! Disks and groups: which disk has which slots, and what storage servers must do to keep data whole.
 //!
-//! Tasks carry the current epoch of the group *table*, and never the namespace's. A slot that is about to move is
-//! closed in the namespace first, so that reports of its old disk are refused from then on (`docs/design/placement.md`,
-//! "Epochs and fencing"). Reports that change nothing are not proposed, so repeated reports cost no log entries.
+//! | files | job |
+//! | --- | --- |
+//! | `bootstrap.rs`, `found_disks.rs`, `server_removal.rs` | admit and remove servers and disks, lay out groups |
+//! | `placement_index.rs`, `placed_reads.rs`, `table_updates.rs` | the group table in memory |
+//! | `disk_reports.rs`, `disk_space.rs`, `sightings.rs` | what disks have reported |
+//! | `tasks.rs`, `repair_tasks.rs`, `chunk_coverage.rs` | what storage servers pull |
+//! | `slot_moves.rs`, `following.rs`, `disk_replacement.rs`, `healing/` | move slots |
+//! | `health.rs`, `repair_tally.rs` | how many more disks may fail |
+//! | `unreadable_*.rs`, `giving_up.rs` | what is lost |
 
 pub(crate) mod absence;
 pub(crate) mod bootstrap;
@@ -17,7 +23,6 @@ mod giving_up;
 pub(crate) mod healing;
 pub(crate) mod health;
 mod listed_groups;
-pub(crate) mod memory;
 mod placed_reads;
 pub(crate) mod placement_index;
 pub(crate) mod repair_tally;
@@ -29,203 +34,60 @@ pub(crate) mod shard_inventory;
 pub(crate) mod sightings;
 pub(crate) mod slot_moves;
 mod table_updates;
+mod tasks;
 pub(crate) mod unreadable_objects;
 mod unreadable_uploads;
 mod wanted_chunks;
 
-use crate::server::MetadataServer;
-use listed_groups::ListedGroups;
-use metadata_state::command::{Command, NamespaceCommand};
-use metadata_state::queries::recoding::is_kept_whole;
-use metadata_state::queries::removals::removals_are_held;
-use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BLOBS, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey};
-use repair_tally::END;
-use std::collections::BTreeSet;
-use types::id::{ChunkId, DiskId, GroupId};
-use types::placement::{Group, GroupTable, Slot};
-use types::shard::ShardKey;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::{CompletedRepair, DeleteTask, MAX_TASKS, RunSlot};
+use crate::base::Core;
+use disk_reports::DiskReports;
+use jobs::Schedule;
+use parking_lot::Mutex;
+use placement_index::PlacementIndex;
+use repair_tally::RepairTally;
+use sealed_access::CachedAccessList;
+use sightings::Sightings;
+use slot_moves::SlotMoves;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-types::upkeep_calls!(answered by MetadataServer);
-
-impl MetadataServer {
-    async fn table(&self, known: u64) -> Result<Option<GroupTable>, MetadataError> {
-        self.group_table(known).await
-    }
-
-    async fn deletes(
-        &self,
-        disk: DiskId,
-        after: Option<RunSlot>,
-    ) -> Result<Vec<DeleteTask>, MetadataError> {
-        self.read_placed(move |store, placement| {
-            let mut tasks = Vec::new();
-            if removals_are_held(store)? {
-                return Ok(tasks);
-            }
-            let mut listed = ListedGroups::new(|from: GroupId| {
-                let row = SHARD_DELETIONS
-                    .entries_between(store, &from.bytes(), &END)
-                    .next();
-                Ok(row.transpose()?.map(|((group, _, _), _)| group))
-            });
-            for (group, slot) in from_group(placement.slots_of(disk), after) {
-                if tasks.len() == MAX_TASKS as usize {
-                    break;
-                }
-                if !listed.has_rows(group)? {
-                    continue;
-                }
-                let Group { epoch, moving, .. } = placement.groups[&group];
-                // The disk that takes over the slot may have copied the shard already, so it gets the task.
-                if moving.is_some_and(|moving| moving.slot == slot) {
-                    continue;
-                }
-                let from = (group, slot, first_behind(group, after)).bytes();
-                let to = (group, slot, ChunkId::new(u64::MAX)).bytes();
-                let most = MAX_TASKS as usize - tasks.len();
-                for row in SHARD_DELETIONS
-                    .entries_between(store, &from, &to)
-                    .take(most)
-                {
-                    let ((_, _, first_chunk), row) = row?;
-                    let at = RunSlot {
-                        group,
-                        first_chunk,
-                        slot,
-                    };
-                    let chunks = row.chunks;
-                    tasks.push(DeleteTask { at, chunks, epoch });
-                }
-            }
-            Ok(tasks)
-        })
-        .await
-    }
-
-    async fn deleted(&self, disk: DiskId, done: Vec<RunSlot>) -> Result<(), MetadataError> {
-        bounded(done.len())?;
-        let slots = self
-            .read_placed(move |store, placement| {
-                let mut pending = BTreeSet::new();
-                for at in done {
-                    if placement.holds(disk, at.group, at.slot)
-                        && SHARD_DELETIONS.contains(store, &(at.group, at.slot, at.first_chunk))?
-                    {
-                        pending.insert(at);
-                    }
-                }
-                Ok(Vec::from_iter(pending))
-            })
-            .await?;
-        self.propose_some(slots, |slots| NamespaceCommand::Deleted { slots })
-            .await
-    }
-
-    async fn repaired(
-        &self,
-        disk: DiskId,
-        done: Vec<CompletedRepair>,
-    ) -> Result<(), MetadataError> {
-        bounded(done.len())?;
-        let done = self
-            .read_placed(move |store, placement| {
-                let mut recorded = Vec::new();
-                for report in done {
-                    let at = report.at;
-                    if placement.holds(disk, at.group, at.slot)
-                        && REPAIRS.contains(store, &(at.group, at.first_chunk, at.slot))?
-                    {
-                        recorded.push(report);
-                    }
-                }
-                Ok(recorded)
-            })
-            .await?;
-        self.propose_some(done, |done| NamespaceCommand::ClearRepairs { done })
-            .await
-    }
-
-    async fn report_bad(&self, disk: DiskId, shards: Vec<ShardKey>) -> Result<(), MetadataError> {
-        bounded(shards.len())?;
-        let slots = self
-            .read_placed(move |store, placement| {
-                let mut slots = BTreeSet::new();
-                for shard in shards {
-                    let group = placement.groups.get(&shard.group);
-                    if group.is_some_and(|group| group.is_assigned_to(Slot(shard.index), disk)) {
-                        slots.extend(unrecorded(store, &shard)?);
-                    }
-                }
-                Ok(Vec::from_iter(slots))
-            })
-            .await?;
-        if slots.is_empty() {
-            return Ok(());
-        }
-        self.propose_some(slots, |slots| NamespaceCommand::RecordMissing { slots })
-            .await?;
-        self.invalidate_tally().await;
-        Ok(())
-    }
-
-    async fn propose_some<T>(
-        &self,
-        items: Vec<T>,
-        command: impl FnOnce(Vec<T>) -> NamespaceCommand,
-    ) -> Result<(), MetadataError> {
-        if items.is_empty() {
-            return Ok(());
-        }
-        let command = Command::Namespace(command(items));
-        self.propose(command).await.map(drop)
-    }
+/// Answers storage servers, and moves slots. It may lose what it remembers at any time.
+pub struct Fleet {
+    core: Arc<Core>,
+    placement: Mutex<Arc<PlacementIndex>>,
+    /// Held while the placement is read again.
+    placement_reload: tokio::sync::Mutex<()>,
+    /// Held while the tally is made, so that simultaneous requests read the rows only once.
+    tally: Arc<tokio::sync::Mutex<Option<Arc<RepairTally>>>>,
+    disk_reports: Mutex<DiskReports>,
+    /// Held while the list is read again.
+    access: tokio::sync::Mutex<Option<CachedAccessList>>,
+    /// Held while the slots of a lost disk move to another one.
+    replacing: Arc<tokio::sync::Mutex<()>>,
+    sightings: Mutex<Sightings>,
+    this: Weak<Self>,
 }
 
-/// The slots of groups from the group of `after` on.
-fn from_group(
-    slots: &[(GroupId, Slot)],
-    after: Option<RunSlot>,
-) -> impl Iterator<Item = (GroupId, Slot)> {
-    let from = after.map(|at| at.group);
-    let begins = move |slot: &&(GroupId, Slot)| from.is_none_or(|from| slot.0 >= from);
-    slots.iter().filter(begins).copied()
-}
-
-/// The first chunk of a group where a task after `after` may begin. A disk has one slot of a group.
-pub(super) fn first_behind(group: GroupId, after: Option<RunSlot>) -> ChunkId {
-    let after = after.filter(|at| at.group == group);
-    let next = after.map_or(0, |at| at.first_chunk.get().saturating_add(1));
-    ChunkId::new(next)
-}
-
-fn bounded(reports: usize) -> Result<(), MetadataError> {
-    if reports > MAX_TASKS as usize {
-        let text = format!("{reports} reports in one; {MAX_TASKS} are allowed");
-        return Err(MetadataError::Malformed(text));
+impl Fleet {
+    pub(crate) fn start(core: &Arc<Core>) -> Arc<Self> {
+        let fleet = Arc::new_cyclic(|this| Self {
+            core: Arc::clone(core),
+            placement: Mutex::default(),
+            placement_reload: tokio::sync::Mutex::default(),
+            tally: Arc::default(),
+            disk_reports: Mutex::default(),
+            access: tokio::sync::Mutex::default(),
+            replacing: Arc::default(),
+            sightings: Mutex::default(),
+            this: Weak::clone(this),
+        });
+        let schedule = Schedule::every(Duration::from_secs(1)).pause_first();
+        core.lead("moves of slots", schedule, &fleet, SlotMoves::default);
+        fleet
     }
-    Ok(())
-}
 
-/// The slot of a living run with this bad shard, unless it is recorded already.
-fn unrecorded(store: &Store, shard: &ShardKey) -> Result<Option<RunSlot>, StoreError> {
-    let from = (shard.group, shard.chunk).bytes();
-    let to = (shard.group, ChunkId::new(u64::MAX)).bytes();
-    let row = GROUP_RUNS.range(store, &from, &to).next().transpose()?;
-    let Some((_, row)) = row.filter(|(_, row)| row.first <= shard.chunk) else {
-        return Ok(None);
-    };
-    let slot = Slot(shard.index);
-    if REPAIRS.contains(store, &(shard.group, row.first, slot))? {
-        return Ok(None);
+    /// For work that goes on in a task of its own.
+    fn shared(&self) -> Arc<Self> {
+        self.this.upgrade().expect("a fleet exists only in an Arc")
     }
-    let blob = BLOBS.get(store, &row.blob)?;
-    let living = blob.map_or(Ok(false), |blob| is_kept_whole(store, row.blob, &blob))?;
-    Ok(living.then_some(RunSlot {
-        group: shard.group,
-        first_chunk: row.first,
-        slot,
-    }))
 }

@@ -1,7 +1,7 @@
 //! Reads rows together with the placement of the same moment.
 
+use super::Fleet;
 use super::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
 use metadata_state::store::{Store, StoreError};
 use std::sync::Arc;
 use types::wire::metadata::MetadataError;
@@ -9,7 +9,7 @@ use types::wire::metadata::MetadataError;
 /// How often a read waits for the index to catch up, before commands have to wait for that.
 const MAX_CATCH_UPS: usize = 3;
 
-impl MetadataServer {
+impl Fleet {
     /// Reads rows and the placement of the same moment, linearizably.
     pub(crate) async fn read_placed<T: Send + 'static>(
         &self,
@@ -25,10 +25,10 @@ impl MetadataServer {
     ) -> Result<(Arc<PlacementIndex>, T), MetadataError> {
         let (mut read, mut catch_ups) = (read, 0);
         loop {
-            let held = self.fleet.placement.lock().clone();
+            let held = self.placement.lock().clone();
             let mut placement = Arc::clone(&held);
             let is_last = catch_ups == MAX_CATCH_UPS;
-            let attempt = self.read(move |store| {
+            let attempt = self.core.read(move |store| {
                 while !placement.is_current(store)? {
                     if !is_last {
                         return Ok(Err(read));
@@ -50,18 +50,27 @@ impl MetadataServer {
 
     /// Replaces an outdated index. One request does it, and the others wait.
     async fn update_placement(&self, outdated: &Arc<PlacementIndex>) -> Result<(), MetadataError> {
-        let _turn = self.fleet.placement_reload.lock().await;
-        if !Arc::ptr_eq(outdated, &self.fleet.placement.lock()) {
+        let _turn = self.placement_reload.lock().await;
+        if !Arc::ptr_eq(outdated, &self.placement.lock()) {
             return Ok(());
         }
         let mut placement = PlacementIndex::clone(outdated);
         loop {
             let progress = placement.progress;
-            placement.apply(self.read(move |store| progress.read_changes(store)).await?);
+            placement.apply(
+                self.core
+                    .read(move |store| progress.read_changes(store))
+                    .await?,
+            );
             if placement.is_complete() {
-                *self.fleet.placement.lock() = Arc::new(placement);
+                *self.placement.lock() = Arc::new(placement);
                 return Ok(());
             }
         }
+    }
+
+    /// As it was last read.
+    pub(crate) fn known_placement(&self) -> Arc<PlacementIndex> {
+        self.placement.lock().clone()
     }
 }

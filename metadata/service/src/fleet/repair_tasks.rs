@@ -4,12 +4,12 @@
 //! pages, and no read delays `apply` for long. Beyond the first page the tally says which groups are worth reading. It
 //! may be some seconds old.
 
-use super::first_behind;
+use super::Fleet;
 use super::listed_groups::ListedGroups;
 use super::placement_index::PlacementIndex;
 use super::repair_tally::{END, PAGE_ROWS, RepairTally};
 use super::slot_moves::closing_epoch;
-use crate::server::MetadataServer;
+use super::tasks::first_behind;
 use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{ClusterCommand, EndMove};
 use metadata_state::store::{Store, StoreError};
@@ -31,7 +31,7 @@ struct RepairSearch {
     done: bool,
 }
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) async fn repairs(
         &self,
         disk: DiskId,
@@ -70,6 +70,7 @@ impl MetadataServer {
         for moves in behind.chunks(MAX_MOVES) {
             let moves = moves.to_vec();
             if let Err(error) = self
+                .core
                 .propose_cluster_change(ClusterCommand::EndMoves { moves })
                 .await
             {

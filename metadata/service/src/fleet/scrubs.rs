@@ -1,12 +1,12 @@
 //! Events for what the scrubs of storage servers find.
 
-use crate::server::MetadataServer;
+use super::Fleet;
 use types::DiskId;
 use types::wire::events::EventKind::{Action, Failure};
 use types::wire::metadata::MetadataError;
 use types::wire::scrub::ScrubNews;
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) async fn note_scrub(
         &self,
         disk: DiskId,
@@ -28,7 +28,8 @@ impl MetadataServer {
                 format!("has ended: {damaged} of {shards} shards were damaged"),
             ),
         };
-        self.record_event(kind, &format!("the scrub of {disk} of {node} {what}"))
+        self.core
+            .record_event(kind, &format!("the scrub of {disk} of {node} {what}"))
             .await;
         Ok(())
     }

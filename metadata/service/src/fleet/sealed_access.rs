@@ -1,9 +1,8 @@
 //! Seals the list of who has access. Storage servers keep it for a restore.
 
-use super::memory::CachedAccessList;
+use super::Fleet;
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
-use metadata_state::restore::access_list::AccessList;
+use metadata_state::restore::access_list::{AccessHolders, AccessList};
 use metadata_state::restore::noted_buckets::{SettingDocuments, WantedSetting};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +15,13 @@ use types::wire::upkeep::SealedAccess;
 const READ_AGAIN: Duration = Duration::from_secs(1);
 const READ_AGAIN_FACTOR: u32 = 20;
 
-impl MetadataServer {
+impl Fleet {
     /// The sealed list, if it differs from the one that the caller knows.
     pub(crate) async fn access(
         &self,
         known: Option<u64>,
     ) -> Result<Option<SealedAccess>, MetadataError> {
-        let mut held = self.fleet.access.lock().await;
+        let mut held = self.access.lock().await;
         let rests = |held: &CachedAccessList| {
             held.read.elapsed() < READ_AGAIN.max(held.took * READ_AGAIN_FACTOR)
         };
@@ -36,7 +35,7 @@ impl MetadataServer {
         let read = Instant::now();
         let opened = held.as_ref().map(|held| Arc::clone(&held.documents));
         let list = self.read_access_list(opened.unwrap_or_default()).await?;
-        let ring = self.keys.used_version();
+        let ring = self.core.keyring.used_version();
         let is_same = |held: &&CachedAccessList| held.ring == ring && held.who == *list.who();
         let same = held.as_ref().filter(is_same);
         let version = match same {
@@ -54,7 +53,7 @@ impl MetadataServer {
         if known == Some(version) {
             return Ok(None);
         }
-        let sealed = self.keys.seal_list(&list.encode());
+        let sealed = self.core.keyring.seal_list(&list.encode());
         Ok(Some(SealedAccess { version, sealed }))
     }
 
@@ -64,8 +63,10 @@ impl MetadataServer {
         &self,
         opened: Arc<SettingDocuments>,
     ) -> Result<AccessList, MetadataError> {
-        let (wall, audit) = (self.log.wall_now(), self.is_audited());
-        let read = self.read(move |rows| AccessList::read(rows, wall, audit, &opened));
+        let (wall, audit) = (self.core.log.wall_now(), self.core.is_audited());
+        let read = self
+            .core
+            .read(move |rows| AccessList::read(rows, wall, audit, &opened));
         let (mut list, wanted) = read.await?;
         for WantedSetting {
             bucket,
@@ -73,7 +74,7 @@ impl MetadataServer {
             sealed,
         } in wanted
         {
-            match self.open_setting(bucket, setting.kind, &sealed).await {
+            match self.core.open_setting(bucket, setting.kind, &sealed).await {
                 Ok(text) => {
                     list.documents
                         .insert(setting.revision, PolicyDocument(text));
@@ -92,4 +93,17 @@ fn random() -> Result<u64, MetadataError> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(|_| unexpected_reply())?;
     Ok(u64::from_be_bytes(bytes))
+}
+
+/// The list of who has access, at the last read.
+#[derive(Debug)]
+pub(super) struct CachedAccessList {
+    who: AccessHolders,
+    /// Kept so that each document is opened once.
+    documents: Arc<SettingDocuments>,
+    version: u64,
+    /// The ring key under which it was sealed. A list under an erased one opens nowhere.
+    ring: u32,
+    read: Instant,
+    took: Duration,
 }

@@ -1,7 +1,7 @@
 //! Removes servers and their disks. Checks the request before the log decides, and explains a refusal.
 
+use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
-use crate::server::MetadataServer;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
@@ -10,7 +10,7 @@ use types::id::{DiskId, NodeId};
 use types::wire::admin::DiskSlots;
 use types::wire::metadata::MetadataError;
 
-impl MetadataServer {
+impl Fleet {
     /// Removes a server and its disks from the cluster. The disks must have no slots.
     ///
     /// # Errors
@@ -27,7 +27,7 @@ impl MetadataServer {
             node,
             revoked: false,
         };
-        match self.propose_raw(Command::Cluster(remove)).await? {
+        match self.core.propose_raw(Command::Cluster(remove)).await? {
             // A disk has got a slot in the meantime.
             Reply::Refused(Refusal::ServerInUse) => Err(in_use(node, &self.disks_of(node).await?)),
             reply => reply.into_result().map(drop),
@@ -43,7 +43,7 @@ impl MetadataServer {
             node,
             revoked: true,
         };
-        self.propose(Command::Cluster(revoke)).await.map(drop)
+        self.core.propose(Command::Cluster(revoke)).await.map(drop)
     }
 
     /// Admits servers that are locked out since a restore.
@@ -52,7 +52,7 @@ impl MetadataServer {
     /// When one of them is unknown or was removed, or the service does not answer.
     pub async fn let_in(&self, nodes: Vec<NodeId>) -> Result<(), MetadataError> {
         let let_in = ClusterCommand::LetIn { nodes };
-        self.propose(Command::Cluster(let_in)).await.map(drop)
+        self.core.propose(Command::Cluster(let_in)).await.map(drop)
     }
 
     /// Says in which rack a server stands. Groups that are laid out later, and balancing, go by it.
@@ -60,9 +60,9 @@ impl MetadataServer {
     /// # Errors
     /// When there is no such server, the name is too long, or the service does not answer.
     pub async fn set_rack(&self, node: NodeId, rack: Option<String>) -> Result<(), MetadataError> {
-        self.require_level(feature_level::RACKS).await?;
+        self.core.require_level(feature_level::RACKS).await?;
         let set = ClusterCommand::SetRack { node, rack };
-        self.propose(Command::Cluster(set)).await.map(drop)
+        self.core.propose(Command::Cluster(set)).await.map(drop)
     }
 
     /// Assigns a disk of a revoked server to another server.
@@ -72,11 +72,11 @@ impl MetadataServer {
     /// does not answer.
     pub async fn adopt_disk(&self, disk: DiskId, node: NodeId) -> Result<(), MetadataError> {
         // A server of an earlier build could no longer read the log.
-        if self.read(feature_level::of_cluster).await? < feature_level::SERVER_REMOVAL {
+        if self.core.read(feature_level::of_cluster).await? < feature_level::SERVER_REMOVAL {
             return Err(Refusal::LevelTooLow.into());
         }
         let adopt = Command::Cluster(ClusterCommand::AdoptDisk { disk, node });
-        match self.propose_raw(adopt).await? {
+        match self.core.propose_raw(adopt).await? {
             Reply::Refused(Refusal::DiskInUse) => {
                 let text = format!(
                     "{disk} is not for adoption: its server was not revoked, or another disk takes its place"
@@ -92,7 +92,7 @@ impl MetadataServer {
     /// # Errors
     /// When the service does not answer.
     pub async fn is_in_removed(&self, disk: DiskId) -> Result<bool, MetadataError> {
-        let disks = self.read(disks_of_removed_servers).await?;
+        let disks = self.core.read(disks_of_removed_servers).await?;
         Ok(disks.contains(&disk))
     }
 
@@ -106,6 +106,7 @@ impl MetadataServer {
     /// needed.
     pub(crate) async fn refuse_while_held(&self) -> Result<(), MetadataError> {
         match self
+            .core
             .read(|store| DELETION_HOLD.contains(store, &()))
             .await?
         {

@@ -3,43 +3,31 @@
 //! No run is read: a storage server knows how many shards each of its disks has. The count for a disk that is away is
 //! its last report, less the share of the slots that have moved to other disks since.
 
+use super::Fleet;
 use super::absence::{Absence, absence_between};
-use crate::health::checkup::disk_times::DiskTimes;
-use crate::health::checkup::gateways::GatewayRoll;
-use crate::health::checkup::job_reports::JobReports;
-use crate::health::checkup::troubles::ComplaintBoard;
-use crate::server::MetadataServer;
 use metadata_state::tables::{DISK_CONTENTS, DiskContentRow};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use types::wire::checkup::Part;
 use types::wire::metadata::MetadataError;
 use types::wire::redundancy::{DiskContent, DiskLoss};
-use types::wire::row_cache::RowCacheState;
 use types::wire::upkeep::{ClusterHealth, DiskCapacityReport};
-use types::{ByteCount, DiskId, NodeId};
+use types::{ByteCount, DiskId};
 
 /// Further absences are dropped until these are in the rows.
 const MAX_UNRECORDED: usize = 10_000;
 
 /// What this server has noticed since it leads.
 #[derive(Debug, Default)]
-pub(crate) struct Sightings {
-    pub(crate) disks: BTreeMap<DiskId, Sighting>,
-    pub(crate) silent_members: Vec<NodeId>,
-    /// Those that operators should know about.
-    pub(crate) row_caches: Vec<(NodeId, RowCacheState)>,
-    pub(crate) gateways: GatewayRoll,
-    pub(crate) complaints: ComplaintBoard,
-    pub(crate) disk_times: DiskTimes,
-    pub(crate) jobs: JobReports,
+pub(super) struct Sightings {
+    disks: BTreeMap<DiskId, Sighting>,
     /// Absences that have ended, and are not in the rows yet.
-    pub(crate) interruptions: Vec<(Part, Absence)>,
+    pub(super) interruptions: Vec<(Part, Absence)>,
 }
 
 impl Sightings {
     /// A gateway reads this disk, although the disk does not report. It stays as it has last reported.
-    pub(crate) fn note_readable(&mut self, disk: DiskId) {
+    fn note_readable(&mut self, disk: DiskId) {
         let unknown = Sighting {
             at: Instant::now(),
             held: None,
@@ -51,7 +39,7 @@ impl Sightings {
         (sighting.at, sighting.open_seconds) = (unknown.at, None);
     }
 
-    pub(crate) fn note_interruption(&mut self, part: Part, absence: Option<Absence>) {
+    fn note_interruption(&mut self, part: Part, absence: Option<Absence>) {
         if self.interruptions.len() < MAX_UNRECORDED {
             self.interruptions
                 .extend(absence.map(|absence| (part, absence)));
@@ -70,9 +58,9 @@ pub(crate) struct Sighting {
     open_seconds: Option<u64>,
 }
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) fn note_sightings(&self, notes: &[DiskCapacityReport]) {
-        let placement = self.fleet.known_placement();
+        let placement = self.known_placement();
         let mut sightings = self.sightings.lock();
         for note in notes {
             let slots = placement.slots_of(note.disk).len() as u64;
@@ -95,14 +83,32 @@ impl MetadataServer {
         }
     }
 
-    /// Adds what is lost with these disks, and which metadata servers are away.
+    /// Counts an absence towards flapping.
+    pub(crate) fn note_interruption(&self, part: Part, absence: Option<Absence>) {
+        self.sightings.lock().note_interruption(part, absence);
+    }
+
+    /// The last report of each disk that `is_kept`. The others are forgotten.
+    pub(crate) fn retain_sightings(
+        &self,
+        is_kept: impl Fn(DiskId, &Sighting) -> bool,
+    ) -> BTreeMap<DiskId, Sighting> {
+        let disks = &mut self.sightings.lock().disks;
+        disks.retain(|disk, seen| is_kept(*disk, seen));
+        disks.clone()
+    }
+
+    /// For when this server ceases to lead.
+    pub(crate) fn forget_sightings(&self) {
+        *self.sightings.lock() = Sightings::default();
+    }
+
+    /// Adds what is lost with these disks.
     pub(crate) async fn with_losses(
         &self,
         mut health: ClusterHealth,
         away: BTreeSet<DiskId>,
     ) -> Result<ClusterHealth, MetadataError> {
-        health.silent_members = self.sightings.lock().silent_members.clone();
-        health.row_caches = self.sightings.lock().row_caches.clone();
         if away.is_empty() {
             return Ok(health);
         }
@@ -130,6 +136,16 @@ impl MetadataServer {
         });
         health.away = losses.await?;
         Ok(health)
+    }
+
+    /// A gateway has read from the disk.
+    pub(crate) fn note_readable(&self, disk: DiskId) {
+        self.disk_reports.lock().note_readable(disk);
+        self.sightings.lock().note_readable(disk);
+    }
+
+    pub(crate) fn last_reported(&self, disk: DiskId) -> Option<Instant> {
+        self.disk_reports.lock().last_reported(disk)
     }
 }
 

@@ -13,9 +13,9 @@
 //! A disk that refuses writes for ten minutes is dying. Its slots move away as if it were drained, while it can still
 //! be read. The slots of a disk that stays away move first (`healing/`).
 
+use super::Fleet;
 use super::disk_reports::{DiskReports, MoveGoals, TargetDisks};
 use super::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::MAX_MOVES;
@@ -53,34 +53,29 @@ pub(crate) struct SlotMoves {
     last_round: Option<(Instant, u64)>,
 }
 
-impl Job<MetadataServer> for SlotMoves {
-    async fn step(
-        &mut self,
-        server: &Arc<MetadataServer>,
-        turn: &Turn,
-    ) -> Result<Outcome, Failure> {
-        let since = *server
-            .fleet
+impl Job<Fleet> for SlotMoves {
+    async fn step(&mut self, fleet: &Arc<Fleet>, turn: &Turn) -> Result<Outcome, Failure> {
+        let since = *fleet
             .disk_reports
             .lock()
             .leads_since
             .get_or_insert_with(Instant::now);
-        if !server.is_round_due(&mut self.last_round).await {
+        if !fleet.is_round_due(&mut self.last_round).await {
             return Ok(Outcome::NotDue);
         }
-        server.move_round(since).await?;
-        let moving = server.fleet.placement.lock().moving.len();
+        fleet.move_round(since).await?;
+        let moving = fleet.placement.lock().moving.len();
         turn.report(format!("moving slots: {moving}"));
         Ok(
-            match moving == 0 && server.fleet.disk_reports.lock().healing.has_slots_away() {
+            match moving == 0 && fleet.disk_reports.lock().healing.has_slots_away() {
                 true => Outcome::waiting("disks with slots are away: strongroom repair status"),
                 false => Outcome::more_if(moving > 0),
             },
         )
     }
 
-    fn forget(server: &MetadataServer) {
-        *server.fleet.disk_reports.lock() = DiskReports::default();
+    fn forget(fleet: &Fleet) {
+        *fleet.disk_reports.lock() = DiskReports::default();
     }
 }
 
@@ -108,7 +103,7 @@ fn read_wanted(
     Ok(Some((MoveGoals::read(store, placement, dying)?, moving)))
 }
 
-impl MetadataServer {
+impl Fleet {
     /// `last` is when the last round began, and with which version of the table.
     async fn is_round_due(&self, last: &mut Option<(Instant, u64)>) -> bool {
         let table =
@@ -118,7 +113,7 @@ impl MetadataServer {
         };
         let rest = Duration::from_secs((groups / GROUPS_PER_ROUND) as u64).min(LONGEST_REST);
         let rests = last.is_some_and(|(at, known)| known == version && at.elapsed() < rest)
-            && self.fleet.disk_reports.lock().arrived.is_empty();
+            && self.disk_reports.lock().arrived.is_empty();
         if !rests {
             *last = Some((Instant::now(), version));
         }
@@ -128,14 +123,13 @@ impl MetadataServer {
     /// Continues the moves under way, ends those that are complete or no longer wanted, and begins new ones.
     async fn move_round(&self, leads_since: Instant) -> Result<(), MetadataError> {
         let healing = self.healing_round().await?;
-        let dying = self.fleet.disk_reports.lock().dying();
-        let looks = self.fleet.disk_reports.lock().layout.takes_a_look();
+        let dying = self.disk_reports.lock().dying();
+        let looks = self.disk_reports.lock().layout.takes_a_look();
         let read = move |store: &Store, placement: &PlacementIndex| {
             read_wanted(store, placement, &dying, looks)
         };
         let (placement, wanted) = self.read_with_placement(read).await?;
-        self.fleet
-            .disk_reports
+        self.disk_reports
             .lock()
             .arrived
             .retain(|group, _| placement.moving.binary_search(group).is_ok());
@@ -145,7 +139,7 @@ impl MetadataServer {
         self.follow_cluster(&placement, &mut wanted).await;
         let (mut open, mut ends) = (Vec::new(), Vec::new());
         {
-            let movers = self.fleet.disk_reports.lock();
+            let movers = self.disk_reports.lock();
             for (id, seen) in &moving {
                 let group = &placement.groups[id];
                 let Some(moving) = group.moving else { continue };
@@ -174,7 +168,8 @@ impl MetadataServer {
             .collect::<Result<(), _>>()?;
         for moves in ends.chunks(MAX_MOVES) {
             let moves = moves.to_vec();
-            self.propose_cluster_change(ClusterCommand::EndMoves { moves })
+            self.core
+                .propose_cluster_change(ClusterCommand::EndMoves { moves })
                 .await?;
         }
         let held = &healing.holds_others;
@@ -194,7 +189,7 @@ impl MetadataServer {
             ready,
             full,
             silent,
-        } = self.fleet.disk_reports.lock().takers(&wanted.takers);
+        } = self.disk_reports.lock().takers(&wanted.takers);
         let Some(mut planned) = self.plan_moves(placement, wanted, &ready, &full) else {
             return Ok(());
         };
@@ -203,7 +198,8 @@ impl MetadataServer {
         let all_heard = silent.is_empty() && held.is_empty();
         if wanted.balance && planned.is_empty() && placement.moving.is_empty() && all_heard {
             tracing::info!("the disks have as many slots for their size as they can have");
-            self.propose_cluster_change(ClusterCommand::Balance { on: false })
+            self.core
+                .propose_cluster_change(ClusterCommand::Balance { on: false })
                 .await?;
         }
         Ok(())
@@ -222,7 +218,8 @@ impl MetadataServer {
         };
         for moves in planned.chunks(MAX_MOVES) {
             let moves = moves.iter().map(begin).collect();
-            self.propose_cluster_change(ClusterCommand::BeginMoves { moves })
+            self.core
+                .propose_cluster_change(ClusterCommand::BeginMoves { moves })
                 .await?;
         }
         Ok(())
@@ -250,7 +247,7 @@ impl MetadataServer {
                 slots: vec![slot],
             },
         };
-        match self.propose_raw(Command::Namespace(close)).await? {
+        match self.core.propose_raw(Command::Namespace(close)).await? {
             // Somebody else has raised it. The next round looks again.
             Reply::Refused(Refusal::EpochNotRaised { .. }) => Ok(()),
             reply => reply.into_result().map(drop),
@@ -262,9 +259,9 @@ impl MetadataServer {
         &self,
         notes: Vec<DiskCapacityReport>,
     ) -> Result<(), MetadataError> {
-        super::bounded(notes.len())?;
+        super::tasks::bounded(notes.len())?;
         self.note_sightings(&notes);
-        let mut movers = self.fleet.disk_reports.lock();
+        let mut movers = self.disk_reports.lock();
         for note in notes {
             let disk = note.disk;
             if let Some(now) = note.capacity {
@@ -286,7 +283,7 @@ impl MetadataServer {
 
     /// The weights of disks, by their known capacities.
     pub(crate) fn weights(&self, disks: &[Disk]) -> DiskWeights {
-        DiskWeights::by_class(disks, &self.fleet.disk_reports.lock().capacities)
+        DiskWeights::by_class(disks, &self.disk_reports.lock().capacities)
     }
 
     /// The slots that a disk has to take over. The namespace has already closed them.
@@ -295,8 +292,7 @@ impl MetadataServer {
         disk: DiskId,
         room: u32,
     ) -> Result<Vec<MoveTask>, MetadataError> {
-        self.fleet
-            .disk_reports
+        self.disk_reports
             .lock()
             .heard
             .insert(disk, (Instant::now(), room));
@@ -318,14 +314,14 @@ impl MetadataServer {
             Ok(tasks)
         });
         let mut tasks = tasks.await?;
-        let reports = self.fleet.disk_reports.lock();
+        let reports = self.disk_reports.lock();
         tasks.sort_by_key(|task| reports.healing.urgency(task.group));
         Ok(tasks)
     }
 
     /// Records that a disk has copied a slot completely. It gets the slot in the next round.
     pub(crate) async fn moved(&self, disk: DiskId, done: MoveTask) -> Result<(), MetadataError> {
-        let mut movers = self.fleet.disk_reports.lock();
+        let mut movers = self.disk_reports.lock();
         movers.arrived.insert(done.group, (disk, done));
         Ok(())
     }
@@ -341,7 +337,7 @@ pub(crate) fn closing_epoch(
     closed.filter(|closed| *closed > group.epoch)
 }
 
-impl MetadataServer {
+impl Fleet {
     /// Begins to move all slots of a disk to others, or stops it.
     ///
     /// # Errors
@@ -355,7 +351,7 @@ impl MetadataServer {
                 MoveGoals::read(store, placement, &BTreeSet::new())
             };
             let (placement, mut wanted) = self.read_with_placement(read).await?;
-            wanted.takers = &wanted.takers - &self.fleet.disk_reports.lock().dying();
+            wanted.takers = &wanted.takers - &self.disk_reports.lock().dying();
             wanted.drained.insert(disk);
             wanted.takers.remove(&disk);
             let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
@@ -372,7 +368,8 @@ impl MetadataServer {
                 return Err(MetadataError::DisksUnchanged(text));
             }
         }
-        self.propose_cluster_change(ClusterCommand::DrainDisk { disk, drain })
+        self.core
+            .propose_cluster_change(ClusterCommand::DrainDisk { disk, drain })
             .await?;
         match drain {
             true => tracing::info!(%disk, "the disk is drained"),
@@ -389,11 +386,12 @@ impl MetadataServer {
         self.require_slot_moves().await?;
         self.refuse_while_held().await?;
         if self.is_healed(disk).await? {
-            self.propose_cluster_change(ClusterCommand::DrainDisk { disk, drain: true })
+            self.core
+                .propose_cluster_change(ClusterCommand::DrainDisk { disk, drain: true })
                 .await?;
         }
         let remove = Command::Cluster(ClusterCommand::RemoveDisk { disk });
-        match self.propose_raw(remove).await? {
+        match self.core.propose_raw(remove).await? {
             Reply::Refused(Refusal::DiskInUse) => {
                 let text = format!("{disk} is not drained, or still has slots");
                 Err(MetadataError::DisksUnchanged(text))
@@ -409,12 +407,12 @@ impl MetadataServer {
     /// When the feature level is too low, or the service does not answer.
     pub async fn balance(&self, on: bool) -> Result<(), MetadataError> {
         self.require_slot_moves().await?;
-        let level = self.read(feature_level::of_cluster).await?;
+        let level = self.core.read(feature_level::of_cluster).await?;
         let command = match !on && level >= feature_level::AUTOMATIC_LAYOUT {
             true => ClusterCommand::StopBalancing,
             false => ClusterCommand::Balance { on },
         };
-        self.propose_cluster_change(command).await
+        self.core.propose_cluster_change(command).await
     }
 
     /// How many slots each disk has.
@@ -422,7 +420,7 @@ impl MetadataServer {
     /// # Errors
     /// When the service does not answer.
     pub async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
-        let dying = self.fleet.disk_reports.lock().dying();
+        let dying = self.disk_reports.lock().dying();
         let read = move |store: &Store, placement: &PlacementIndex| {
             let drains = DRAINS.entries(store, &[]).map(|row| Ok(row?.0));
             let drains: BTreeSet<DiskId> = drains.collect::<Result<_, StoreError>>()?;
@@ -432,7 +430,7 @@ impl MetadataServer {
         let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
         let dispensable_racks =
             dispensable_racks(&wanted.layout(&placement, &nobody, &nobody, &weights));
-        let movers = self.fleet.disk_reports.lock();
+        let movers = self.disk_reports.lock();
         let of_disk = |disk: &Disk| DiskSlots {
             disk: disk.id,
             node: disk.node,
@@ -454,7 +452,7 @@ impl MetadataServer {
 
     pub(crate) async fn require_slot_moves(&self) -> Result<(), MetadataError> {
         // A server of an earlier build could no longer read the log.
-        match self.read(feature_level::of_cluster).await? < feature_level::SLOT_MOVES {
+        match self.core.read(feature_level::of_cluster).await? < feature_level::SLOT_MOVES {
             true => Err(Refusal::LevelTooLow.into()),
             false => Ok(()),
         }

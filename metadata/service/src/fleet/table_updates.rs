@@ -1,7 +1,7 @@
 //! Hands out the group table: whole, or what has changed in it.
 
+use super::Fleet;
 use super::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::Store;
 use metadata_state::tables::{REPAIRS, SHARD_DELETIONS};
@@ -9,7 +9,7 @@ use types::placement::{GroupTable, TableUpdate};
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep_news::{UpkeepNews, WaitingTasks};
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) async fn group_table(
         &self,
         known: u64,

@@ -5,8 +5,7 @@
 
 use super::disks_of_servers::{disks_in, disks_of_removed_servers};
 use super::repair_tally::{SlotSet, slot_bit};
-use super::unreadable_uploads;
-use crate::server::MetadataServer;
+use super::{Fleet, unreadable_uploads};
 use metadata_state::queries::datasets::{self, KeptObject};
 use metadata_state::queries::object_lookup::runs_covering;
 use metadata_state::queries::versions::{self, VersionCursor};
@@ -82,13 +81,13 @@ impl RunJudge for DegradedGroups {
     }
 }
 
-impl MetadataServer {
+impl Fleet {
     /// Objects after `after` that cannot be read now, as far as this leader knows, or could not without a server.
     ///
     /// # Errors
     /// When the service does not answer.
     pub async fn unreadable(
-        self: &Arc<Self>,
+        &self,
         without: Option<NodeId>,
         after: Option<(BucketId, ObjectKey)>,
     ) -> Result<UnreadablePage, MetadataError> {
@@ -105,6 +104,7 @@ impl MetadataServer {
             }
             let dataset = after.0;
             if self
+                .core
                 .read(move |store| DATASETS.contains(store, &dataset))
                 .await?
             {
@@ -117,7 +117,7 @@ impl MetadataServer {
         let mut from = from.unwrap_or_else(|| VersionCursor::at(Vec::new()));
         loop {
             let groups = Arc::clone(&short);
-            let page = self.read(move |store| page(store, &*groups, &from));
+            let page = self.core.read(move |store| page(store, &*groups, &from));
             let (objects, next) = page.await?;
             for UnreadableVersion { object, .. } in objects {
                 // Several versions of an object may be unreadable.
@@ -150,7 +150,9 @@ impl MetadataServer {
         let mut found = UnreadablePage::default();
         loop {
             let judge = Arc::clone(&short);
-            let page = self.read(move |store| kept_page(store, &*judge, after.as_ref()));
+            let page = self
+                .core
+                .read(move |store| kept_page(store, &*judge, after.as_ref()));
             let page = page.await?;
             found.objects.extend(page.objects);
             let is_full = found.objects.len() >= NAMED || began.elapsed() >= ANSWERED_WITHIN;
@@ -177,8 +179,9 @@ impl MetadataServer {
         let mut found = UnreadablePage::default();
         loop {
             let judge = Arc::clone(&short);
-            let page =
-                self.read(move |store| unreadable_uploads::page(store, &*judge, from.as_ref()));
+            let page = self
+                .core
+                .read(move |store| unreadable_uploads::page(store, &*judge, from.as_ref()));
             let (uploads, next) = page.await?;
             found
                 .objects
@@ -192,12 +195,12 @@ impl MetadataServer {
         }
     }
 
-    pub(crate) async fn find_degraded_groups(
-        self: &Arc<Self>,
+    pub(super) async fn find_degraded_groups(
+        &self,
         without: Option<NodeId>,
     ) -> Result<DegradedGroups, MetadataError> {
         let tally = self.tally().await?;
-        let heard = self.fleet.disk_reports.lock().reached();
+        let heard = self.disk_reports.lock().reached();
         self.read_placed(move |store, placement| {
             let mut away = disks_of_removed_servers(store)?;
             away.extend(disks_in(store, |node| Some(node) == without)?);

@@ -7,7 +7,8 @@
 //! This destroys the row. The log and snapshots still contain the wrapped key, sealed, until their files are removed.
 //! Only replacing the ring key protects against these copies.
 
-use crate::server::{DELETIONS_HELD, MetadataServer};
+use super::Keys;
+use crate::base::DELETIONS_HELD;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::queries::removals::removals_are_held;
@@ -23,9 +24,9 @@ const RESERVED_FOR_MS: u64 = 600_000;
 /// Most ids that one round looks at.
 const IDS_PER_ROUND: usize = 100;
 
-impl MetadataServer {
+impl Keys {
     /// Gives up an id that was reserved for a bucket. If that fails, the next round does it.
-    pub(crate) async fn give_up(&self, bucket: BucketId) {
+    pub(crate) async fn give_up_id(&self, bucket: BucketId) {
         if let Err(error) = self.try_to_give_up(bucket).await {
             tracing::debug!(%bucket, %error, "giving up its id failed, and will be tried again");
         }
@@ -33,7 +34,7 @@ impl MetadataServer {
 
     async fn try_to_give_up(&self, bucket: BucketId) -> Result<Outcome, MetadataError> {
         let retire = Command::Namespace(NamespaceCommand::RetireBucketId { bucket });
-        self.propose(retire).await?;
+        self.core.propose(retire).await?;
         self.try_to_destroy_keys(bucket).await
     }
 
@@ -46,13 +47,13 @@ impl MetadataServer {
     }
 
     async fn try_to_destroy_keys(&self, bucket: BucketId) -> Result<Outcome, MetadataError> {
-        if self.read(removals_are_held).await? {
+        if self.core.read(removals_are_held).await? {
             return Ok(Outcome::waiting(DELETIONS_HELD));
         }
         let destroy = Command::Cluster(ClusterCommand::DestroyKeks { bucket });
-        self.propose(destroy).await?;
+        self.core.propose(destroy).await?;
         let forget = Command::Namespace(NamespaceCommand::ForgetBucketId { bucket });
-        self.propose(forget).await?;
+        self.core.propose(forget).await?;
         Ok(Outcome::Idle)
     }
 }
@@ -61,17 +62,13 @@ impl MetadataServer {
 #[derive(Default)]
 pub(crate) struct LeftoverKeys;
 
-impl Job<MetadataServer> for LeftoverKeys {
-    async fn step(
-        &mut self,
-        server: &Arc<MetadataServer>,
-        turn: &Turn,
-    ) -> Result<Outcome, Failure> {
+impl Job<Keys> for LeftoverKeys {
+    async fn step(&mut self, keys: &Arc<Keys>, turn: &Turn) -> Result<Outcome, Failure> {
         let mut outcome = Outcome::Idle;
-        for (bucket, row) in server.read(leftover_bucket_ids).await? {
+        for (bucket, row) in keys.core.read(leftover_bucket_ids).await? {
             let done = match row {
-                BucketIdRow::Retired => server.try_to_destroy_keys(bucket).await,
-                BucketIdRow::Reserved { .. } => server.try_to_give_up(bucket).await,
+                BucketIdRow::Retired => keys.try_to_destroy_keys(bucket).await,
+                BucketIdRow::Reserved { .. } => keys.try_to_give_up(bucket).await,
             };
             match done {
                 Ok(done) => outcome = done,

@@ -8,9 +8,10 @@ mod removal;
 
 pub(crate) use removal::DueRemovals;
 
+use super::Keys;
+use crate::base::DELETIONS_HELD;
 use crate::errors::report_damaged;
 use crate::keyring::named_keys::NamedKeyContext;
-use crate::server::{DELETIONS_HELD, MetadataServer};
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{ClusterCommand, Command, NamedKeyCommand};
@@ -58,27 +59,27 @@ fn propose(command: NamedKeyCommand) -> Command {
     Command::Cluster(ClusterCommand::NamedKey(command))
 }
 
-impl MetadataServer {
+impl Keys {
     pub(crate) async fn add_named_key(&self, new: NewNamedKey) -> Result<(), MetadataError> {
         if !is_key_name(&new.name) {
             let text = format!("a key's name has 1 to {MAX_KEY_NAME} letters, digits, _, . and -");
             return Err(MetadataError::Malformed(text));
         }
-        crate::objects::limits::bounded_label(&new.label)?;
-        self.note_level().await?;
+        crate::limits::bounded_label(&new.label)?;
+        self.core.note_level().await?;
         let key = OutsideKey::new(*seal::key::random_data_key().expose());
         let context = NamedKeyContext {
             name: &new.name,
             tenant: new.tenant,
             label: &new.label,
         };
-        let secret = self.keys.seal_named_key(context, &key);
+        let secret = self.core.keyring.seal_named_key(context, &key);
         let add = NamedKeyCommand::Add { new, secret };
-        self.propose(propose(add)).await.map(drop)
+        self.core.propose(propose(add)).await.map(drop)
     }
 
     pub(crate) async fn named_keys(&self) -> Result<Vec<NamedKeyInfo>, MetadataError> {
-        let held = self.read(held_keys).await?;
+        let held = self.core.read(held_keys).await?;
         Ok(held.into_iter().map(|(key, _)| key).collect())
     }
 
@@ -98,7 +99,7 @@ impl MetadataServer {
             self.check_removal(&name, days).await?;
         }
         let change = NamedKeyCommand::Change { name, change };
-        self.propose(propose(change)).await.map(drop)
+        self.core.propose(propose(change)).await.map(drop)
     }
 
     /// A named key for the objects of a bucket.
@@ -107,7 +108,7 @@ impl MetadataServer {
         bucket: BucketId,
         name: String,
     ) -> Result<NamedKey, MetadataError> {
-        let found = self.read(move |store| {
+        let found = self.core.read(move |store| {
             let of = BUCKETS.get(store, &storing_bucket(store, bucket)?)?;
             Ok((of, NAMED_KEYS.get(store, &name)?))
         });
@@ -121,7 +122,7 @@ impl MetadataServer {
         }
         match key.state {
             NamedKeyState::Active => {
-                let opened = self.keys.open_named_key(context(&key), &secret);
+                let opened = self.core.keyring.open_named_key(context(&key), &secret);
                 let opened = opened.map_err(|error| report_damaged("a named key", bucket, error));
                 opened.map(NamedKey::Active)
             }
@@ -138,16 +139,18 @@ impl MetadataServer {
     ) -> Result<NamedKeyUses, MetadataError> {
         let asked = name.clone();
         let key = self
+            .core
             .read(move |store| NAMED_KEYS.get(store, &asked))
             .await?;
         let Some(NamedKeyRow::Held { key, .. }) = key else {
             return Err(MetadataError::NoSuchNamedKey);
         };
-        let buckets = self.read(move |store| buckets_of(store, &key)).await?;
+        let buckets = self.core.read(move |store| buckets_of(store, &key)).await?;
         // Objects that only versions of data sets have come last.
         if let Some(after) = &after {
             let dataset = after.0;
             if self
+                .core
                 .read(move |store| DATASETS.contains(store, &dataset))
                 .await?
             {
@@ -165,7 +168,10 @@ impl MetadataServer {
             let mut from = resumed.unwrap_or_else(|| VersionCursor::at(bucket.bytes()));
             loop {
                 let bucket = *bucket;
-                let page = self.read(move |store| page(store, bucket, &from)).await?;
+                let page = self
+                    .core
+                    .read(move |store| page(store, bucket, &from))
+                    .await?;
                 let Some(last) = page.last().map(|seen| (seen.key.clone(), seen.born)) else {
                     break;
                 };
@@ -211,6 +217,7 @@ impl MetadataServer {
         loop {
             let from = after.take();
             let page = self
+                .core
                 .read(move |store| {
                     let kept = kept_objects(store, from.as_ref(), AT_ONCE)?;
                     let with_row = |kept: KeptObject| {
@@ -256,7 +263,7 @@ impl MetadataServer {
         let Some((version, sealed)) = &seen.object else {
             return Ok(false);
         };
-        let opener = self.opener(bucket, sealed).await?;
+        let opener = self.core.opener(bucket, sealed).await?;
         let attributes: Attributes = opener
             .open_attributes(&seen.key, *version, sealed)
             .map_err(|error| report_damaged("the attributes of an object", bucket, error))?;
@@ -268,13 +275,10 @@ impl MetadataServer {
 }
 
 /// Seals named keys again after the ring key was replaced, and removes those whose waiting period is over.
-impl Job<MetadataServer> for DueRemovals {
-    async fn step(
-        &mut self,
-        server: &Arc<MetadataServer>,
-        turn: &Turn,
-    ) -> Result<Outcome, Failure> {
-        let (held, now_ms, is_held) = server
+impl Job<Keys> for DueRemovals {
+    async fn step(&mut self, keys: &Arc<Keys>, turn: &Turn) -> Result<Outcome, Failure> {
+        let (held, now_ms, is_held) = keys
+            .core
             .read(|store| {
                 let now_ms = cluster_time_ms(store)?;
                 Ok((held_keys(store)?, now_ms, removals_are_held(store)?))
@@ -289,17 +293,17 @@ impl Job<MetadataServer> for DueRemovals {
             {
                 due.push((name.clone(), due_ms));
             }
-            if !server.keys.is_current(&secret)
-                && let Ok(opened) = server.keys.open_named_key(context(&key), &secret)
+            if !keys.core.keyring.is_current(&secret)
+                && let Ok(opened) = keys.core.keyring.open_named_key(context(&key), &secret)
             {
-                let to = server.keys.seal_named_key(context(&key), &opened);
+                let to = keys.core.keyring.seal_named_key(context(&key), &opened);
                 let from = secret;
-                server
+                keys.core
                     .propose(propose(NamedKeyCommand::Reseal { name, from, to }))
                     .await?;
             }
         }
-        let outcome = server.remove_due_keys(self, due, turn.deadline()).await?;
+        let outcome = keys.remove_due_keys(self, due, turn.deadline()).await?;
         Ok(match is_held {
             true => Outcome::waiting(DELETIONS_HELD),
             false => outcome,

@@ -1,9 +1,9 @@
 //! Gives a bucket another label. Everybody goes by it at once; what is stored is sealed again in the background
 //! (`leader/key_rotation.rs`).
 
+use super::Keys;
 use crate::errors::unexpected_reply;
-use crate::objects::limits::bounded_label;
-use crate::server::MetadataServer;
+use crate::limits::bounded_label;
 use metadata_state::command::{Command, RelabelBucket};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
@@ -15,7 +15,7 @@ use types::wire::metadata::MetadataError;
 /// Stands for a bucket's owner. Operators have numbers from 1 on.
 const OWNER: u64 = 0;
 
-impl MetadataServer {
+impl Keys {
     /// Gives a bucket a label that covers its present one, for its owner.
     pub(crate) async fn raise_label(
         &self,
@@ -44,14 +44,14 @@ impl MetadataServer {
     pub async fn relabel(&self, by: u64, change: Relabel) -> Result<Relabelled, MetadataError> {
         bounded_label(&change.to)?;
         // A server of an earlier build could no longer read the log.
-        self.require_level(feature_level::RELABELLING).await?;
+        self.core.require_level(feature_level::RELABELLING).await?;
         let bucket = change.bucket;
         let relabel = RelabelBucket {
             by,
             kek_version: self.install_next(bucket).await?,
             change,
         };
-        match self.propose(Command::Relabel(relabel)).await? {
+        match self.core.propose(Command::Relabel(relabel)).await? {
             Reply::Done => {
                 tracing::warn!(operator = by, %bucket, "a bucket has another label");
                 Ok(Relabelled::Done)

@@ -3,10 +3,10 @@
 //! From feature level 8 on, its position is recorded after every round, and a new leader goes on from there. The pages
 //! after that position may have been sealed again already. The walk then finds nothing in them, which is true.
 
+use super::Keys;
 use crate::errors::report_damaged;
 use crate::keyring::{BucketKey, Resealer};
 use crate::rows::versions;
-use crate::server::MetadataServer;
 use metadata_state::command::{Command, NamespaceCommand, ResealRows, ResealedRow};
 use metadata_state::feature_level;
 use metadata_state::queries::stale_rows::{self, ResealPosition};
@@ -32,21 +32,21 @@ pub(super) struct ResealWalk {
 impl ResealWalk {
     /// Goes on with the last walk under the current key, or begins the next one.
     pub(super) async fn after(
-        server: &MetadataServer,
+        keys: &Keys,
         bucket_row: &BucketRow,
         last: Option<ResealWalkRow>,
     ) -> Result<Self, MetadataError> {
         let (bucket, kek_version) = (bucket_row.bucket.id, bucket_row.kek_version);
-        let mut keys = BTreeMap::new();
-        for version in server.read(move |store| versions(store, bucket)).await? {
-            keys.insert(version, server.bucket_key(bucket, version).await?);
+        let mut by_version = BTreeMap::new();
+        for version in keys.core.read(move |store| versions(store, bucket)).await? {
+            by_version.insert(version, keys.core.bucket_key(bucket, version).await?);
         }
-        let key = server.bucket_key(bucket, kek_version).await?;
+        let key = keys.core.bucket_key(bucket, kek_version).await?;
         let sealed = last.as_ref().and_then(|last| last.position.as_ref());
         let (at, row) = match (sealed.and_then(|sealed| key.open_position(sealed)), last) {
             (Some(at), Some(last)) => (at, last),
             (_, last) => {
-                let now_ms = server.read(cluster_time_ms).await?;
+                let now_ms = keys.core.read(cluster_time_ms).await?;
                 let row = ResealWalkRow {
                     kek_version,
                     pass: last.map_or(1, |last| last.pass.saturating_add(1)),
@@ -64,7 +64,7 @@ impl ResealWalk {
             bucket,
             row,
             key,
-            resealer: Resealer::new(bucket_row, keys).ok_or(MetadataError::RowDamaged)?,
+            resealer: Resealer::new(bucket_row, by_version).ok_or(MetadataError::RowDamaged)?,
             at: Some(at),
         })
     }
@@ -74,27 +74,23 @@ impl ResealWalk {
     }
 
     /// Walks to the end, or until `until` has passed. After an error the walk must be dropped.
-    pub(super) async fn go_on(
-        &mut self,
-        server: &MetadataServer,
-        until: Instant,
-    ) -> Result<(), MetadataError> {
+    pub(super) async fn go_on(&mut self, keys: &Keys, until: Instant) -> Result<(), MetadataError> {
         while let Some(at) = self.at.clone() {
-            self.at = self.reseal_page(server, at).await?;
+            self.at = self.reseal_page(keys, at).await?;
             if Instant::now() >= until {
                 break;
             }
         }
         self.row.position = self.at.as_ref().map(|at| self.key.seal_position(at));
-        self.row.at_ms = server.read(cluster_time_ms).await?;
+        self.row.at_ms = keys.core.read(cluster_time_ms).await?;
         let (bucket, walk) = (self.bucket, self.row.clone());
         if self.has_ended() {
             let (stale, unreadable) = (walk.stale, walk.unreadable);
             tracing::info!(%bucket, stale, unreadable, "the rows of a bucket were looked through for old keys");
         }
-        if server.read(feature_level::of_namespace).await? >= feature_level::RESEAL_WALKS {
+        if keys.core.read(feature_level::of_namespace).await? >= feature_level::RESEAL_WALKS {
             let note = NamespaceCommand::NoteResealWalk { bucket, walk };
-            server.propose(Command::Namespace(note)).await?;
+            keys.core.propose(Command::Namespace(note)).await?;
         }
         Ok(())
     }
@@ -102,11 +98,12 @@ impl ResealWalk {
     /// Returns where the walk goes on.
     async fn reseal_page(
         &mut self,
-        server: &MetadataServer,
+        keys: &Keys,
         at: ResealPosition,
     ) -> Result<Option<ResealPosition>, MetadataError> {
         let (bucket, kek_version, from) = (self.bucket, self.row.kek_version, at.clone());
-        let page = server
+        let page = keys
+            .core
             .read(move |store| stale_rows::find_stale_rows(store, bucket, kek_version, &from))
             .await?;
         let mut rows = Vec::with_capacity(page.stale.len());
@@ -131,7 +128,7 @@ impl ResealWalk {
                 kek_version,
                 rows,
             });
-            server.propose(Command::Namespace(reseal)).await?;
+            keys.core.propose(Command::Namespace(reseal)).await?;
         }
         Ok(page.next.filter(|next| !(stuck && *next == at)))
     }

@@ -14,10 +14,11 @@
 //! Object data does not change. A bucket's key only seals data keys and values in rows. Several buckets are walked at
 //! once (`reseal_walk.rs`). While deletions are held after a restore, no key is destroyed.
 
+use super::Keys;
 use super::reseal_walk::{ResealWalk, resealing_walks};
+use crate::base::DELETIONS_HELD;
 use crate::config::Pace;
 use crate::rows::versions;
-use crate::server::{DELETIONS_HELD, MetadataServer};
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_raft::time::millis;
@@ -73,28 +74,24 @@ enum RotationStep {
     Wait(&'static str),
 }
 
-impl Job<MetadataServer> for KeyRotation {
-    async fn step(
-        &mut self,
-        server: &Arc<MetadataServer>,
-        turn: &Turn,
-    ) -> Result<Outcome, Failure> {
-        let interval = server.config.pace.look_interval();
+impl Job<Keys> for KeyRotation {
+    async fn step(&mut self, keys: &Arc<Keys>, turn: &Turn) -> Result<Outcome, Failure> {
+        let interval = keys.core.config.pace.look_interval();
         if !self.is_walking() || self.looked.is_none_or(|at| at.elapsed() >= interval) {
             (self.looked, self.failure) = (Some(Instant::now()), None);
             if !self.none_worn {
-                self.none_worn = server.replace_worn(turn).await?;
+                self.none_worn = keys.replace_worn(turn).await?;
             }
-            server.begin_due(self).await?;
+            keys.begin_due(self).await?;
         }
-        server.continue_walks(self, turn.deadline()).await?;
+        keys.continue_walks(self, turn.deadline()).await?;
         if let Some(failure) = &self.failure {
             turn.fail(failure);
         }
         if !self.is_walking() {
             return Ok(self.obstacle.map_or(Outcome::Idle, Outcome::waiting));
         }
-        let walks = server.read(resealing_walks).await?;
+        let walks = keys.core.read(resealing_walks).await?;
         if let Some(slowest) = walks.iter().max_by_key(|walk| walk.seconds_left) {
             turn.report(format!("the longest pass is at {slowest}"));
         }
@@ -108,7 +105,7 @@ impl KeyRotation {
     }
 }
 
-impl MetadataServer {
+impl Keys {
     /// Gives a bucket a new key, unless it no longer uses version `from`.
     pub(crate) async fn rotate_key(
         &self,
@@ -116,33 +113,39 @@ impl MetadataServer {
         from: u32,
     ) -> Result<BucketKeyVersions, MetadataError> {
         // A server of an earlier build could no longer read the log.
-        if self.read(feature_level::of_namespace).await? < feature_level::KEY_ROTATION {
+        if self.core.read(feature_level::of_namespace).await? < feature_level::KEY_ROTATION {
             return Err(Refusal::LevelTooLow.into());
         }
-        let known = self.read(move |store| key_versions(store, bucket)).await?;
+        let known = self
+            .core
+            .read(move |store| key_versions(store, bucket))
+            .await?;
         let known = known.ok_or(MetadataError::NoSuchBucket)?;
         if known.present != from {
             return Ok(known);
         }
         let to = self.install_next(bucket).await?;
         let rotate = NamespaceCommand::RotateKek { bucket, from, to };
-        self.propose(Command::Namespace(rotate)).await?;
+        self.core.propose(Command::Namespace(rotate)).await?;
         tracing::info!(%bucket, from, to, "the bucket uses a new key");
-        let now = self.read(move |store| key_versions(store, bucket)).await?;
+        let now = self
+            .core
+            .read(move |store| key_versions(store, bucket))
+            .await?;
         now.ok_or(MetadataError::NoSuchBucket)
     }
 
     /// Installs the next unused version, and returns it.
     pub(crate) async fn install_next(&self, bucket: BucketId) -> Result<u32, MetadataError> {
-        let last = self.read(move |store| versions(store, bucket)).await?;
+        let last = self.core.read(move |store| versions(store, bucket)).await?;
         let version = last.last().copied().unwrap_or(0) + 1;
-        self.note_level().await?;
+        self.core.note_level().await?;
         let install = ClusterCommand::InstallKek {
             bucket,
             version,
-            wrapped: self.keys.fresh_kek(bucket, version),
+            wrapped: self.core.keyring.fresh_kek(bucket, version),
         };
-        self.propose(Command::Cluster(install)).await?;
+        self.core.propose(Command::Cluster(install)).await?;
         Ok(version)
     }
 
@@ -180,8 +183,8 @@ impl MetadataServer {
 
     /// Replaces some keys that may be worn out. Returns whether none is left, for good.
     async fn replace_worn(&self, turn: &Turn) -> Result<bool, MetadataError> {
-        let after = self.config.worn_after;
-        let Some(worn) = self.read(move |store| worn_keys(store, after)).await? else {
+        let after = self.core.config.worn_after;
+        let Some(worn) = self.core.read(move |store| worn_keys(store, after)).await? else {
             return Ok(false);
         };
         for (bucket, version) in &worn {
@@ -196,6 +199,7 @@ impl MetadataServer {
     async fn begin_due(&self, rekeying: &mut KeyRotation) -> Result<(), MetadataError> {
         let (walked, wraps_ms) = (rekeying.walked.clone(), self.old_keys_last_ms());
         let due = self
+            .core
             .read(move |store| due_steps(store, &walked, wraps_ms))
             .await?;
         rekeying.waiting.clear();
@@ -207,7 +211,7 @@ impl MetadataServer {
                         bucket,
                         rotated_by_ms,
                     };
-                    self.propose(Command::Namespace(retire)).await?;
+                    self.core.propose(Command::Namespace(retire)).await?;
                 }
                 RotationStep::Walk { .. } => {
                     if rekeying.walks.iter().all(|walk| walk.bucket != bucket) {
@@ -225,8 +229,8 @@ impl MetadataServer {
     }
 
     fn old_keys_last_ms(&self) -> u64 {
-        millis(match self.config.pace {
-            Pace::Normal => self.config.wraps_last,
+        millis(match self.core.config.pace {
+            Pace::Normal => self.core.config.wraps_last,
             Pace::Trial => Pace::TRIAL_OLD_KEYS_LAST,
         })
     }
@@ -238,7 +242,7 @@ impl MetadataServer {
         walked: Option<ResealWalkRow>,
     ) -> Result<Option<ResealWalk>, MetadataError> {
         let wraps_ms = self.old_keys_last_ms();
-        let due = self.read(move |store| {
+        let due = self.core.read(move |store| {
             let Some(row) = BUCKETS.get(store, &bucket)? else {
                 return Ok(None);
             };
@@ -254,16 +258,17 @@ impl MetadataServer {
     }
 
     async fn destroy_before(&self, bucket: BucketId, before: u32) -> Result<(), MetadataError> {
-        let mut old = self.read(move |store| versions(store, bucket)).await?;
+        let mut old = self.core.read(move |store| versions(store, bucket)).await?;
         old.retain(|version| *version < before);
         let has_old = !old.is_empty();
         for version in old {
             let destroy = ClusterCommand::DestroyKek { bucket, version };
-            self.propose(Command::Cluster(destroy)).await?;
+            self.core.propose(Command::Cluster(destroy)).await?;
             tracing::info!(%bucket, version, "an old key of the bucket is destroyed");
         }
         if has_old
             && self
+                .core
                 .read(move |store| BUCKETS.contains(store, &bucket))
                 .await?
         {
@@ -271,7 +276,7 @@ impl MetadataServer {
                 "the key rotation of the bucket with id {} has ended: its old keys are destroyed",
                 bucket.number()
             );
-            self.record_event(EventKind::Action, &text).await;
+            self.core.record_event(EventKind::Action, &text).await;
         }
         Ok(())
     }

@@ -1,21 +1,21 @@
 //! Access control lists of objects. A list is one of the attributes, which are sealed together.
 
+use super::Objects;
 use super::conditional_writes::{WriteTarget, changed_version};
-use super::limits::bounded_attributes;
-use crate::server::MetadataServer;
+use crate::limits::bounded_attributes;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::tables::HeadRow;
 use types::wire::metadata::{MetadataError, ObjectVersion, SetObjectAcl};
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn set_object_acl(
         &self,
         request: SetObjectAcl,
         version: Option<ObjectVersion>,
     ) -> Result<Option<ObjectVersion>, MetadataError> {
-        self.require_level(feature_level::OBJECT_ACLS).await?;
+        self.core.require_level(feature_level::OBJECT_ACLS).await?;
         let bucket = request.bucket;
         let target = WriteTarget {
             request: request.request,
@@ -28,8 +28,8 @@ impl MetadataServer {
             let mut attributes = self.attributes(bucket, &request.key, &head).await?;
             attributes.acl.clone_from(&request.acl);
             bounded_attributes(&attributes)?;
-            let row = self.bucket_row(bucket).await?;
-            let sealer = self.bucket_key(bucket, row.kek_version).await?;
+            let row = self.core.bucket_row(bucket).await?;
+            let sealer = self.core.bucket_key(bucket, row.kek_version).await?;
             Ok(NamespaceCommand::SetAttributes(command::SetAttributes {
                 request: request.request,
                 bucket,

@@ -1,6 +1,6 @@
 //! What differs between two data set versions, with attributes, tags and locks opened.
 
-use crate::server::MetadataServer;
+use super::Objects;
 use bytes::Bytes;
 use metadata_state::feature_level;
 use metadata_state::queries::changes::{self, FoundChange};
@@ -27,32 +27,36 @@ const FULL_BYTES: usize = 1 << 20;
 
 type FoundPage = (Vec<FoundChange>, Option<ChangePosition>);
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn list_changes(
         &self,
         request: ListChanges,
     ) -> Result<ChangePage, MetadataError> {
-        self.require_level(feature_level::TRANSFERS).await?;
+        self.core.require_level(feature_level::TRANSFERS).await?;
         if !(1..=MAX_ENTRIES).contains(&request.limit) {
             return Err(MetadataError::Malformed(format!(
                 "a page has 1 to {MAX_ENTRIES} changes"
             )));
         }
-        let _under_way = self.load.begin(1);
+        let _under_way = self.core.load.begin(1);
         let scope = request.scope;
         if scope.is_some() {
-            self.require_level(feature_level::GUARDED_MIRRORS).await?;
+            self.core
+                .require_level(feature_level::GUARDED_MIRRORS)
+                .await?;
         }
         let (bucket, (found, mut next)) = match (request.since, scope) {
             (None, None | Some(ChangeScope::Export(_))) => self.find_all(request).await?,
             _ => {
-                self.read(move |store| find_changes(store, request))
+                self.core
+                    .read(move |store| find_changes(store, request))
                     .await??
             }
         };
         let found = match scope {
             Some(ChangeScope::Export(number)) => {
-                self.read(move |store| with_reasons(store, (bucket, number), found))
+                self.core
+                    .read(move |store| with_reasons(store, (bucket, number), found))
                     .await?
             }
             _ => found.into_iter().map(|change| (change, None)).collect(),
@@ -91,7 +95,7 @@ impl MetadataServer {
     /// Without an earlier version, the changes are a listing.
     async fn find_all(&self, request: ListChanges) -> Result<(BucketId, FoundPage), MetadataError> {
         let id = request.bucket;
-        let (dataset, _) = self.read_few(move |store| side(store, id)).await??;
+        let (dataset, _) = self.core.read_few(move |store| side(store, id)).await??;
         let after = match request.after {
             Some(ChangePosition::Key(key)) => Some(key.into()),
             _ => None,
@@ -135,7 +139,7 @@ impl MetadataServer {
             // A version that is being cleared would seem to lack objects.
             Ok(side(store, id)?.map(|_| (bucket, (found, next))))
         };
-        self.read(complete).await?
+        self.core.read(complete).await?
     }
 
     pub(crate) async fn open_state(

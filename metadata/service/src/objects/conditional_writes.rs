@@ -9,9 +9,9 @@
 //! that was already carried out gets its stored answer before the condition is judged. Otherwise its own write would
 //! make the condition fail.
 
+use super::Objects;
 use super::write_condition::{CurrentVersion, evaluate};
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, ExpectedVersion, NamespaceCommand};
@@ -45,7 +45,7 @@ enum WriteState<T> {
 /// What was found, or why the request fails.
 type FoundRows<T> = Result<Result<T, MetadataError>, StoreError>;
 
-impl MetadataServer {
+impl Objects {
     /// Proposes a command once the condition holds, and again if the head moves meanwhile.
     pub(crate) async fn propose_if(
         &self,
@@ -84,7 +84,7 @@ impl MetadataServer {
             Some(reply) => Ok(Ok(WriteState::Answered(Box::new(reply)))),
             None => Ok(find(store, &key)?.map(WriteState::Found)),
         };
-        self.read_few(see).await?
+        self.core.read_few(see).await?
     }
 
     async fn judge(
@@ -131,7 +131,7 @@ impl MetadataServer {
                 WriteState::Found(found) => found,
             };
             let command = command(found).await?;
-            match self.propose_raw(Command::Namespace(command)).await? {
+            match self.core.propose_raw(Command::Namespace(command)).await? {
                 Reply::Refused(Refusal::HeadMoved) => {}
                 reply => return reply.into_result(),
             }

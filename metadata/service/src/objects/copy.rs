@@ -5,15 +5,15 @@
 //! Nothing is unwrapped until labels and sizes allow the sharing. A wrap or manifest that does not open as the source's
 //! own ends the copy, so a copy never makes forged data valid.
 
+use super::Objects;
 use super::conditional_writes::WriteTarget;
-use super::limits::bounded_attributes;
 use super::tags::{self, MAX_TAGS};
 use super::uploads::bounded_part;
 use super::write::{algorithms, copied, received};
 use crate::errors::{report_damaged, unexpected_reply};
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::PartFacts;
-use crate::server::MetadataServer;
+use crate::limits::bounded_attributes;
 use bytes::Bytes;
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
@@ -54,10 +54,10 @@ struct CopyDestination<'a> {
     pub(super) version: VersionId,
 }
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn copy_object(&self, request: CopyObject) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
-        self.require_class_level(&request.attributes).await?;
+        self.core.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         self.check_encryption(request.bucket, &request.attributes)
             .await?;
@@ -115,8 +115,8 @@ impl MetadataServer {
         key: &'a ObjectKey,
         version: VersionId,
     ) -> Result<CopyDestination<'a>, MetadataError> {
-        let row = self.bucket_row(bucket).await?;
-        let sealer = self.bucket_key(bucket, row.kek_version).await?;
+        let row = self.core.bucket_row(bucket).await?;
+        let sealer = self.core.bucket_key(bucket, row.kek_version).await?;
         Ok(CopyDestination {
             row,
             sealer,
@@ -142,7 +142,7 @@ impl MetadataServer {
                     .map(|source| CopyLookup::Source(Box::new(source))),
             ),
         };
-        let found = self.read(find).await??;
+        let found = self.core.read(find).await??;
         if let CopyLookup::Source(source) = &found {
             let (of, head) = (&source.of, &source.head);
             let object = (of.bucket, &of.key);
@@ -188,7 +188,9 @@ impl MetadataServer {
         let end = request.first.get().saturating_add(request.length.get());
         let range = Some(request.first.get()..end);
         let (bucket, key, upload) = (request.bucket, request.key.clone(), request.upload);
-        let upload = self.read(move |store| find_upload(store, bucket, &key, upload));
+        let upload = self
+            .core
+            .read(move |store| find_upload(store, bucket, &key, upload));
         // Without the upload, `apply` refuses the part.
         let class = upload
             .await?
@@ -203,7 +205,7 @@ impl MetadataServer {
         };
         copy.wraps = self.rewrap_all(&source, &to, Some(request.number)).await?;
         let command = Command::Namespace(NamespaceCommand::CopyPart(copy));
-        committed(self.propose(command).await?)
+        committed(self.core.propose(command).await?)
     }
 
     /// The command for the log.
@@ -250,7 +252,7 @@ impl MetadataServer {
         for pieces in by_part(&source.shown.pieces) {
             let number = pieces[0].part;
             let row = source.parts.get(&number).ok_or(MetadataError::RowDamaged)?;
-            let opener = self.opener(of.bucket, &row.sealed).await?;
+            let opener = self.core.opener(of.bucket, &row.sealed).await?;
             let facts = opener
                 .open_part(&of.key, of.version, number, &row.sealed)
                 .map_err(|error| report_damaged("a copied part", of.bucket, error))?;
@@ -301,7 +303,7 @@ impl MetadataServer {
     ) -> Result<Bytes, MetadataError> {
         let wrapped = source.wrap_of(piece).ok_or(MetadataError::RowDamaged)?;
         let under = wrap::wrapping_version(wrapped).map_err(|_| MetadataError::RowDamaged)?;
-        let opener = self.bucket_key(source.of.bucket, under).await?;
+        let opener = self.core.bucket_key(source.of.bucket, under).await?;
         let from = ReferenceContext {
             blob: piece.blob,
             label_digest: source.bucket.label_digests().under(under),

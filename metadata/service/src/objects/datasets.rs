@@ -1,7 +1,7 @@
 //! Versions of data sets: read-only buckets that show another bucket as it was.
 
+use super::Objects;
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::listing::RowPage;
@@ -10,6 +10,7 @@ use metadata_state::queries::{datasets, object_list};
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_USAGE, BUCKETS, DatasetRow, HeadRow};
+use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::BucketId;
@@ -20,12 +21,12 @@ use types::wire::metadata::{Dataset, DropDataset, ListObjects, MetadataError, Na
 const SEARCH_BUDGET: Duration = Duration::from_secs(2);
 type ObjectPage = RowPage<(ObjectKey, HeadRow)>;
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn name_dataset(
         &self,
         request: NameDataset,
     ) -> Result<Dataset, MetadataError> {
-        self.require_level(feature_level::DATASETS).await?;
+        self.core.require_level(feature_level::DATASETS).await?;
         self.propose_dataset(request.bucket, NamespaceCommand::NameDataset(request))
             .await
     }
@@ -36,26 +37,31 @@ impl MetadataServer {
         bucket: BucketId,
         command: NamespaceCommand,
     ) -> Result<Dataset, MetadataError> {
-        self.read(move |store| check_counted(store, bucket))
+        self.core
+            .read(move |store| check_counted(store, bucket))
             .await??;
-        match self.propose(Command::Namespace(command)).await? {
+        match self.core.propose(Command::Namespace(command)).await? {
             Reply::Dataset(dataset) => Ok(dataset),
             _ => Err(unexpected_reply()),
         }
     }
 
     pub(crate) async fn drop_dataset(&self, request: DropDataset) -> Result<(), MetadataError> {
-        self.require_level(feature_level::DATASETS).await?;
+        self.core.require_level(feature_level::DATASETS).await?;
         let command = NamespaceCommand::DropDataset(request);
-        self.propose(Command::Namespace(command)).await.map(drop)
+        self.core
+            .propose(Command::Namespace(command))
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn datasets(&self, bucket: BucketId) -> Result<Vec<Dataset>, MetadataError> {
-        self.read(move |store| {
-            let versions = versions_of_bucket(store, bucket)?.into_iter().rev();
-            Ok(versions.map(|(id, row)| row.shown(id)).collect())
-        })
-        .await
+        self.core
+            .read(move |store| {
+                let versions = versions_of_bucket(store, bucket)?.into_iter().rev();
+                Ok(versions.map(|(id, row)| row.shown(id)).collect())
+            })
+            .await
     }
 
     /// A page of a bucket, or of a data set version. Returns the bucket that stores the objects as well.
@@ -77,7 +83,7 @@ impl MetadataServer {
                 None => Err(MetadataError::NoSuchBucket),
             })
         };
-        match self.read(first).await?? {
+        match self.core.read(first).await?? {
             FirstPage::OfBucket(bucket, page) => Ok((bucket, page)),
             FirstPage::OfDataset(request, dataset) => {
                 let source = dataset.source;
@@ -100,23 +106,17 @@ impl MetadataServer {
             request.delimiter.clone(),
             request.after.clone(),
         );
-        let mut from = self
-            .objects
-            .dataset_searches
-            .lock()
-            .0
-            .get(&listing)
-            .cloned();
+        let mut from = self.dataset_searches.lock().0.get(&listing).cloned();
         loop {
             let (list, row) = (request.clone(), dataset.clone());
             let page = self
+                .core
                 .read(move |store| datasets::list_objects(store, &row, &list, from))
                 .await?;
             let Some(reached) = page.reached.clone().filter(|_| page.entries.is_empty()) else {
                 return Ok(page);
             };
-            self.objects
-                .dataset_searches
+            self.dataset_searches
                 .lock()
                 .note(listing.clone(), reached.clone());
             if began.elapsed() > SEARCH_BUDGET {
@@ -142,4 +142,23 @@ fn check_counted(store: &Store, bucket: BucketId) -> Result<Result<(), MetadataE
         return Ok(Err(MetadataError::Unavailable(text)));
     }
     Ok(Ok(()))
+}
+
+/// Most searches that are remembered.
+const MAX_SEARCHES: usize = 10_000;
+
+/// A listing of a data set version: its id, the prefix, the delimiter, and where the page begins.
+pub(super) type Listing = ((BucketId, u64), String, Option<String>, Option<String>);
+
+/// Row keys up to which searches have found no object, because all that is there came later. That never changes.
+#[derive(Debug, Default)]
+pub(super) struct DatasetSearches(pub(super) HashMap<Listing, Vec<u8>>);
+
+impl DatasetSearches {
+    pub(super) fn note(&mut self, listing: Listing, reached: Vec<u8>) {
+        if self.0.len() >= MAX_SEARCHES {
+            self.0.clear();
+        }
+        self.0.insert(listing, reached);
+    }
 }

@@ -1,7 +1,7 @@
 //! Descriptions of data set versions. They are sealed when the version is named, and never change.
 
+use super::Objects;
 use crate::errors::report_damaged;
-use crate::server::MetadataServer;
 use metadata_state::command::{NameDescribedDataset, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_dataset;
@@ -13,14 +13,14 @@ use types::wire::metadata::{
     ParentDataset,
 };
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn name_described_dataset(
         &self,
         name: NameDataset,
         identity: DatasetIdentity,
         mut description: DatasetDescription,
     ) -> Result<Dataset, MetadataError> {
-        self.require_level(feature_level::DESCRIPTIONS).await?;
+        self.core.require_level(feature_level::DESCRIPTIONS).await?;
         description
             .check_lengths()
             .map_err(MetadataError::Malformed)?;
@@ -34,8 +34,8 @@ impl MetadataServer {
             name: parent.name.to_string(),
             identity: parent.shown_identity().to_string(),
         });
-        let kek_version = self.bucket_row(bucket).await?.kek_version;
-        let sealer = self.bucket_key(bucket, kek_version).await?;
+        let kek_version = self.core.bucket_row(bucket).await?.kek_version;
+        let sealer = self.core.bucket_key(bucket, kek_version).await?;
         let is_empty = description == DatasetDescription::default();
         let described = NameDescribedDataset {
             name,
@@ -61,12 +61,12 @@ impl MetadataServer {
             let is_removed = DROPPED_DATASETS.contains(store, &dataset)?;
             Ok((!is_removed).then_some((bucket, row)))
         };
-        let found = self.read_few(find).await?;
+        let found = self.core.read_few(find).await?;
         let (bucket, row) = found.ok_or(MetadataError::NoSuchBucket)?;
         let Some(row) = row else {
             return Ok(DatasetDescription::default());
         };
-        let opener = self.opener(bucket, &row.sealed).await?;
+        let opener = self.core.opener(bucket, &row.sealed).await?;
         let description = opener.open_description(row.identity, &row.sealed);
         description.map_err(|error| report_damaged("the description of a data set", bucket, error))
     }

@@ -1,6 +1,6 @@
 //! Listings with the digests of each object's bytes, metadata and tags.
 
-use crate::server::MetadataServer;
+use super::Objects;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use metadata_state::feature_level;
@@ -16,17 +16,17 @@ use types::wire::metadata::{
     DigestAuthor, DigestPage, ListObjects, ListedObject, MetadataError, ObjectDigests, Tags,
 };
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn list_digests(
         &self,
         request: ListObjects,
     ) -> Result<DigestPage, MetadataError> {
-        self.require_level(feature_level::DIGESTS).await?;
+        self.core.require_level(feature_level::DIGESTS).await?;
         if request.limit > MAX_ENTRIES || request.delimiter.is_some() {
             let text = format!("a page has at most {MAX_ENTRIES} digests, and no delimiter");
             return Err(MetadataError::Malformed(text));
         }
-        let _under_way = self.load.begin(1);
+        let _under_way = self.core.load.begin(1);
         let shown_in = request.bucket;
         let (bucket, page) = self.object_page(request).await?;
         let mut objects = Vec::with_capacity(page.entries.len());

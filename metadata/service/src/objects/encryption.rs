@@ -1,6 +1,6 @@
 //! Which other keys a new object may need besides its data keys.
 
-use crate::server::MetadataServer;
+use super::Objects;
 use metadata_state::feature_level;
 use metadata_state::tables::{NAMED_KEYS, NamedKeyRow};
 use types::attributes::Attributes;
@@ -8,7 +8,7 @@ use types::encryption::ObjectEncryption;
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 
-impl MetadataServer {
+impl Objects {
     /// Refuses another key while the feature level allows builds that do not know such keys.
     ///
     /// Also refuses a named key whose label the bucket no longer covers. Gateways still get that key, for the objects
@@ -21,16 +21,17 @@ impl MetadataServer {
         let Some(encryption) = &attributes.encryption else {
             return Ok(());
         };
-        self.require_level(feature_level::OTHER_KEYS).await?;
+        self.core.require_level(feature_level::OTHER_KEYS).await?;
         let ObjectEncryption::Named(used) = encryption else {
             return Ok(());
         };
-        let row = self.bucket_row(bucket).await?;
+        let row = self.core.bucket_row(bucket).await?;
         if row.earlier_labels.is_empty() {
             return Ok(());
         }
         let name = used.name().unwrap_or_default().to_owned();
         match self
+            .core
             .read_few(move |store| NAMED_KEYS.get(store, &name))
             .await?
         {

@@ -9,7 +9,7 @@
 //! What always holds: the answer `BucketChanged` leaves no record and no key. Any other refusal by this service means
 //! that the fence has held.
 
-use crate::server::MetadataServer;
+use super::Objects;
 use metadata_state::feature_level;
 use metadata_state::queries::buckets::is_outdated;
 use metadata_state::store::{Store, StoreError};
@@ -45,14 +45,14 @@ impl<'s> FenceCheck<'s> {
     }
 }
 
-impl MetadataServer {
+impl Objects {
     /// Refuses a fence while `apply` would ignore it. The gateway then looks the bucket up, and commits without one.
     pub(super) async fn require_fence_level(&self) -> Result<(), MetadataError> {
-        if !self.objects.applies_fences.load(Ordering::Relaxed) {
-            if self.feature_level().await? < feature_level::BUCKET_FENCES {
+        if !self.applies_fences.load(Ordering::Relaxed) {
+            if self.core.feature_level().await? < feature_level::BUCKET_FENCES {
                 return Err(MetadataError::BucketChanged);
             }
-            self.objects.applies_fences.store(true, Ordering::Relaxed);
+            self.applies_fences.store(true, Ordering::Relaxed);
         }
         Ok(())
     }

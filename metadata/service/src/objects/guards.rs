@@ -1,14 +1,14 @@
 //! What guards an object: its tags, its owner and its access control list. No data key is opened for it.
 
+use super::Objects;
 use crate::errors::report_damaged;
-use crate::server::MetadataServer;
 use metadata_state::queries::guards::find_guards;
 use types::Attributes;
 use types::id::BucketId;
 use types::name::ObjectKey;
 use types::wire::metadata::{MetadataError, ObjectGuards, ObjectVersion, Tags};
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn object_guards(
         &self,
         bucket: BucketId,
@@ -16,12 +16,14 @@ impl MetadataServer {
         version: Option<ObjectVersion>,
     ) -> Result<Option<ObjectGuards>, MetadataError> {
         let asked = (bucket, key.clone());
-        let found = self.read_few(move |store| find_guards(store, &asked, version));
+        let found = self
+            .core
+            .read_few(move |store| find_guards(store, &asked, version));
         let Some(found) = found.await?? else {
             return Ok(None);
         };
         let (bucket, version, row) = (found.bucket, found.version, found.row);
-        let opener = self.opener(bucket, &row.attributes).await?;
+        let opener = self.core.opener(bucket, &row.attributes).await?;
         let attributes: Attributes = opener
             .open_attributes(&key, version, &row.attributes)
             .map_err(|error| report_damaged("the attributes of an object", bucket, error))?;

@@ -10,8 +10,6 @@ mod digests;
 mod encryption;
 mod fence;
 mod guards;
-pub(crate) mod limits;
-pub(crate) mod memory;
 pub(crate) mod object_lock;
 pub(crate) mod read;
 mod release;
@@ -23,3 +21,44 @@ mod uploads;
 mod versions;
 pub(crate) mod write;
 pub mod write_condition;
+
+use crate::base::Core;
+use crate::keys::Keys;
+use datasets::DatasetSearches;
+use object_lock::ConfirmedClock;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use types::id::{NodeId, SessionId};
+
+/// Answers the calls about buckets and objects. It may lose what it remembers at any time.
+pub struct Objects {
+    core: Arc<Core>,
+    keys: Arc<Keys>,
+    /// The gateways of sessions that were looked up. They never change.
+    sessions: Mutex<HashMap<SessionId, NodeId>>,
+    /// Whether the feature level is known to allow commits with a fence. A level never falls.
+    applies_fences: AtomicBool,
+    /// Blob ids that are reserved and not issued yet.
+    blob_ids: Mutex<Range<u64>>,
+    /// When the wall clock was last compared with those of the other servers.
+    confirmed_clock: Mutex<Option<ConfirmedClock>>,
+    /// How far listings of data set versions have searched.
+    dataset_searches: Mutex<DatasetSearches>,
+}
+
+impl Objects {
+    pub(crate) fn new(core: &Arc<Core>, keys: &Arc<Keys>) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            keys: Arc::clone(keys),
+            sessions: Mutex::default(),
+            applies_fences: AtomicBool::default(),
+            blob_ids: Mutex::default(),
+            confirmed_clock: Mutex::default(),
+            dataset_searches: Mutex::default(),
+        })
+    }
+}

@@ -9,9 +9,9 @@
 //! So this is the only moment at which a wall clock counts, and it must not be wrong: a clock that shows 2040 would end
 //! every retention at once. A leader whose clock contradicts those of the other servers converts no date.
 
+use super::Objects;
 use super::conditional_writes::WriteTarget;
-use super::memory::ConfirmedClock;
-use crate::server::{ClockReading, MetadataServer};
+use crate::base::clock::ClockReading;
 use metadata_raft::time::millis;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, Command, DeleteVersion, NamespaceCommand};
@@ -38,12 +38,12 @@ const TICK_LAG_MS: u64 = 1500;
 const LAG_ATTEMPTS: usize = 10;
 const LAG_PAUSE: Duration = Duration::from_millis(250);
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn create_locked_bucket(
         &self,
         request: CreateBucket,
     ) -> Result<Bucket, MetadataError> {
-        self.require_level(feature_level::OBJECT_LOCK).await?;
+        self.core.require_level(feature_level::OBJECT_LOCK).await?;
         self.create_bucket_with(request, true).await
     }
 
@@ -51,9 +51,12 @@ impl MetadataServer {
         &self,
         request: SetBucketLock,
     ) -> Result<(), MetadataError> {
-        self.require_level(feature_level::OBJECT_LOCK).await?;
+        self.core.require_level(feature_level::OBJECT_LOCK).await?;
         let command = NamespaceCommand::SetBucketLock(request);
-        self.propose(Command::Namespace(command)).await.map(drop)
+        self.core
+            .propose(Command::Namespace(command))
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn set_object_lock(
@@ -117,11 +120,11 @@ impl MetadataServer {
     /// Refuses unless a bucket has an object lock. That also proves the feature level, because neither is ever lost:
     /// servers of earlier builds would ignore a lock in a command that they know.
     async fn require_lock(&self, bucket: BucketId) -> Result<(), MetadataError> {
-        if self.bucket_row(bucket).await?.bucket.lock.is_some() {
+        if self.core.bucket_row(bucket).await?.bucket.lock.is_some() {
             return Ok(());
         }
         // This server may not have applied the lock yet.
-        let row = self.read_few(move |store| BUCKETS.get(store, &bucket));
+        let row = self.core.read_few(move |store| BUCKETS.get(store, &bucket));
         let row = row.await?.ok_or(MetadataError::NoSuchBucket)?;
         match row.bucket.lock.is_some() {
             true => Ok(()),
@@ -136,8 +139,8 @@ impl MetadataServer {
             tracing::error!(%error, "a version cannot be retained until a date");
             return Err(error);
         };
-        let reading = *self.clock.lock();
-        let clock = self.read(|store| CLOCK.get(store, &())).await?;
+        let reading = self.core.clock_reading();
+        let clock = self.core.read(|store| CLOCK.get(store, &())).await?;
         let clock = clock.unwrap_or_default();
         let since_tick = reading.map_or(0, |reading| since(reading, clock.now_ms));
         let now_ms = clock.running_ms().saturating_add(since_tick);
@@ -152,21 +155,21 @@ impl MetadataServer {
     /// the clock was set meanwhile.
     async fn confirmed_clock(&self) -> Option<ConfirmedClock> {
         let now = self.read_clock();
-        let last = *self.objects.confirmed_clock.lock();
+        let last = *self.confirmed_clock.lock();
         if last.is_some_and(|last| still_confirms(last, now)) {
             return Some(now);
         }
         let is_confirmed =
-            self.log.wall_is_confirmed().await && still_confirms(now, self.read_clock());
+            self.core.log.wall_is_confirmed().await && still_confirms(now, self.read_clock());
         let confirmed = is_confirmed.then_some(now);
-        *self.objects.confirmed_clock.lock() = confirmed;
+        *self.confirmed_clock.lock() = confirmed;
         confirmed
     }
 
     fn read_clock(&self) -> ConfirmedClock {
         ConfirmedClock {
             at: Instant::now(),
-            wall: self.log.wall_now(),
+            wall: self.core.log.wall_now(),
         }
     }
 
@@ -196,14 +199,14 @@ impl MetadataServer {
         command: impl Fn() -> NamespaceCommand,
     ) -> Result<Reply, MetadataError> {
         for _ in 0..LAG_ATTEMPTS {
-            match self.propose_raw(Command::Namespace(command())).await? {
+            match self.core.propose_raw(Command::Namespace(command())).await? {
                 Reply::Refused(Refusal::VersionLocked {
                     left_ms: Some(..=TICK_LAG_MS),
                 }) => tokio::time::sleep(LAG_PAUSE).await,
                 reply => return Ok(reply),
             }
         }
-        self.propose_raw(Command::Namespace(command())).await
+        self.core.propose_raw(Command::Namespace(command())).await
     }
 }
 
@@ -224,4 +227,19 @@ fn still_confirms(last: ConfirmedClock, now: ConfirmedClock) -> bool {
     let passed = now.at.duration_since(last.at);
     let shown = now.wall.0.abs_diff(last.at(now.at).0);
     passed <= CLOCK_CONFIRMED_FOR && shown <= MAX_CLOCK_STEP_MS
+}
+
+/// When the other servers' clocks have confirmed this server's.
+#[derive(Clone, Copy)]
+pub(super) struct ConfirmedClock {
+    at: Instant,
+    wall: WallTime,
+}
+
+impl ConfirmedClock {
+    /// The time at another moment, even if the wall clock was set between.
+    pub(super) fn at(self, moment: Instant) -> WallTime {
+        let passed = millis(moment.duration_since(self.at));
+        WallTime(self.wall.0.saturating_add(passed))
+    }
 }

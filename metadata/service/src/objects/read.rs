@@ -1,15 +1,15 @@
 //! Reads: lookups, listings, buckets, the group table.
 
+use super::Objects;
 use super::fence::FenceCheck;
 use crate::errors::report_damaged;
 use crate::keyring::BucketKey;
-use crate::server::MetadataServer;
 use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::FoundManifestRow;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use metadata_state::queries::object_lookup::{self, FoundExtent, FoundObject};
-use metadata_state::tables::{HeadRow, TableKey};
+use metadata_state::tables::HeadRow;
 use seal::row;
 use seal::wrap::{self, ReferenceContext};
 use serde::Deserialize;
@@ -28,10 +28,11 @@ use types::wire::metadata::{
     ObjectLock, WallTime,
 };
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn lookup(&self, request: Lookup) -> Result<LocatedObject, MetadataError> {
-        let _under_way = self.load.begin(1);
+        let _under_way = self.core.load.begin(1);
         let (request, found) = self
+            .core
             .read_few(move |store| {
                 let locate = || object_lookup::locate(store, &request);
                 let found = FenceCheck::new(store).before(&request, locate)?;
@@ -50,8 +51,9 @@ impl MetadataServer {
             let text = format!("{} lookups; {MAX_LOOKUPS} are allowed", requests.len());
             return Err(MetadataError::Malformed(text));
         }
-        let _under_way = self.load.begin(requests.len());
+        let _under_way = self.core.load.begin(requests.len());
         let found = self
+            .core
             .read_objects(requests.len(), move |store| {
                 let mut fences = FenceCheck::new(store);
                 let locate = |request: Lookup| {
@@ -125,7 +127,7 @@ impl MetadataServer {
     /// How long the result of a lookup may be used: half of the time until disks may be told to remove the data, since
     /// cluster time moves in steps and the servers' clocks differ.
     fn valid_for_ms(&self, found: &FoundObject) -> Result<u64, MetadataError> {
-        let delay_ms = self.settings.millis(Setting::RECLAIM_AFTER);
+        let delay_ms = self.core.settings.millis(Setting::RECLAIM_AFTER);
         let left_ms = match found.past_for_ms {
             None => delay_ms,
             Some(past_for_ms) if past_for_ms < delay_ms => delay_ms - past_for_ms,
@@ -145,7 +147,7 @@ impl MetadataServer {
         for found in rows {
             let under = seal::manifest::kek_version(&found.row.mac);
             let under = under.map_err(|_| MetadataError::RowDamaged)?;
-            let bucket_key = self.bucket_key(bucket, under).await?;
+            let bucket_key = self.core.bucket_key(bucket, under).await?;
             bucket_key
                 .verify(key, version, total, &found.row)
                 .map_err(|error| report_damaged("a manifest row", bucket, error))?;
@@ -161,7 +163,7 @@ impl MetadataServer {
     ) -> Result<LocatedExtent, MetadataError> {
         let row = &extent.extent;
         let version = wrap::wrapping_version(&row.wrap).map_err(|_| MetadataError::RowDamaged)?;
-        let key = self.bucket_key(found.bucket, version).await?;
+        let key = self.core.bucket_key(found.bucket, version).await?;
         let context = ReferenceContext {
             blob: row.blob,
             label_digest: found.labels.under(version),
@@ -192,7 +194,7 @@ impl MetadataServer {
         head: &HeadRow,
     ) -> Result<Attributes, MetadataError> {
         let version = sealed_under(head)?;
-        let bucket_key = self.bucket_key(bucket, version).await?;
+        let bucket_key = self.core.bucket_key(bucket, version).await?;
         Ok(Attributes {
             storage_class: head.storage_class,
             ..open_attributes(&bucket_key, bucket, key, head)?
@@ -204,7 +206,7 @@ impl MetadataServer {
             let text = format!("a page of {}; {MAX_ENTRIES} are allowed", request.limit);
             return Err(MetadataError::Malformed(text));
         }
-        let _under_way = self.load.begin(1);
+        let _under_way = self.core.load.begin(1);
         let (bucket, page) = self.object_page(request).await?;
         let mut keys: HashMap<u32, Arc<BucketKey>> = HashMap::new();
         let mut entries = Vec::with_capacity(page.entries.len());
@@ -216,7 +218,9 @@ impl MetadataServer {
                     let version = sealed_under(&head)?;
                     let bucket_key = match keys.entry(version) {
                         Entry::Occupied(held) => held.into_mut(),
-                        Entry::Vacant(free) => free.insert(self.bucket_key(bucket, version).await?),
+                        Entry::Vacant(free) => {
+                            free.insert(self.core.bucket_key(bucket, version).await?)
+                        }
                     };
                     let attributes: ListedAttributes =
                         open_attributes(bucket_key, bucket, &key, &head)?;
@@ -241,20 +245,12 @@ impl MetadataServer {
     }
 
     pub(crate) async fn bucket(&self, name: BucketName) -> Result<Bucket, MetadataError> {
-        let named = self.buckets_named(name).await?;
+        let named = self.core.buckets_named(name).await?;
         named.into_iter().next().ok_or(MetadataError::NoSuchBucket)
     }
 
-    pub(crate) async fn buckets_named(
-        &self,
-        name: BucketName,
-    ) -> Result<Vec<Bucket>, MetadataError> {
-        self.read_few(move |store| buckets_named(store, &name.bytes()))
-            .await
-    }
-
     pub(crate) async fn buckets(&self) -> Result<Vec<Bucket>, MetadataError> {
-        let all = self.read(|store| buckets_named(store, &[])).await;
+        let all = self.core.read(|store| buckets_named(store, &[])).await;
         all.map(|mut all| {
             all.retain(|bucket| bucket.dataset.is_none());
             all

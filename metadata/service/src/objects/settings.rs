@@ -1,6 +1,6 @@
 //! Settings of buckets. Their documents are sealed when they are set, and opened when they are read.
 
-use crate::server::MetadataServer;
+use super::Objects;
 use metadata_state::command::{self, Command, NamespaceCommand};
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::store::Store;
@@ -8,7 +8,7 @@ use metadata_state::tables::{BUCKET_SETTINGS, BUCKETS};
 use types::id::BucketId;
 use types::wire::metadata::{BucketSetting, MAX_SETTING_BYTES, MetadataError, SetBucketSetting};
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn set_bucket_setting(
         &self,
         request: SetBucketSetting,
@@ -18,13 +18,18 @@ impl MetadataServer {
             let text = format!("a setting of {length} bytes; {MAX_SETTING_BYTES} are allowed");
             return Err(MetadataError::Malformed(text));
         }
-        self.require_level(request.kind.feature_level()).await?;
+        self.core
+            .require_level(request.kind.feature_level())
+            .await?;
         self.seal_and_set_setting(request).await
     }
 
     async fn seal_and_set_setting(&self, request: SetBucketSetting) -> Result<(), MetadataError> {
-        let row = self.bucket_row(request.bucket).await?;
-        let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
+        let row = self.core.bucket_row(request.bucket).await?;
+        let sealer = self
+            .core
+            .bucket_key(request.bucket, row.kek_version)
+            .await?;
         let seal = |document: String| sealer.seal_setting(request.kind, &document);
         let set = command::SetBucketSetting {
             request: request.request,
@@ -34,7 +39,7 @@ impl MetadataServer {
             sealed: request.document.map(seal),
         };
         let command = Command::Namespace(NamespaceCommand::SetBucketSetting(set));
-        self.propose(command).await.map(drop)
+        self.core.propose(command).await.map(drop)
     }
 
     pub(crate) async fn bucket_setting(
@@ -53,9 +58,13 @@ impl MetadataServer {
                 false => Err(MetadataError::NoSuchBucket),
             })
         };
-        let (bucket, sealed) = self.read_few(find).await??;
+        let (bucket, sealed) = self.core.read_few(find).await??;
         match sealed {
-            Some(sealed) => self.open_setting(bucket, kind, &sealed).await.map(Some),
+            Some(sealed) => self
+                .core
+                .open_setting(bucket, kind, &sealed)
+                .await
+                .map(Some),
             None => Ok(None),
         }
     }

@@ -1,7 +1,7 @@
 //! Pages of the [signed list](types::wire::metadata::ListLine) of a data set version.
 
+use super::Objects;
 use super::digests::listed;
-use crate::server::MetadataServer;
 use metadata_state::queries::datasets;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
@@ -14,17 +14,19 @@ use types::wire::metadata::{
 /// A page ends early behind this many bytes. Long keys take much more space than usual ones.
 const FULL_BYTES: usize = 1 << 20;
 
-impl MetadataServer {
+impl Objects {
     /// The page behind a key, with its signature.
     pub(crate) async fn signed_list(
         &self,
         dataset: BucketId,
         after: Option<String>,
     ) -> Result<String, MetadataError> {
-        let found = self.read(move |store| datasets::find_dataset(store, dataset));
+        let found = self
+            .core
+            .read(move |store| datasets::find_dataset(store, dataset));
         let found = found.await?.ok_or(MetadataError::NoSuchBucket)?;
         let version = found.dataset.shown(dataset);
-        let names = LabelCatalogue::of_checked(self.label_names().await?);
+        let names = LabelCatalogue::of_checked(self.core.label_names().await?);
         let description = match after {
             None => self.dataset_description(dataset).await?,
             Some(_) => DatasetDescription::default(),
@@ -63,11 +65,11 @@ impl MetadataServer {
         }
         let end = ListEnd {
             until: last.filter(|_| !ends),
-            signed: self.log.wall_now().0 / 1000,
+            signed: self.core.log.wall_now().0 / 1000,
             lines: Some(text.lines().map(ListLine::mark).collect()),
         };
         text += &ListLine::End(end).to_text();
-        text += &self.sign(&text)?.to_text();
+        text += &self.core.sign(&text)?.to_text();
         Ok(text)
     }
 }

@@ -1,9 +1,9 @@
 //! Tags. They are sealed when they are set, and opened when they are read.
 
+use super::Objects;
 use super::conditional_writes::{WriteTarget, changed_version};
 use crate::errors::report_damaged;
 use crate::keyring::BucketKey;
-use crate::server::MetadataServer;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, Command, NamespaceCommand, SealedTags};
 use metadata_state::queries::datasets::{FoundDataset, find_kept_or_head, find_view};
@@ -23,7 +23,7 @@ pub const MAX_TAGS: usize = 16 << 10;
 /// Longest encoded tags of a bucket. S3 allows 50.
 pub const MAX_BUCKET_TAG_BYTES: usize = 80 << 10;
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn set_tags(&self, request: SetTags) -> Result<(), MetadataError> {
         let set = self.set_version_tags(request, None).await;
         set.map(drop).map_err(hide_marker)
@@ -52,8 +52,11 @@ impl MetadataServer {
         let request = &request;
         let seal = |head: HeadRow| async move {
             let found = head.version;
-            let row = self.bucket_row(request.bucket).await?;
-            let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
+            let row = self.core.bucket_row(request.bucket).await?;
+            let sealer = self
+                .core
+                .bucket_key(request.bucket, row.kek_version)
+                .await?;
             Ok(NamespaceCommand::SetTags(command::SetTags {
                 request: request.request,
                 bucket: request.bucket,
@@ -88,7 +91,7 @@ impl MetadataServer {
             versioning,
             head,
             sealed,
-        } = self.read_few(find).await??;
+        } = self.core.read_few(find).await??;
         let tags = match sealed {
             None => Tags::default(),
             Some(sealed) => self.open_tags(bucket, &key, head.version, &sealed).await?,
@@ -105,6 +108,7 @@ impl MetadataServer {
         sealed: &[u8],
     ) -> Result<Tags, MetadataError> {
         let tags = self
+            .core
             .opener(bucket, sealed)
             .await?
             .open_tags(key, version, sealed);
@@ -122,8 +126,11 @@ impl MetadataServer {
     }
 
     async fn seal_and_set_bucket(&self, request: SetBucketTags) -> Result<(), MetadataError> {
-        let row = self.bucket_row(request.bucket).await?;
-        let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
+        let row = self.core.bucket_row(request.bucket).await?;
+        let sealer = self
+            .core
+            .bucket_key(request.bucket, row.kek_version)
+            .await?;
         let set = command::SetBucketTags {
             request: request.request,
             bucket: request.bucket,
@@ -131,7 +138,7 @@ impl MetadataServer {
             sealed: request.tags.map(|tags| sealer.seal_bucket_tags(&tags)),
         };
         let command = Command::Namespace(NamespaceCommand::SetBucketTags(set));
-        self.propose(command).await.map(drop)
+        self.core.propose(command).await.map(drop)
     }
 
     pub(crate) async fn bucket_tags(
@@ -142,10 +149,10 @@ impl MetadataServer {
             true => BUCKET_TAGS.get(store, &bucket).map(Ok),
             false => Ok(Err(MetadataError::NoSuchBucket)),
         };
-        let Some(sealed) = self.read_few(find).await?? else {
+        let Some(sealed) = self.core.read_few(find).await?? else {
             return Ok(None);
         };
-        let opener = self.opener(bucket, &sealed).await?;
+        let opener = self.core.opener(bucket, &sealed).await?;
         let tags = opener.open_bucket_tags(&sealed);
         tags.map(Some)
             .map_err(|error| report_damaged("a bucket's tags", bucket, error))

@@ -1,8 +1,8 @@
 //! Lists the parts of an upload, and the uploads of a bucket.
 
+use super::Objects;
 use crate::errors::report_damaged;
 use crate::keyring::BucketKey;
-use crate::server::MetadataServer;
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::ManifestError;
@@ -22,7 +22,7 @@ use types::wire::metadata::{
 /// Most parts in one page: all that an upload can have.
 const MAX_PARTS: u32 = MAX_PART_NUMBER;
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn list_parts(
         &self,
         mut request: ListParts,
@@ -33,6 +33,7 @@ impl MetadataServer {
         }
         let (key, version) = (request.key.clone(), request.upload);
         let (bucket, page) = self
+            .core
             .read(move |store| {
                 // What a version of a data set shows is stored in the bucket that it was made of.
                 request.bucket = storing_bucket(store, request.bucket)?;
@@ -89,7 +90,7 @@ impl MetadataServer {
             }
             upload_queries::list_uploads(store, &request).map(Ok)
         };
-        let page = self.read(list).await??;
+        let page = self.core.read(list).await??;
         let mut entries = Vec::with_capacity(page.entries.len());
         for entry in page.entries {
             entries.push(match entry {
@@ -142,14 +143,14 @@ impl PageKeys {
     /// The key that seals a value.
     async fn of(
         &mut self,
-        server: &MetadataServer,
+        objects: &Objects,
         sealed: &[u8],
     ) -> Result<Arc<BucketKey>, MetadataError> {
         let version = row::kek_version(sealed).map_err(|_| MetadataError::RowDamaged)?;
         if let Some(held) = self.held.get(&version) {
             return Ok(held.clone());
         }
-        let key = server.bucket_key(self.bucket, version).await?;
+        let key = objects.core.bucket_key(self.bucket, version).await?;
         self.held.insert(version, key.clone());
         Ok(key)
     }

@@ -3,14 +3,14 @@
 //! A part's data key is wrapped for the version that the upload will become. So completing an upload wraps nothing: it
 //! draws up the manifest from the part rows, and makes its MACs.
 
+use super::Objects;
 use super::conditional_writes::WriteTarget;
-use super::limits::{MAX_OWNER, bounded_attributes, bounded_place};
 use super::tags::{self, MAX_TAGS};
 use super::write::{algorithms, committed_place, copied, received};
 use crate::errors::unexpected_reply;
 use crate::keyring::BucketKey;
 use crate::keyring::sealed_values::{PartFacts, UploadFacts};
-use crate::server::MetadataServer;
+use crate::limits::{MAX_OWNER, bounded_attributes, bounded_place};
 use bytes::Bytes;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, NamespaceCommand};
@@ -33,13 +33,13 @@ const MAX_CHECKSUM: usize = 64;
 /// Longest ETag. Ours have 32 hex digits, and a copied part may have a longer one.
 const MAX_ETAG: usize = 256;
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn create_upload(
         &self,
         request: CreateUpload,
     ) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
-        self.require_class_level(&request.attributes).await?;
+        self.core.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         if request.owner.len() > MAX_OWNER {
             let text = format!("an owner of {} bytes", request.owner.len());
@@ -54,8 +54,11 @@ impl MetadataServer {
 
     async fn seal_and_create(&self, mut request: CreateUpload) -> Result<WallTime, MetadataError> {
         let purpose = self.take_purpose(&mut request.attributes).await?;
-        let row = self.bucket_row(request.bucket).await?;
-        let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
+        let row = self.core.bucket_row(request.bucket).await?;
+        let sealer = self
+            .core
+            .bucket_key(request.bucket, row.kek_version)
+            .await?;
         let storage_class = request.attributes.storage_class;
         let facts = UploadFacts {
             owner: request.owner,
@@ -89,7 +92,7 @@ impl MetadataServer {
     }
 
     async fn seal_and_commit_part(&self, request: CommitPart) -> Result<WallTime, MetadataError> {
-        let row = self.bucket_row(request.bucket).await?;
+        let row = self.core.bucket_row(request.bucket).await?;
         let issued = IssueContext {
             bucket: request.bucket,
             blob: request.blob,
@@ -97,7 +100,10 @@ impl MetadataServer {
             expires_ms: request.wrap_expires_ms,
         };
         let data_key = self.unwrap_issued_key(&row, &request.wrap, &issued).await?;
-        let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
+        let sealer = self
+            .core
+            .bucket_key(request.bucket, row.kek_version)
+            .await?;
         let reference = ReferenceContext {
             blob: request.blob,
             label_digest: row.bucket.label.digest(),
@@ -153,8 +159,11 @@ impl MetadataServer {
         mut request: CompleteUpload,
     ) -> Result<WallTime, MetadataError> {
         let purpose = self.take_purpose(&mut request.attributes).await?;
-        let row = self.bucket_row(request.bucket).await?;
-        let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
+        let row = self.core.bucket_row(request.bucket).await?;
+        let sealer = self
+            .core
+            .bucket_key(request.bucket, row.kek_version)
+            .await?;
         let (key, upload) = (&request.key, request.upload);
         let macs = self.macs(&request, &sealer).await?;
         let complete = command::CompleteUpload {
@@ -204,6 +213,7 @@ impl MetadataServer {
     ) -> Result<Vec<Bytes>, MetadataError> {
         let (upload, chosen) = (request.upload, request.parts.clone());
         let rows = self
+            .core
             .read(move |store| lay_out_chosen(store, upload, &chosen))
             .await?;
         let total = rows.last().map_or(ByteOffset::ZERO, ManifestRowDraft::end) - ByteOffset::ZERO;
@@ -216,11 +226,15 @@ impl MetadataServer {
     pub(crate) async fn abort_upload(&self, request: AbortUpload) -> Result<(), MetadataError> {
         let command = NamespaceCommand::AbortUpload(request);
         let command = command::Command::Namespace(command);
-        self.propose(command).await.map(drop)
+        self.core.propose(command).await.map(drop)
     }
 
     async fn commit_to_upload(&self, command: NamespaceCommand) -> Result<WallTime, MetadataError> {
-        match self.propose(command::Command::Namespace(command)).await? {
+        match self
+            .core
+            .propose(command::Command::Namespace(command))
+            .await?
+        {
             Reply::Committed { modified } => Ok(modified),
             _ => Err(unexpected_reply()),
         }

@@ -1,11 +1,11 @@
 //! Calls about versions of objects.
 
+use super::Objects;
 use super::conditional_writes::WriteTarget;
 use super::fence::FenceCheck;
 use super::read::{ListedAttributes, open_attributes, sealed_under, stored_with};
 use crate::errors::unexpected_reply;
 use crate::keyring::BucketKey;
-use crate::server::MetadataServer;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, DeleteVersion, NamespaceCommand};
 use metadata_state::feature_level;
@@ -31,17 +31,21 @@ const NOTHING: DeletedObject = DeletedObject {
     marker: false,
 };
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn set_versioning(&self, request: SetVersioning) -> Result<(), MetadataError> {
         if request.versioning == Versioning::Unversioned {
             return Err(Refusal::StaysVersioned.into());
         }
         let bucket = request.bucket;
         // Servers of earlier builds cannot read the command.
-        self.read(move |store| may_keep_versions(store, bucket))
+        self.core
+            .read(move |store| may_keep_versions(store, bucket))
             .await??;
         let command = NamespaceCommand::SetVersioning(request);
-        self.propose(Command::Namespace(command)).await.map(drop)
+        self.core
+            .propose(Command::Namespace(command))
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn lookup_version(
@@ -58,8 +62,8 @@ impl MetadataServer {
             let found = FenceCheck::new(store).before(&request, locate)?;
             Ok((request, found))
         };
-        let _under_way = self.load.begin(1);
-        let (request, found) = self.read_few(locate).await?;
+        let _under_way = self.core.load.begin(1);
+        let (request, found) = self.core.read_few(locate).await?;
         let found = found?;
         let version = found.name();
         let object = self.located(&request, found).await?;
@@ -115,12 +119,12 @@ impl MetadataServer {
     /// Whether every server can read commands about versions. A level never falls, so a bucket that keeps versions
     /// proves it.
     async fn knows_versions(&self, bucket: BucketId) -> Result<bool, MetadataError> {
-        if let Ok(row) = self.bucket_row(bucket).await
+        if let Ok(row) = self.core.bucket_row(bucket).await
             && row.bucket.versioning != Versioning::Unversioned
         {
             return Ok(true);
         }
-        let level = self.read_few(feature_level::of_namespace).await?;
+        let level = self.core.read_few(feature_level::of_namespace).await?;
         Ok(level >= feature_level::VERSIONS)
     }
 
@@ -137,8 +141,8 @@ impl MetadataServer {
             true => version_list::list_versions(store, &request).map(Ok),
             false => Ok(Err(MetadataError::NoSuchBucket)),
         };
-        let _under_way = self.load.begin(1);
-        let page = self.read(list).await??;
+        let _under_way = self.core.load.begin(1);
+        let page = self.core.read(list).await??;
         let last = match page.entries.last() {
             Some(RowEntry::Row(found)) => Some(found.version.id()),
             _ => None,
@@ -156,7 +160,7 @@ impl MetadataServer {
             if let KeptVersion::Object(head) = &found.version {
                 let under = sealed_under(head)?;
                 if let Entry::Vacant(key) = keys.entry(under) {
-                    key.insert(self.bucket_key(bucket, under).await?);
+                    key.insert(self.core.bucket_key(bucket, under).await?);
                 }
             }
             entries.push(entry_of(&keys, found)?);

@@ -1,11 +1,10 @@
 //! Writes: sessions, leases, issued blobs, buckets, objects.
 
+use super::Objects;
 use super::conditional_writes::WriteTarget;
-use super::limits::{bounded_attributes, bounded_bucket, bounded_place};
 use super::tags::{self, MAX_TAGS};
-use crate::destruction::replacement::RewrittenShard;
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
+use crate::limits::{bounded_attributes, bounded_bucket, bounded_place};
 use metadata_raft::time::millis;
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
@@ -39,10 +38,10 @@ fn namespace(command: NamespaceCommand) -> Command {
     Command::Namespace(command)
 }
 
-impl MetadataServer {
+impl Objects {
     pub(crate) async fn open_session(&self, gateway: NodeId) -> Result<Session, MetadataError> {
         let command = NamespaceCommand::OpenSession { gateway };
-        match self.propose(namespace(command)).await? {
+        match self.core.propose(namespace(command)).await? {
             Reply::Session(session) => Ok(session),
             _ => Err(unexpected_reply()),
         }
@@ -50,7 +49,7 @@ impl MetadataServer {
 
     pub(crate) async fn renew_session(&self, session: SessionId) -> Result<Session, MetadataError> {
         let command = NamespaceCommand::RenewSession { session };
-        match self.propose(namespace(command)).await? {
+        match self.core.propose(namespace(command)).await? {
             Reply::Session(session) => Ok(session),
             _ => Err(unexpected_reply()),
         }
@@ -61,13 +60,15 @@ impl MetadataServer {
         &self,
         session: SessionId,
     ) -> Result<Option<NodeId>, MetadataError> {
-        if let Some(gateway) = self.objects.sessions.lock().get(&session) {
+        if let Some(gateway) = self.sessions.lock().get(&session) {
             return Ok(Some(*gateway));
         }
-        let row = self.read_few(move |store| SESSIONS.get(store, &session));
+        let row = self
+            .core
+            .read_few(move |store| SESSIONS.get(store, &session));
         let gateway = row.await?.map(|row| row.gateway);
         if let Some(gateway) = gateway {
-            let mut sessions = self.objects.sessions.lock();
+            let mut sessions = self.sessions.lock();
             if sessions.len() >= MOST_SESSIONS {
                 sessions.clear();
             }
@@ -78,7 +79,7 @@ impl MetadataServer {
 
     pub(crate) async fn open_lease(&self, session: SessionId) -> Result<WriteLease, MetadataError> {
         let command = NamespaceCommand::OpenLease { session };
-        match self.propose(namespace(command)).await? {
+        match self.core.propose(namespace(command)).await? {
             Reply::Lease(lease) => Ok(lease),
             _ => Err(unexpected_reply()),
         }
@@ -90,7 +91,7 @@ impl MetadataServer {
         lease: LeaseId,
     ) -> Result<(), MetadataError> {
         let command = NamespaceCommand::CloseLease { session, lease };
-        self.propose(namespace(command)).await.map(drop)
+        self.core.propose(namespace(command)).await.map(drop)
     }
 
     pub(crate) async fn issue_blobs(
@@ -104,16 +105,17 @@ impl MetadataServer {
             return Err(MetadataError::Malformed(text));
         }
         let (now_ms, version) = self
+            .core
             .read_few(move |store| issuable(store, session, bucket))
             .await??;
-        let key = self.bucket_key(bucket, version).await?;
+        let key = self.core.bucket_key(bucket, version).await?;
         let ids = self.take_blob_ids(count).await?;
         let issue = |id| {
             let context = IssueContext {
                 bucket,
                 blob: BlobId::new(id),
                 session,
-                expires_ms: now_ms + millis(self.config.wraps_last),
+                expires_ms: now_ms + millis(self.core.config.wraps_last),
             };
             let (key, wrap) = key.issue_data_key(&context);
             IssuedBlob {
@@ -128,17 +130,17 @@ impl MetadataServer {
 
     /// Takes reserved blob ids. Reserves more if too few are left.
     async fn take_blob_ids(&self, count: u32) -> Result<Range<u64>, MetadataError> {
-        if let Some(ids) = take(&mut self.objects.blob_ids.lock(), count) {
+        if let Some(ids) = take(&mut self.blob_ids.lock(), count) {
             return Ok(ids);
         }
         let command = NamespaceCommand::ReserveBlobIds {
             count: BLOB_IDS_AHEAD,
         };
-        match self.propose(namespace(command)).await? {
+        match self.core.propose(namespace(command)).await? {
             Reply::Ids { first, count: got } => {
                 let mut fresh = first..first + u64::from(got);
                 let ids = take(&mut fresh, count).expect("more are reserved than issued at once");
-                *self.objects.blob_ids.lock() = fresh;
+                *self.blob_ids.lock() = fresh;
                 Ok(ids)
             }
             _ => Err(unexpected_reply()),
@@ -163,6 +165,7 @@ impl MetadataServer {
         // answer.
         let asked = request.clone();
         if let Some(reply) = self
+            .core
             .read_few(move |store| known_answer(store, &asked))
             .await?
         {
@@ -173,6 +176,7 @@ impl MetadataServer {
             };
         }
         let bucket = match self
+            .core
             .propose(namespace(NamespaceCommand::ReserveBucketId))
             .await?
         {
@@ -185,7 +189,7 @@ impl MetadataServer {
             // The bucket may exist, or still be created. If its id stays reserved, the id is given up later.
             Err(MetadataError::Unavailable(_)) => {}
             // The bucket was refused, or the same request has created another one before.
-            Ok(_) | Err(_) => self.give_up(bucket).await,
+            Ok(_) | Err(_) => self.keys.give_up_id(bucket).await,
         }
         made
     }
@@ -198,21 +202,22 @@ impl MetadataServer {
         locked: bool,
     ) -> Result<Bucket, MetadataError> {
         let kek_version = 1;
-        self.note_level().await?;
+        self.core.note_level().await?;
         let install = ClusterCommand::InstallKek {
             bucket,
             version: kek_version,
-            wrapped: self.keys.fresh_kek(bucket, kek_version),
+            wrapped: self.core.keyring.fresh_kek(bucket, kek_version),
         };
-        self.propose(Command::Cluster(install)).await?;
+        self.core.propose(Command::Cluster(install)).await?;
         let make = MakeBucket {
             request,
             bucket,
-            default_profile: self.default_profile().await?,
+            default_profile: self.core.default_profile().await?,
             kek_version,
             locked,
         };
         match self
+            .core
             .propose(namespace(NamespaceCommand::MakeBucket(make)))
             .await?
         {
@@ -224,48 +229,61 @@ impl MetadataServer {
     pub(crate) async fn delete_bucket(&self, request: DeleteBucket) -> Result<(), MetadataError> {
         let bucket = request.bucket;
         let command = NamespaceCommand::DeleteBucket(request);
-        self.propose(namespace(command)).await?;
-        self.destroy_keys(bucket).await;
+        self.core.propose(namespace(command)).await?;
+        self.keys.destroy_keys(bucket).await;
         Ok(())
     }
 
-    pub(crate) async fn commit_object(
+    pub(crate) async fn commit_new_object(
         &self,
         request: CommitObject,
+    ) -> Result<WallTime, MetadataError> {
+        self.commit_checked(request, |request| self.seal_and_commit(request))
+            .await
+    }
+
+    /// Hands a request to `commit` if it is within all limits.
+    pub(crate) async fn commit_checked<F: Future<Output = Result<WallTime, MetadataError>>>(
+        &self,
+        request: CommitObject,
+        commit: impl FnOnce(CommitObject) -> F,
     ) -> Result<WallTime, MetadataError> {
         let (bucket, fence) = (request.bucket, request.fence.clone());
         if fence.is_some() {
             self.require_fence_level().await?;
         }
-        match self.check_and_commit(request).await {
+        let committed = match self.check_commit(&request).await {
+            Ok(()) => commit(request).await,
+            Err(error) => Err(error),
+        };
+        match committed {
             Err(error @ (MetadataError::Unavailable(_) | MetadataError::BucketChanged)) => {
                 Err(error)
             }
             // It may have been refused before `apply` saw its fence, and only because the bucket has changed.
-            Err(error) => self.check_fence(bucket, fence).await.and(Err(error)),
+            Err(error) => self.core.check_fence(bucket, fence).await.and(Err(error)),
             committed => committed,
         }
     }
 
-    async fn check_and_commit(&self, request: CommitObject) -> Result<WallTime, MetadataError> {
+    async fn check_commit(&self, request: &CommitObject) -> Result<(), MetadataError> {
         bounded_attributes(&request.attributes)?;
-        self.require_class_level(&request.attributes).await?;
+        self.core.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         bounded_place(&request.place)?;
         self.require_checksum_level(algorithms(&request.attributes.checksums))
             .await?;
         self.check_encryption(request.bucket, &request.attributes)
-            .await?;
-        self.seal_and_commit(request).await
+            .await
     }
 
     /// Takes out why an object is written. Servers of earlier builds could not read the command for that.
-    pub(super) async fn take_purpose(
+    pub(crate) async fn take_purpose(
         &self,
         attributes: &mut Attributes,
     ) -> Result<Option<Box<WritePurpose>>, MetadataError> {
         if attributes.purpose.is_some() {
-            self.require_level(feature_level::TRANSFERS).await?;
+            self.core.require_level(feature_level::TRANSFERS).await?;
         }
         Ok(attributes.purpose.take())
     }
@@ -273,17 +291,6 @@ impl MetadataServer {
     async fn seal_and_commit(&self, mut request: CommitObject) -> Result<WallTime, MetadataError> {
         let condition = request.condition.clone();
         let purpose = self.take_purpose(&mut request.attributes).await?;
-        if let Some(WritePurpose::Rewrite { replaces, ranges }) = purpose.as_deref() {
-            let (bucket, key) = (request.bucket, request.key.clone());
-            let shard = RewrittenShard {
-                ranges: ranges.clone(),
-                etag: request.attributes.etag.clone(),
-                checksums: request.attributes.checksums.clone(),
-                commit: self.seal_commit(request).await?,
-            };
-            Box::pin(self.replace_version((bucket, &key), *replaces, Some(shard))).await?;
-            return Ok(self.log.wall_now());
-        }
         let commit = self.seal_commit(request).await?;
         let target = WriteTarget {
             request: commit.request,
@@ -305,8 +312,8 @@ impl MetadataServer {
     }
 
     /// The command for the log, with the data key wrapped for the version, and the attributes sealed.
-    async fn seal_commit(&self, request: CommitObject) -> Result<Commit, MetadataError> {
-        let row = self.bucket_row(request.bucket).await?;
+    pub(crate) async fn seal_commit(&self, request: CommitObject) -> Result<Commit, MetadataError> {
+        let row = self.core.bucket_row(request.bucket).await?;
         let issued = IssueContext {
             bucket: request.bucket,
             blob: request.blob,
@@ -314,7 +321,10 @@ impl MetadataServer {
             expires_ms: request.wrap_expires_ms,
         };
         let data_key = self.unwrap_issued_key(&row, &request.wrap, &issued).await?;
-        let sealer = self.bucket_key(request.bucket, row.kek_version).await?;
+        let sealer = self
+            .core
+            .bucket_key(request.bucket, row.kek_version)
+            .await?;
         let reference = ReferenceContext {
             blob: request.blob,
             label_digest: row.bucket.label.digest(),
@@ -361,7 +371,7 @@ impl MetadataServer {
         if !row.live_keks.contains(&issued_under) {
             return Err(MetadataError::WrapInvalid);
         }
-        let issuer = self.bucket_key(issued.bucket, issued_under).await?;
+        let issuer = self.core.bucket_key(issued.bucket, issued_under).await?;
         let data_key = issuer.unwrap_issued(wrapped, issued);
         data_key.map_err(|_| MetadataError::WrapInvalid)
     }
@@ -395,7 +405,7 @@ impl MetadataServer {
         if !checksums.any(ChecksumAlgorithm::is_later) {
             return Ok(());
         }
-        self.require_level(feature_level::CHECKSUMS).await
+        self.core.require_level(feature_level::CHECKSUMS).await
     }
 }
 

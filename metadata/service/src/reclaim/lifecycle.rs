@@ -15,9 +15,10 @@
 
 mod due;
 
+use super::Reclaimer;
+use crate::base::{DELETIONS_HELD, random};
 use crate::keyring::BucketKey;
 use crate::rows::versions;
-use crate::server::{DELETIONS_HELD, MetadataServer, random};
 use due::{BucketWalk, due_walks};
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
@@ -77,19 +78,17 @@ struct OpenRules {
     spinning: Option<Profile>,
 }
 
-impl Job<MetadataServer> for Lifecycles {
-    async fn step(
-        &mut self,
-        server: &Arc<MetadataServer>,
-        turn: &Turn,
-    ) -> Result<Outcome, Failure> {
+impl Job<Reclaimer> for Lifecycles {
+    async fn step(&mut self, reclaimer: &Arc<Reclaimer>, turn: &Turn) -> Result<Outcome, Failure> {
         loop {
-            let wall = server.log.wall_now();
-            let outcome = server.lifecycle_round(self, wall, turn.deadline()).await?;
+            let wall = reclaimer.core.log.wall_now();
+            let outcome = reclaimer
+                .lifecycle_round(self, wall, turn.deadline())
+                .await?;
             if let Some(failure) = self.failure.take() {
                 turn.fail(failure);
             }
-            if outcome == Outcome::Idle && server.read(removals_are_held).await? {
+            if outcome == Outcome::Idle && reclaimer.core.read(removals_are_held).await? {
                 return Ok(Outcome::waiting(DELETIONS_HELD));
             }
             if outcome != Outcome::More || turn.is_over() {
@@ -103,7 +102,7 @@ impl Job<MetadataServer> for Lifecycles {
     }
 }
 
-impl MetadataServer {
+impl Reclaimer {
     /// Carries out all lifecycle rules that are due when wall clocks show `wall`. The leader does so by itself; this is
     /// for tests, which do not wait for days.
     ///
@@ -123,13 +122,13 @@ impl MetadataServer {
         wall: WallTime,
         until: Instant,
     ) -> Result<Outcome, MetadataError> {
-        let releases = self.release_staged().await?;
+        let releases = self.recoder.release_staged().await?;
         self.begin_due_walks(state, wall).await?;
         let mut walks = std::mem::take(&mut state.walks);
         if walks.is_empty() {
             return Ok(Outcome::more_if(releases));
         }
-        if !self.log.wall_is_confirmed().await {
+        if !self.core.log.wall_is_confirmed().await {
             tracing::warn!(
                 "lifecycle rules wait: other servers do not confirm this server's clock"
             );
@@ -168,7 +167,7 @@ impl MetadataServer {
             return Ok(());
         }
         let due = move |store: &Store| due_walks(store, wall, last, &busy, room);
-        for due in self.read(due).await? {
+        for due in self.core.read(due).await? {
             state.last = Some(due.bucket);
             let waiting = state.waiting.remove(&due.bucket);
             let waiting = waiting.filter(|it| it.began_ms == due.began_ms);
@@ -189,7 +188,7 @@ impl MetadataServer {
         };
         let open = Arc::new(open);
         loop {
-            if walk.is_at_transitions() && !self.read(has_room).await? {
+            if walk.is_at_transitions() && !self.core.read(has_room).await? {
                 return Ok(WalkOutcome::Waits);
             }
             if !self.walk_on(walk, &open, wall).await? {
@@ -217,19 +216,19 @@ impl MetadataServer {
             let sealed = sealed.ok_or(StoreError::Damaged)?;
             Ok(Some((revision, sealed, versions(store, bucket)?)))
         };
-        let Some((revision, sealed, versions)) = self.read(find).await? else {
+        let Some((revision, sealed, versions)) = self.core.read(find).await? else {
             return Ok(None);
         };
-        let document = self.open_setting(bucket, kind, &sealed).await?;
+        let document = self.core.open_setting(bucket, kind, &sealed).await?;
         let rules = LifecycleRules::decode(&document).map_err(|_| MetadataError::RowDamaged)?;
         let mut keys = BTreeMap::new();
         if rules.active().any(|rule| !rule.filter.tags.is_empty()) {
             for version in versions {
-                keys.insert(version, self.bucket_key(bucket, version).await?);
+                keys.insert(version, self.core.bucket_key(bucket, version).await?);
             }
         }
         let spinning = match rules.has_transitions() {
-            true => self.profile_in(bucket, DiskClass::Spinning).await?,
+            true => self.recoder.profile_in(bucket, DiskClass::Spinning).await?,
             false => None,
         };
         Ok(Some(OpenRules {
@@ -249,6 +248,7 @@ impl MetadataServer {
     ) -> Result<bool, MetadataError> {
         let (bucket, at, rules) = (walk.bucket, walk.at.clone(), open.clone());
         let page = self
+            .core
             .read(move |store| rules.expiry(bucket, wall, |expiry| expiry.page(store, at)))
             .await?;
         walk.unstored += page.read;
@@ -292,8 +292,9 @@ impl MetadataServer {
             },
         };
         let expire = Command::Namespace(NamespaceCommand::Expire(expire));
-        self.propose(expire).await?;
+        self.core.propose(expire).await?;
         let row = self
+            .core
             .read(move |store| LIFECYCLES.get(store, &bucket))
             .await?;
         if let Some(row) = row {

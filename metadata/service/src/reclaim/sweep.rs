@@ -3,7 +3,8 @@
 //! A round looks what is due, proposes a command for each item, and looks again, until nothing is due or its time is
 //! over. The rest waits for the next round. If a command fails, the effects of earlier ones stay.
 
-use crate::server::{DELETIONS_HELD, MetadataServer};
+use super::Reclaimer;
+use crate::base::DELETIONS_HELD;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_raft::time::millis;
@@ -37,7 +38,7 @@ struct RetentionDelays {
     copied_ms: Option<u64>,
 }
 
-impl MetadataServer {
+impl Reclaimer {
     /// Turns on usage now, and not at the next round. Until then a new cluster refuses versioning and object lock. A
     /// cluster with many objects is counted further in the background.
     ///
@@ -45,8 +46,8 @@ impl MetadataServer {
     /// When this server does not lead.
     pub async fn begin_usage(&self) -> Result<(), MetadataError> {
         for _ in 0..2 {
-            if let Some(command) = self.read(usage_command).await? {
-                self.propose(Command::Namespace(command)).await?;
+            if let Some(command) = self.core.read(usage_command).await? {
+                self.core.propose(Command::Namespace(command)).await?;
             }
         }
         Ok(())
@@ -56,17 +57,13 @@ impl MetadataServer {
 #[derive(Default)]
 pub(crate) struct Sweep;
 
-impl Job<MetadataServer> for Sweep {
-    async fn step(
-        &mut self,
-        server: &Arc<MetadataServer>,
-        turn: &Turn,
-    ) -> Result<Outcome, Failure> {
-        let wraps_ms = millis(server.config.wraps_last);
+impl Job<Reclaimer> for Sweep {
+    async fn step(&mut self, reclaimer: &Arc<Reclaimer>, turn: &Turn) -> Result<Outcome, Failure> {
+        let wraps_ms = millis(reclaimer.core.config.wraps_last);
         loop {
-            let settings = Arc::clone(&server.settings);
-            let copy = Arc::clone(&server.disk_copy);
-            let due = server.read(move |store| {
+            let settings = Arc::clone(&reclaimer.core.settings);
+            let copy = Arc::clone(reclaimer.recovery.copy_progress());
+            let due = reclaimer.core.read(move |store| {
                 let delays = RetentionDelays {
                     abandoned_ms: settings.millis(Setting::ABANDONED_AFTER),
                     reclaim_ms: settings.millis(Setting::RECLAIM_AFTER),
@@ -85,7 +82,7 @@ impl Job<MetadataServer> for Sweep {
                 use NamespaceCommand::{Condemn, Forget, Sweep};
                 matches!(command, Sweep { .. } | Condemn { .. } | Forget { .. })
             });
-            let propose = |command| server.propose(Command::Namespace(command));
+            let propose = |command| reclaimer.core.propose(Command::Namespace(command));
             for command in others {
                 propose(command).await?;
             }

@@ -1,6 +1,6 @@
 //! Gives a bucket another class of disks, and brings data set versions to flash.
 
-use crate::server::MetadataServer;
+use super::Recoder;
 use metadata_state::command::{ClassCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::shown_bucket;
@@ -12,7 +12,7 @@ use types::profile::DiskClass;
 use types::wire::metadata::{DatasetStaging, MetadataError};
 use types::{BucketId, Profile};
 
-impl MetadataServer {
+impl Recoder {
     /// Gives a bucket's new data a class of disks. With `moves`, its existing data follows. Returns its profile.
     ///
     /// # Errors
@@ -26,6 +26,7 @@ impl MetadataServer {
     ) -> Result<Profile, MetadataError> {
         let profile = self.required_profile(bucket, class).await?;
         let recoding = self
+            .core
             .read(move |store| RECODINGS.get(store, &bucket))
             .await?;
         let running = recoding.filter(|row| !row.has_ended());
@@ -51,7 +52,9 @@ impl MetadataServer {
     }
 
     pub(crate) async fn unstage_dataset(&self, dataset: BucketId) -> Result<(), MetadataError> {
-        self.require_level(feature_level::STORAGE_CLASSES).await?;
+        self.core
+            .require_level(feature_level::STORAGE_CLASSES)
+            .await?;
         self.change_class(ClassCommand::Unstage { dataset }).await
     }
 
@@ -59,7 +62,7 @@ impl MetadataServer {
         &self,
         dataset: BucketId,
     ) -> Result<DatasetStaging, MetadataError> {
-        self.read(move |store| staging(store, dataset)).await
+        self.core.read(move |store| staging(store, dataset)).await
     }
 
     /// Releases some blobs of a version that was unstaged or removed. Returns whether there were any.
@@ -68,7 +71,7 @@ impl MetadataServer {
             Some(dataset) if has_room(store)? => Ok(Some(dataset)),
             _ => Ok(None),
         };
-        let Some(dataset) = self.read(next).await? else {
+        let Some(dataset) = self.core.read(next).await? else {
             return Ok(false);
         };
         self.change_class(ClassCommand::Release { dataset }).await?;
@@ -82,10 +85,13 @@ impl MetadataServer {
         bucket: BucketId,
         class: DiskClass,
     ) -> Result<Option<Profile>, MetadataError> {
-        let found = self.read(move |store| shown_bucket(store, bucket)).await?;
+        let found = self
+            .core
+            .read(move |store| shown_bucket(store, bucket))
+            .await?;
         match found.ok_or(MetadataError::NoSuchBucket)?.profile {
             own if own.class() == class => Ok(Some(own)),
-            _ => self.profile_of_class(class).await,
+            _ => self.core.profile_of_class(class).await,
         }
     }
 
@@ -94,7 +100,9 @@ impl MetadataServer {
         bucket: BucketId,
         class: DiskClass,
     ) -> Result<Profile, MetadataError> {
-        self.require_level(feature_level::STORAGE_CLASSES).await?;
+        self.core
+            .require_level(feature_level::STORAGE_CLASSES)
+            .await?;
         self.profile_in(bucket, class).await?.ok_or_else(|| {
             MetadataError::DisksUnchanged(format!(
                 "the cluster has no groups on {class} disks; admit such disks, then run: strongroom group create"
@@ -104,8 +112,8 @@ impl MetadataServer {
 
     async fn change_class(&self, command: ClassCommand) -> Result<(), MetadataError> {
         let command = Command::Namespace(NamespaceCommand::Class(command));
-        self.propose(command).await?;
-        self.jobs.wake(super::JOB);
+        self.core.propose(command).await?;
+        self.core.jobs.wake(super::JOB);
         Ok(())
     }
 }

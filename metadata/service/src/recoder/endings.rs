@@ -1,6 +1,6 @@
 //! Records the end of each recoding in the log of events. One that ends just as the leader changes has no event.
 
-use crate::server::MetadataServer;
+use super::Recoder;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{RECODINGS, RecodingRow};
 use std::collections::BTreeSet;
@@ -8,23 +8,23 @@ use types::id::BucketId;
 use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 
-impl MetadataServer {
+impl Recoder {
     /// Recodings that end in the same round share an event.
     pub(super) async fn note_ended_recodings(&self) -> Result<(), MetadataError> {
-        let known = self.recoding.running.lock().clone();
+        let known = self.running.lock().clone();
         let read = |store: &Store| {
             RECODINGS
                 .entries(store, &[])
                 .collect::<Result<Vec<_>, StoreError>>()
         };
-        let rows: Vec<(BucketId, RecodingRow)> = self.read(read).await?;
+        let rows: Vec<(BucketId, RecodingRow)> = self.core.read(read).await?;
         let running: BTreeSet<BucketId> = rows
             .iter()
             .filter(|(_, row)| !row.has_ended())
             .map(|(id, _)| *id)
             .collect();
         {
-            let mut remembered = self.recoding.running.lock();
+            let mut remembered = self.running.lock();
             remembered.retain(|id| !known.contains(id));
             remembered.extend(running);
         }
@@ -48,7 +48,8 @@ impl MetadataServer {
                 format!("; {failed} blobs could not be recoded, and are tried again"),
             ),
         };
-        self.record_event(kind, &format!("{what} has ended{rest}"))
+        self.core
+            .record_event(kind, &format!("{what} has ended{rest}"))
             .await;
         Ok(())
     }

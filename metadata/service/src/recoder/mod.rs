@@ -21,27 +21,28 @@ mod status;
 mod tasks;
 
 pub use retention::BackupCensus;
-pub(crate) use retention::RetiredShards;
-pub(crate) use rounds::RecodingQueue;
 
-use crate::server::MetadataServer;
+use crate::base::Core;
+use crate::fleet::Fleet;
+use jobs::Schedule;
 use metadata_state::command::{Command, NamespaceCommand, RecodeCommand};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{Table, TableKey};
 use parking_lot::Mutex;
+use retention::RetiredShards;
+use rounds::RecodingQueue;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use types::id::{BlobId, BucketId};
 use types::wire::metadata::MetadataError;
 
-/// The name of the job that fills the queue. It is woken when a recoding begins or stops.
-pub(crate) const JOB: &str = "recoding";
-
-/// What a server remembers about recoding.
-#[derive(Default)]
-pub(crate) struct RecodingMemory {
+/// Drives recodings. It may lose what it remembers at any time.
+pub struct Recoder {
+    core: Arc<Core>,
+    fleet: Arc<Fleet>,
     dispatcher: Arc<Mutex<tasks::Dispatcher>>,
     retention: Mutex<retention::Retention>,
     census: Mutex<Option<Arc<dyn BackupCensus>>>,
@@ -49,10 +50,36 @@ pub(crate) struct RecodingMemory {
     running: Mutex<BTreeSet<BucketId>>,
 }
 
-impl MetadataServer {
+/// The name of the job that fills the queue. It is woken when a recoding begins or stops.
+pub(crate) const JOB: &str = "recoding";
+
+impl Recoder {
+    pub(crate) fn start(core: &Arc<Core>, fleet: &Arc<Fleet>) -> Arc<Self> {
+        let recoder = Arc::new(Self {
+            core: Arc::clone(core),
+            fleet: Arc::clone(fleet),
+            dispatcher: Arc::default(),
+            retention: Mutex::default(),
+            census: Mutex::default(),
+            running: Mutex::default(),
+        });
+        let schedule = Schedule::every(Duration::from_secs(10))
+            .bulk(Duration::from_millis(500))
+            .retry_after(Duration::from_secs(1), Duration::from_secs(1));
+        core.lead(JOB, schedule, &recoder, RecodingQueue::default);
+        let schedule = Schedule::every(Duration::from_secs(10)).bulk(Duration::from_millis(750));
+        core.lead(
+            "retention of recoded shards",
+            schedule,
+            &recoder,
+            RetiredShards::default,
+        );
+        recoder
+    }
+
     async fn propose_recode(&self, command: RecodeCommand) -> Result<(), MetadataError> {
         let command = Command::Namespace(NamespaceCommand::Recode(command));
-        self.propose(command).await.map(drop)
+        self.core.propose(command).await.map(drop)
     }
 }
 

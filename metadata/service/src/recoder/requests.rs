@@ -1,7 +1,7 @@
 //! Begins and stops recodings.
 
+use super::Recoder;
 use crate::fleet::bootstrap::BootstrapError;
-use crate::server::MetadataServer;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::feature_level;
@@ -17,7 +17,7 @@ use types::profile::Profile;
 use types::wire::metadata::MetadataError;
 use types::wire::recoding::RecodeGoal;
 
-impl MetadataServer {
+impl Recoder {
     /// Begins to recode a bucket or a data set version. Makes the groups that the goal needs first. A class without a
     /// coding means the profile that is in use there.
     ///
@@ -29,8 +29,8 @@ impl MetadataServer {
         id: BucketId,
         goal: RecodeGoal,
     ) -> Result<(), MetadataError> {
-        self.require_level(feature_level::RECODING).await?;
-        let bucket = self.read(move |store| shown_bucket(store, id)).await?;
+        self.core.require_level(feature_level::RECODING).await?;
+        let bucket = self.core.read(move |store| shown_bucket(store, id)).await?;
         let profile = bucket.ok_or(MetadataError::NoSuchBucket)?.profile;
         let goal = match goal.class_alone() {
             Some(class) => self
@@ -47,16 +47,17 @@ impl MetadataServer {
     /// # Errors
     /// As [`Self::start_recoding`].
     pub async fn start_recoding_all(&self, goal: RecodeGoal) -> Result<u64, MetadataError> {
-        self.require_level(feature_level::RECODING).await?;
+        self.core.require_level(feature_level::RECODING).await?;
         let read = |store: &Store| {
             let rows = BUCKETS.entries(store, &[]);
             rows.map(|row| row.map(|(id, row)| (id, row.bucket.profile)))
                 .collect()
         };
-        let buckets: Vec<_> = self.read(read).await?;
+        let buckets: Vec<_> = self.core.read(read).await?;
         let count = buckets.len() as u64;
         let goal = match goal.class_alone() {
             Some(class) => self
+                .core
                 .profile_of_class(class)
                 .await?
                 .map_or(goal, RecodeGoal::move_to),
@@ -83,12 +84,12 @@ impl MetadataServer {
             }
             Ok(running)
         };
-        let running = self.read(read).await?;
+        let running = self.core.read(read).await?;
         for buckets in running.chunks(ITEMS_PER_COMMAND) {
             let buckets = buckets.to_vec();
             self.propose_recode(RecodeCommand::Stop { buckets }).await?;
         }
-        self.jobs.wake(super::JOB);
+        self.core.jobs.wake(super::JOB);
         Ok(running.len() as u64)
     }
 
@@ -101,8 +102,8 @@ impl MetadataServer {
     ) -> Result<(), MetadataError> {
         let read =
             move |store: &Store| Ok((LAYOUTS.contains(store, &wanted)?, Racks::read(store)?));
-        let (is_laid_out, racks) = self.read(read).await?;
-        let disks = self.usable_disks().await?;
+        let (is_laid_out, racks) = self.core.read(read).await?;
+        let disks = self.fleet.usable_disks().await?;
         let tolerates_rack =
             |it: Profile| Together::least(&disks, it, &racks).in_rack <= it.parity_shards();
         let (shards, parity) = (wanted.total_shards(), wanted.parity_shards());
@@ -128,7 +129,8 @@ impl MetadataServer {
             let text = format!("nothing is recoded: {goal} takes {shards} disks, and {lacks}");
             return Err(MetadataError::DisksUnchanged(text));
         }
-        self.create_groups(wanted)
+        self.fleet
+            .create_groups(wanted)
             .await
             .map_err(|error| match error {
                 BootstrapError::Service(error) => error,
@@ -150,12 +152,9 @@ impl MetadataServer {
             let buckets = some.iter().map(|(id, _)| *id).collect();
             self.propose_recode(RecodeCommand::Start { buckets, goal })
                 .await?;
-            self.recoding
-                .running
-                .lock()
-                .extend(some.iter().map(|(id, _)| *id));
+            self.running.lock().extend(some.iter().map(|(id, _)| *id));
         }
-        self.jobs.wake(super::JOB);
+        self.core.jobs.wake(super::JOB);
         Ok(())
     }
 }

@@ -4,8 +4,7 @@
 //! applied that revision. So a backup that the list lacks was begun later, and names no location that was replaced until
 //! then. If any server or the off-site bucket does not answer, nothing is released.
 
-use super::rows_from;
-use crate::server::MetadataServer;
+use super::{Recoder, rows_from};
 use futures::future::BoxFuture;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
@@ -57,14 +56,10 @@ struct Census {
     taken: Instant,
 }
 
-impl Job<MetadataServer> for RetiredShards {
-    async fn step(
-        &mut self,
-        server: &Arc<MetadataServer>,
-        turn: &Turn,
-    ) -> Result<Outcome, Failure> {
+impl Job<Recoder> for RetiredShards {
+    async fn step(&mut self, recoder: &Arc<Recoder>, turn: &Turn) -> Result<Outcome, Failure> {
         let pause_for = |longest| {
-            let delay = Duration::from_millis(server.settings.millis(Setting::RECLAIM_AFTER));
+            let delay = Duration::from_millis(recoder.core.settings.millis(Setting::RECLAIM_AFTER));
             turn.pause_for(delay.clamp(MIN_INTERVAL, longest));
         };
         pause_for(IDLE_INTERVAL);
@@ -77,27 +72,27 @@ impl Job<MetadataServer> for RetiredShards {
             let is_held = removals_are_held(store)?;
             Ok((totals(store)?.retired, revision, is_held))
         };
-        let (retired, revision, is_held) = server.read(read).await?;
+        let (retired, revision, is_held) = recoder.core.read(read).await?;
         metrics::gauge!("strongroom_recoding_retired_bytes").set(retired.bytes.get() as f64);
         if retired.blobs == 0 {
-            Self::forget(server);
+            Self::forget(recoder);
             return Ok(Outcome::Idle);
         }
         let census = match recent {
             _ if is_held => Err("deletions are held since a restore".to_owned()),
             Some(recent) => Ok(recent),
-            None => server.take_census(revision).await,
+            None => recoder.take_census(revision).await,
         };
         let census = match census {
             Ok(census) => census,
             Err(why) => {
-                server.recoding.retention.lock().unknown = Some(why);
+                recoder.retention.lock().unknown = Some(why);
                 return Ok(Outcome::waiting(
                     "it is not known which backups need them: strongroom recode status",
                 ));
             }
         };
-        if !server
+        if !recoder
             .release_unnamed(census.revision, &census.backups, turn)
             .await?
         {
@@ -106,25 +101,25 @@ impl Job<MetadataServer> for RetiredShards {
             return Ok(Outcome::More);
         }
         pause_for(INTERVAL);
-        Ok(match server.recoding.retention.lock().kept_for.is_empty() {
+        Ok(match recoder.retention.lock().kept_for.is_empty() {
             true => Outcome::Idle,
             false => Outcome::waiting("backups still need them"),
         })
     }
 
-    fn forget(server: &MetadataServer) {
-        *server.recoding.retention.lock() = Retention::default();
+    fn forget(recoder: &Recoder) {
+        *recoder.retention.lock() = Retention::default();
     }
 }
 
-impl MetadataServer {
+impl Recoder {
     /// Sets who lists the backups of the cluster. Until then, the old shards of recoded blobs all stay.
     pub fn list_backups_by(&self, census: Arc<dyn BackupCensus>) {
-        *self.recoding.census.lock() = Some(census);
+        *self.census.lock() = Some(census);
     }
 
     async fn take_census(&self, revision: u64) -> Result<Census, String> {
-        let census = self.recoding.census.lock().clone();
+        let census = self.census.lock().clone();
         let backups = census
             .ok_or("this server does not list backups")?
             .kept_backups()
@@ -144,7 +139,7 @@ impl MetadataServer {
         backups: &[KeptBackup],
         turn: &Turn,
     ) -> Result<bool, MetadataError> {
-        let mut retention = self.recoding.retention.lock().clone();
+        let mut retention = self.retention.lock().clone();
         retention.unknown = None;
         if !retention.kept_for.iter().all(|it| backups.contains(it)) {
             retention = Retention::default();
@@ -155,7 +150,7 @@ impl MetadataServer {
                 let rows = rows_from(&RETIRED_BLOBS, store, from).take(ITEMS_PER_COMMAND);
                 rows.collect::<Result<Vec<(BlobId, RetiredBlobRow)>, _>>()
             };
-            let mut page = self.read(read).await?;
+            let mut page = self.core.read(read).await?;
             page.retain(|(_, row)| row.revision <= revision);
             let Some((last, _)) = page.last() else {
                 break true;
@@ -171,7 +166,7 @@ impl MetadataServer {
                 break false;
             }
         };
-        *self.recoding.retention.lock() = retention;
+        *self.retention.lock() = retention;
         Ok(has_ended)
     }
 }

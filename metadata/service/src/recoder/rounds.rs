@@ -1,11 +1,10 @@
 //! The leader's rounds: they keep the queue filled, take out what is dead, and tell the dispatcher what the disks can
 //! take.
 
-use super::rows_from;
 use super::tasks::{DiskOutlook, Dispatcher};
+use super::{Recoder, rows_from};
 use crate::fleet::healing::MAX_FILL_PERCENT;
 use crate::fleet::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
@@ -46,16 +45,12 @@ struct Inspection {
     next: u64,
 }
 
-impl Job<MetadataServer> for RecodingQueue {
-    async fn step(
-        &mut self,
-        server: &Arc<MetadataServer>,
-        turn: &Turn,
-    ) -> Result<Outcome, Failure> {
-        if !server.recoding_round(self, turn).await? {
+impl Job<Recoder> for RecodingQueue {
+    async fn step(&mut self, recoder: &Arc<Recoder>, turn: &Turn) -> Result<Outcome, Failure> {
+        if !recoder.recoding_round(self, turn).await? {
             return Ok(Outcome::Idle);
         }
-        let summary = server.recoding_summary().await?.unwrap_or_default();
+        let summary = recoder.recoding_summary().await?.unwrap_or_default();
         if let Some(reason) = summary.waits {
             turn.pause_for(WAITING_INTERVAL);
             return Ok(Outcome::waiting(reason));
@@ -67,13 +62,13 @@ impl Job<MetadataServer> for RecodingQueue {
         Ok(Outcome::More)
     }
 
-    fn forget(server: &MetadataServer) {
-        *server.recoding.dispatcher.lock() = Dispatcher::default();
-        server.recoding.running.lock().clear();
+    fn forget(recoder: &Recoder) {
+        *recoder.dispatcher.lock() = Dispatcher::default();
+        recoder.running.lock().clear();
     }
 }
 
-impl MetadataServer {
+impl Recoder {
     /// Returns whether the next round is needed soon.
     async fn recoding_round(
         &self,
@@ -81,12 +76,12 @@ impl MetadataServer {
         turn: &Turn,
     ) -> Result<bool, MetadataError> {
         let read = |store: &Store| Ok((due_steps(store)?, totals(store)?));
-        let (mut steps, mut sums) = self.read(read).await?;
+        let (mut steps, mut sums) = self.core.read(read).await?;
         while !steps.is_empty() {
             for step in steps {
                 self.propose_recode(step).await?;
             }
-            (steps, sums) = self.read(read).await?;
+            (steps, sums) = self.core.read(read).await?;
             if turn.is_over() {
                 break;
             }
@@ -103,8 +98,7 @@ impl MetadataServer {
             0 => None,
             _ => Some(self.disk_outlook().await?),
         };
-        self.recoding
-            .dispatcher
+        self.dispatcher
             .lock()
             .update(outlook, sums.queued.blobs > 0);
         Ok(!steps.is_empty() || sums.queued.blobs > 0 || has_pruned)
@@ -118,7 +112,9 @@ impl MetadataServer {
         cursor: &mut u64,
     ) -> Result<bool, MetadataError> {
         let from = *cursor;
-        let found = self.read(move |store| inspect_page(store, &table, from));
+        let found = self
+            .core
+            .read(move |store| inspect_page(store, &table, from));
         let found = found.await?;
         *cursor = found.next;
         let has_unwanted = !found.unwanted.is_empty();
@@ -147,8 +143,8 @@ impl MetadataServer {
             let disks = DISKS.scan(store, &[]).map(|row| row.map(|(_, disk)| disk));
             disks.collect::<Result<Vec<Disk>, _>>()
         };
-        let (placement, disks) = self.read_with_placement(read).await?;
-        Ok(outlook(&placement, &disks, &self.reported_space()))
+        let (placement, disks) = self.fleet.read_with_placement(read).await?;
+        Ok(outlook(&placement, &disks, &self.fleet.reported_space()))
     }
 }
 

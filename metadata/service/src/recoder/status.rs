@@ -1,7 +1,6 @@
 //! What operators see of recoding: bytes, rate and time left, what it waits for, and what is kept for backups.
 
-use super::rows_from;
-use crate::server::MetadataServer;
+use super::{Recoder, rows_from};
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::queries::recoding::totals;
 use metadata_state::store::{Store, StoreError};
@@ -15,17 +14,18 @@ use types::wire::recoding::{
     FailedBlob, MAX_LISTED, Recoding, RecodingStatus, RecodingSummary, RecodingWait,
 };
 
-impl MetadataServer {
+impl Recoder {
     /// The recoding of a bucket or a data set version. `None` if it has had none lately.
     ///
     /// # Errors
     /// When the service does not answer.
     pub async fn recoding_of(&self, id: BucketId) -> Result<Option<Recoding>, MetadataError> {
-        self.read(move |store| match RECODINGS.get(store, &id)? {
-            Some(row) => shown(store, id, &row),
-            None => Ok(None),
-        })
-        .await
+        self.core
+            .read(move |store| match RECODINGS.get(store, &id)? {
+                Some(row) => shown(store, id, &row),
+                None => Ok(None),
+            })
+            .await
     }
 
     /// All recodings, and the first failures.
@@ -34,28 +34,29 @@ impl MetadataServer {
     /// When the service does not answer.
     pub async fn recoding_status(&self) -> Result<RecodingStatus, MetadataError> {
         let summary = self.recoding_summary().await?.unwrap_or_default();
-        self.read(move |store| {
-            let mut status = RecodingStatus {
-                summary,
-                ..RecodingStatus::default()
-            };
-            for row in RECODINGS.entries(store, &[]) {
-                let (id, row) = row?;
-                status.recodings.extend(shown(store, id, &row)?);
-            }
-            for row in rows_from(&RECODE_FAILURES, store, 0).take(MAX_LISTED) {
-                let (blob, row) = row?;
-                status
-                    .failures
-                    .extend(row.failure.map(|failure| FailedBlob {
-                        blob,
-                        bucket: row.bucket,
-                        failure,
-                    }));
-            }
-            Ok(status)
-        })
-        .await
+        self.core
+            .read(move |store| {
+                let mut status = RecodingStatus {
+                    summary,
+                    ..RecodingStatus::default()
+                };
+                for row in RECODINGS.entries(store, &[]) {
+                    let (id, row) = row?;
+                    status.recodings.extend(shown(store, id, &row)?);
+                }
+                for row in rows_from(&RECODE_FAILURES, store, 0).take(MAX_LISTED) {
+                    let (blob, row) = row?;
+                    status
+                        .failures
+                        .extend(row.failure.map(|failure| FailedBlob {
+                            blob,
+                            bucket: row.bucket,
+                            failure,
+                        }));
+                }
+                Ok(status)
+            })
+            .await
     }
 
     /// `None` if there is nothing to say.
@@ -72,8 +73,8 @@ impl MetadataServer {
             let pace = REPAIR_PACE.get(store, &())?.unwrap_or_default();
             Ok((sums, left, ByteCount::new(bytes), pace.paused))
         };
-        let (sums, left, bytes, is_paused) = self.read(read).await?;
-        let dispatcher = self.recoding.dispatcher.lock();
+        let (sums, left, bytes, is_paused) = self.core.read(read).await?;
+        let dispatcher = self.dispatcher.lock();
         let waits = match is_paused {
             true => Some(RecodingWait::Paused),
             false => dispatcher.wait(),
@@ -87,7 +88,7 @@ impl MetadataServer {
             ..RecodingSummary::default()
         };
         if sums.retired.blobs > 0 {
-            let retention = self.recoding.retention.lock().clone();
+            let retention = self.retention.lock().clone();
             (summary.kept_for, summary.backups_unknown) = (retention.kept_for, retention.unknown);
             let for_ever = WallTime(u64::MAX);
             let kept_for = &mut summary.kept_for;

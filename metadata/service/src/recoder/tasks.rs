@@ -3,10 +3,9 @@
 //! A gateway gets only blobs of buckets that its label covers. It needs no key for them, but it decides where their bytes
 //! are from then on.
 
-use super::rows_from;
+use super::{Recoder, rows_from};
 use crate::config::Pace;
 use crate::fleet::healing::MAX_FILL_PERCENT;
-use crate::server::MetadataServer;
 use metadata_raft::time::millis;
 use metadata_state::command::RecodeCommand;
 use metadata_state::feature_level;
@@ -101,7 +100,7 @@ struct TaskSearch<'a> {
     tasks: Vec<RecodeTask>,
 }
 
-impl MetadataServer {
+impl Recoder {
     pub(crate) async fn recode_tasks(
         &self,
         request: RecodeRequest,
@@ -126,37 +125,38 @@ impl MetadataServer {
             let text = format!("a gateway recodes at most {MAX_RECODE_TASKS} blobs at a time");
             return Err(MetadataError::Malformed(text));
         }
-        let blobs = self.recoding.dispatcher.lock().note(&request);
+        let blobs = self.dispatcher.lock().note(&request);
         if !blobs.is_empty() {
             self.propose_recode(RecodeCommand::Fail { blobs }).await?;
         }
-        let (dispatcher, pace) = (Arc::clone(&self.recoding.dispatcher), self.config.pace);
-        self.read(move |store| {
-            let sums = totals(store)?;
-            let is_idle = sums.queued.blobs + sums.versions.blobs == 0 && pace == Pace::Normal;
-            let mut orders = RecodeOrders::default();
-            let repair_pace = REPAIR_PACE.get(store, &())?.unwrap_or_default();
-            if sums.queued.blobs + sums.failed.blobs > 0 && !repair_pace.paused {
-                let room = MAX_RECODE_TASKS - request.working.len();
-                let mut search = TaskSearch {
-                    store,
-                    session: request.session,
-                    label: label.as_deref(),
-                    limit: repair_pace.limit,
-                    most: room.min(request.most as usize),
-                    tasks: Vec::new(),
-                };
-                let mut dispatcher = dispatcher.lock();
-                dispatcher.search(&mut search)?;
-                (orders.tasks, orders.away) = (search.tasks, dispatcher.outlook.away.clone());
-            }
-            orders.ask_again_ms = millis(match is_idle || repair_pace.paused {
-                true => ASK_WHILE_IDLE,
-                false => ASK_WHILE_BUSY,
-            });
-            Ok(orders)
-        })
-        .await
+        let (dispatcher, pace) = (Arc::clone(&self.dispatcher), self.core.config.pace);
+        self.core
+            .read(move |store| {
+                let sums = totals(store)?;
+                let is_idle = sums.queued.blobs + sums.versions.blobs == 0 && pace == Pace::Normal;
+                let mut orders = RecodeOrders::default();
+                let repair_pace = REPAIR_PACE.get(store, &())?.unwrap_or_default();
+                if sums.queued.blobs + sums.failed.blobs > 0 && !repair_pace.paused {
+                    let room = MAX_RECODE_TASKS - request.working.len();
+                    let mut search = TaskSearch {
+                        store,
+                        session: request.session,
+                        label: label.as_deref(),
+                        limit: repair_pace.limit,
+                        most: room.min(request.most as usize),
+                        tasks: Vec::new(),
+                    };
+                    let mut dispatcher = dispatcher.lock();
+                    dispatcher.search(&mut search)?;
+                    (orders.tasks, orders.away) = (search.tasks, dispatcher.outlook.away.clone());
+                }
+                orders.ask_again_ms = millis(match is_idle || repair_pace.paused {
+                    true => ASK_WHILE_IDLE,
+                    false => ASK_WHILE_BUSY,
+                });
+                Ok(orders)
+            })
+            .await
     }
 
     /// Switches a blob for a gateway with a label, or with none.
@@ -178,7 +178,7 @@ impl MetadataServer {
             let length = BLOBS.get(store, &blob)?.map(|row| row.length);
             Ok((feature_level::of_namespace(store)?, is_covered, length))
         };
-        let (level, is_covered, length) = self.read(read).await?;
+        let (level, is_covered, length) = self.core.read(read).await?;
         if level < feature_level::RECODING {
             return Err(MetadataError::LevelTooLow(feature_level::RECODING));
         }
@@ -191,7 +191,7 @@ impl MetadataServer {
         self.propose_recode(RecodeCommand::Switch(recoded)).await?;
         if let Some(length) = length.filter(|_| is_covered) {
             metrics::counter!("strongroom_recoded_bytes_total").increment(length.get());
-            self.recoding.dispatcher.lock().note_switch(blob, length);
+            self.dispatcher.lock().note_switch(blob, length);
         }
         Ok(())
     }

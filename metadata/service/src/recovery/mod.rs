@@ -1,26 +1,47 @@
-//! What a restore needs.
+//! What a restore needs: the folder of backups, the keys that go into them, and the copy on the data disks.
 
 pub(crate) mod backup_folder;
 pub(crate) mod config;
 pub mod disk_copy;
 
-use crate::server::MetadataServer;
+use crate::base::Core;
 use backup_folder::BackupFolder;
+use disk_copy::progress::CopyProgress;
 use metadata_raft::stored_backups;
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
-use parking_lot::MutexGuard;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
 use types::wire::metadata::MetadataError;
 use types::wire::recovery::{BackupSummary, RecoveryStatus, ServerBackups};
 
-impl MetadataServer {
+/// Knows this server's backups, and how far the copy on the data disks is.
+pub struct Recovery {
+    core: Arc<Core>,
+    /// The state of this server's backups. `None` if it has no folder for them.
+    backups: Mutex<Option<ServerBackups>>,
+    disk_copy: Arc<CopyProgress>,
+}
+
+impl Recovery {
+    pub(crate) fn new(core: &Arc<Core>) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            backups: Mutex::default(),
+            disk_copy: Arc::default(),
+        })
+    }
+
     /// The state of this server's backups. `None` if it has no folder for them.
     pub(super) fn own_backups(&self) -> MutexGuard<'_, Option<ServerBackups>> {
         self.backups.lock()
+    }
+
+    pub(crate) fn copy_progress(&self) -> &Arc<CopyProgress> {
+        &self.disk_copy
     }
 
     /// Whether the cluster could be restored. `None` if this server writes no backups.
@@ -28,7 +49,7 @@ impl MetadataServer {
         let Some(backups) = self.own_backups().clone() else {
             return Ok(None);
         };
-        let (copy, settings) = (Arc::clone(&self.disk_copy), Arc::clone(&self.settings));
+        let (copy, settings) = (Arc::clone(&self.disk_copy), Arc::clone(&self.core.settings));
         let read = move |store: &Store| {
             let has_level = feature_level::of_cluster(store)? >= feature_level::DISK_COPY;
             let disk_copy = has_level.then(|| copy.status(store, &settings));
@@ -40,7 +61,7 @@ impl MetadataServer {
                 owner_only_buckets: count_owner_only(store)?,
             }))
         };
-        self.read(read).await
+        self.core.read(read).await
     }
 
     /// Records the newest backup in a folder, for the status and the metrics.

@@ -23,7 +23,7 @@ types::admin_calls!(answered by Registrar);
 
 impl Registrar {
     async fn members(&self) -> Result<Vec<MetadataMember>, MetadataError> {
-        let (mut members, troubles) = (self.node().members(), self.server().troubles());
+        let (mut members, troubles) = (self.node().members(), self.server().health.troubles());
         for member in &mut members {
             let own = troubles.iter().filter(|it| it.points_at(member.node));
             member.troubles = own.cloned().collect();
@@ -43,17 +43,17 @@ impl Registrar {
     }
 
     async fn learnt_keys(&self, gateway: NodeId) -> Result<Vec<AccessKeyInfo>, MetadataError> {
-        self.server.keys_disclosed_to(gateway).await
+        self.server.accounts.keys_disclosed_to(gateway).await
     }
 
     async fn let_in(&self, nodes: Vec<NodeId>) -> Result<(), MetadataError> {
-        self.server.let_in(nodes).await?;
+        self.server.fleet.let_in(nodes).await?;
         let learnt = self.gate.learn(&self.node().applied_rows());
         learnt.map_err(|error| MetadataError::Unavailable(error.to_string()))
     }
 
     async fn set_rack(&self, node: NodeId, rack: Option<String>) -> Result<(), MetadataError> {
-        self.server.set_rack(node, rack).await
+        self.server.fleet.set_rack(node, rack).await
     }
 
     async fn unreadable(
@@ -61,11 +61,11 @@ impl Registrar {
         without: Option<NodeId>,
         after: Option<(BucketId, ObjectKey)>,
     ) -> Result<UnreadablePage, MetadataError> {
-        self.server.unreadable(without, after).await
+        self.server.fleet.unreadable(without, after).await
     }
 
     async fn adopt_disk(&self, disk: DiskId, node: NodeId) -> Result<(), MetadataError> {
-        self.server.adopt_disk(disk, node).await
+        self.server.fleet.adopt_disk(disk, node).await
     }
 
     async fn create_token(
@@ -101,27 +101,27 @@ impl Registrar {
     }
 
     async fn drain_disk(&self, disk: DiskId, drain: bool) -> Result<(), MetadataError> {
-        self.server.drain_disk(disk, drain).await
+        self.server.fleet.drain_disk(disk, drain).await
     }
 
     async fn remove_disk(&self, disk: DiskId) -> Result<(), MetadataError> {
-        self.server.remove_disk(disk).await
+        self.server.fleet.remove_disk(disk).await
     }
 
     async fn balance(&self, on: bool) -> Result<(), MetadataError> {
-        self.server.balance(on).await
+        self.server.fleet.balance(on).await
     }
 
     async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
-        self.server.slots().await
+        self.server.fleet.slots().await
     }
 
     async fn healing_status(&self) -> Result<HealingStatus, MetadataError> {
-        self.server.healing_status().await
+        self.server.health.healing_status().await
     }
 
     async fn may_stop(&self, question: StopQuestion) -> Result<StopAnswer, MetadataError> {
-        self.server.may_stop(question).await
+        self.server.health.may_stop(question).await
     }
 
     async fn set_maintenance(
@@ -129,15 +129,15 @@ impl Registrar {
         scope: MaintenanceScope,
         seconds: Option<u64>,
     ) -> Result<(), MetadataError> {
-        self.server.set_maintenance(scope, seconds).await
+        self.server.fleet.set_maintenance(scope, seconds).await
     }
 
     async fn pause_repairs(&self, paused: bool) -> Result<(), MetadataError> {
-        self.server.pause_repairs(paused).await
+        self.server.fleet.pause_repairs(paused).await
     }
 
     async fn limit_repairs(&self, limit: Option<ByteCount>) -> Result<(), MetadataError> {
-        self.server.limit_repairs(limit).await
+        self.server.fleet.limit_repairs(limit).await
     }
 
     async fn operators(&self) -> Result<Vec<CertificateInfo>, MetadataError> {
@@ -163,7 +163,7 @@ impl Registrar {
                 format!("{node} is a metadata server; remove it there first: metadata remove");
             return Err(MetadataError::MembersUnchanged(text));
         }
-        self.server.remove_server(node).await?;
+        self.server.fleet.remove_server(node).await?;
         self.learn();
         tracing::warn!(%node, "the server is no more of the cluster");
         Ok(())
@@ -175,7 +175,7 @@ impl Registrar {
         if self.node().membership().1.contains_key(&node.get()) {
             self.remove_at_once(node).await?;
         }
-        self.server.revoke_server(node).await?;
+        self.server.fleet.revoke_server(node).await?;
         self.learn();
         tracing::warn!(%node, "the server's certificate is withdrawn: its disks, if it has any, are out of reach");
         Ok(())
@@ -208,14 +208,14 @@ impl Registrar {
             return Err(MetadataError::MembersUnchanged(text));
         }
         if to > levels.level {
-            self.server.raise_level_to(to).await?;
+            self.server.core.raise_level_to(to).await?;
             tracing::warn!(
                 from = levels.level,
                 to,
                 "the cluster's feature level was raised"
             );
             levels.level = to;
-            if let Err(error) = self.server.complete_groups().await {
+            if let Err(error) = self.server.fleet.complete_groups().await {
                 tracing::warn!(%error, "no groups were laid out for when a server is away: create groups again");
             }
         }
@@ -233,7 +233,7 @@ impl Registrar {
 
     async fn release(&self) -> Result<(), MetadataError> {
         let release = Command::Namespace(NamespaceCommand::ReleaseDeletions);
-        self.server.propose(release).await?;
+        self.server.core.propose(release).await?;
         tracing::warn!("deletions that were held since a restore are released");
         Ok(())
     }
@@ -244,22 +244,25 @@ impl Registrar {
         class: DiskClass,
         moves: bool,
     ) -> Result<Profile, MetadataError> {
-        self.server.set_bucket_class(bucket, class, moves).await
+        self.server
+            .recoder
+            .set_bucket_class(bucket, class, moves)
+            .await
     }
 
     async fn create_groups(&self, profile: Option<Profile>) -> Result<u64, MetadataError> {
         let profiles = match profile {
             Some(profile) => vec![profile],
-            None => self.server.fitting_profiles().await?,
+            None => self.server.fleet.fitting_profiles().await?,
         };
         for profile in &profiles {
-            let made = self.server.create_groups(*profile).await;
+            let made = self.server.fleet.create_groups(*profile).await;
             made.map_err(|error| match error {
                 BootstrapError::Service(error) => error,
                 error => MetadataError::MembersUnchanged(error.to_string()),
             })?;
         }
-        let table = self.server.group_table(0).await?;
+        let table = self.server.fleet.group_table(0).await?;
         let groups = table.unwrap_or_default().groups;
         let of_profile = groups
             .iter()

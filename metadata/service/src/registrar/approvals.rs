@@ -2,7 +2,7 @@
 
 use super::CallingOperator;
 use crate::errors::unexpected_reply;
-use crate::objects::limits::bounded_label;
+use crate::limits::bounded_label;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
@@ -42,7 +42,7 @@ impl CallingOperator {
             return Err(MetadataError::LevelTooLow(feature_level::APPROVALS));
         }
         let command = ClusterCommand::Approval(command);
-        server.propose(Command::Cluster(command)).await
+        server.core.propose(Command::Cluster(command)).await
     }
 
     async fn require_two_operators(&self) -> Result<(), MetadataError> {

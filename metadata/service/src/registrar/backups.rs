@@ -174,8 +174,8 @@ impl Registrar {
     /// When this server has no such folder, or cannot read the rows now.
     pub async fn look_at_backups(&self) -> Result<RecoveryStatus, MetadataError> {
         let folder = &self.require_config()?.backups;
-        self.server.record_newest_backup(folder);
-        let status = self.server.recovery().await?;
+        self.server.recovery.record_newest_backup(folder);
+        let status = self.server.recovery.recovery().await?;
         status.ok_or_else(crate::errors::unexpected_reply)
     }
 
@@ -187,7 +187,7 @@ impl Registrar {
 
     /// Records why a scheduled backup has failed, for the status. The next backup that succeeds clears it.
     pub fn record_backup_failure(&self, failure: Option<String>) {
-        if let Some(backups) = &mut *self.server.own_backups() {
+        if let Some(backups) = &mut *self.server.recovery.own_backups() {
             backups.failure = failure;
         }
     }
@@ -200,7 +200,7 @@ impl Registrar {
         metrics::gauge!("strongroom_metadata_backup_copies_waiting").set(copies.waiting);
         metrics::gauge!("strongroom_metadata_backup_copy_failing")
             .set(u8::from(copies.failure.is_some()));
-        if let Some(backups) = &mut *self.server.own_backups() {
+        if let Some(backups) = &mut *self.server.recovery.own_backups() {
             backups.copies = Some(copies);
         }
     }
@@ -227,7 +227,7 @@ impl Registrar {
             sealed.map(|sealed| (key.id(), sealed))
         });
         Ok(Some(BackupAttachments {
-            written: self.server.log.wall_now(),
+            written: self.server.core.log.wall_now(),
             is_unreleased: self.may_hold_deletions(),
             settings: config.wrapped_settings(ring).into(),
             keys: keys.transpose()?,
@@ -256,12 +256,15 @@ async fn write(
         }
     };
     let registrar = registrar.upgrade().ok_or("the server stops")?;
-    registrar.server.record_newest_backup(&config.backups);
+    registrar
+        .server
+        .recovery
+        .record_newest_backup(&config.backups);
     let about =
         written.inspect_err(|why| tracing::error!(name, why, "a backup was not written"))?;
     tracing::info!(name, entry = about.entry, "a backup was written");
     registrar.record_backup_failure(None);
-    registrar.server.jobs.wake(Registrar::BACKUP_JOB);
+    registrar.server.core.jobs.wake(Registrar::BACKUP_JOB);
     Ok(BackupInfo {
         node: registrar.node().id(),
         folder: config.backups.path.join(name).display().to_string(),

@@ -25,7 +25,7 @@ impl Registrar {
     pub async fn settings_report(&self) -> Result<SettingsReport, MetadataError> {
         let server = self.server();
         let level = server.read(feature_level::of_cluster).await?;
-        let cluster = server.settings.cluster().clone();
+        let cluster = server.core.settings.cluster().clone();
         let members = self.node().members().into_iter();
         let files = members.map(|member| async move {
             (
@@ -60,12 +60,12 @@ impl Registrar {
         if report.level < setting.level {
             return Err(MetadataError::LevelTooLow(setting.level));
         }
-        if setting == Setting::AUDIT && server.audit.get().is_none() {
+        if setting == Setting::AUDIT && !server.audit.has_trail() {
             let text = "this server was started without a folder for the audit trail";
             return Err(MetadataError::MembersUnchanged(text.to_owned()));
         }
         if let SettingValue::Profile(profile) = value {
-            server.prepare_profile(setting, profile).await?;
+            server.fleet.prepare_profile(setting, profile).await?;
         }
         let set = ClusterCommand::SetSetting {
             by,
@@ -73,10 +73,10 @@ impl Registrar {
             value,
             in_files: report.present(setting),
         };
-        match server.propose(Command::Cluster(set)).await? {
+        match server.core.propose(Command::Cluster(set)).await? {
             Reply::Done => {
                 tracing::warn!(operator = by, %setting, %value, "a setting of the cluster was changed");
-                server.confirm_settings().await?;
+                server.audit.confirm_settings().await?;
                 Ok(SettingChange::Done)
             }
             Reply::Ids { first: request, .. } => {
@@ -89,7 +89,7 @@ impl Registrar {
 
     async fn file_of(&self, member: NodeId, address: &str) -> Option<SettingValues> {
         if member == self.node().id() {
-            return Some(self.server().settings.file.clone());
+            return Some(self.server().core.settings.file.clone());
         }
         let peer = self.node().channel_to(member, address)?;
         let answer = peer.call(SETTINGS_PATH, codec::encode(&()), PEER_TIMEOUT);

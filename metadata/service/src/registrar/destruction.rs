@@ -110,7 +110,7 @@ impl Registrar {
                     return is_written.map(drop);
                 }
                 let erase = DestructionCommand::Erase { number };
-                self.server.propose_destruction(erase).await?;
+                self.server.destructions.propose_destruction(erase).await?;
             }
         } else if !has_old && !row.erased.iter().any(|by| by.node == own) {
             if rewrite.done_for != Some(number) && !self.rewrite_rows().await? {
@@ -128,22 +128,26 @@ impl Registrar {
                 by: ErasedBy { node, new_root },
             };
             if self.leads() {
-                self.server.note_erasure(erasure).await?;
+                self.server.destructions.note_erasure(erasure).await?;
             } else {
                 let sent = codec::encode(&erasure);
                 let sent = self.node().call_leader(ERASED_PATH, sent, TIMEOUT).await;
                 sent.map_err(unavailable)?;
             }
         } else if self.leads() && self.missing_erasures(&row)?.is_empty() {
-            let (copy, settings) = (&self.server.disk_copy, &self.server.settings);
+            let (copy, settings) = (
+                self.server.recovery.copy_progress(),
+                &self.server.core.settings,
+            );
             let uncleared = self.applied(|rows| copy.uncleared_disks(rows, settings, row.below))?;
             let Some(uncleared) = uncleared else {
                 return Ok(());
             };
             let end = DestructionCommand::End { number, uncleared };
-            self.server.propose_destruction(end).await?;
+            self.server.destructions.propose_destruction(end).await?;
             tracing::warn!(number, "what was deleted is destroyed");
             self.server
+                .core
                 .record_event(EventKind::Action, &format!("destruction {number} is done"))
                 .await;
         }
@@ -174,7 +178,7 @@ impl Registrar {
     fn erase_rings(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {
         let erased = config.secrets.erase_before(ring.oldest);
         erased.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
-        self.server.keys.forget_rings_before(ring.oldest);
+        self.server.core.keyring.forget_rings_before(ring.oldest);
         tracing::warn!(
             before = ring.oldest,
             "this server has erased earlier ring keys: the copies of its key files that you keep open only earlier backups"

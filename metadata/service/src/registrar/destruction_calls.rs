@@ -50,7 +50,7 @@ impl CallingOperator {
         // Without its key file a server cannot erase anything.
         self.registrar.require_config()?;
         for target in &targets {
-            self.server().check_record(target).await?;
+            self.server().destructions.check_record(target).await?;
         }
         let named = targets.clone();
         let check = move |store: &Store| {
@@ -68,7 +68,7 @@ impl CallingOperator {
             after_ms,
             targets,
         };
-        match self.server().propose_destruction(ask).await? {
+        match self.server().destructions.propose_destruction(ask).await? {
             Reply::Done => {
                 tracing::warn!(
                     operator = by,
@@ -77,7 +77,7 @@ impl CallingOperator {
                     "two operators want what was deleted to be destroyed"
                 );
                 // The leader's rounds repeat this.
-                if let Err(error) = self.server().hold_requests().await {
+                if let Err(error) = self.server().transfers.hold_requests().await {
                     tracing::warn!(%error, "noting the approved object versions failed");
                 }
                 Ok(DestructionRequest::Approved)
@@ -132,6 +132,7 @@ impl CallingOperator {
         let deadline = Instant::now() + COUNTING;
         let search = self
             .server()
+            .destructions
             .search_copies(&target, search, deadline)
             .await?;
         Ok(CopyPage {
@@ -179,18 +180,25 @@ impl CallingOperator {
                 (walks.into_iter()).max_by_key(|walk| walk.seconds_left.unwrap_or(u64::MAX));
         }
         for one in all.iter_mut().filter(|one| one.targets.is_empty()) {
-            let sealed = self.server().sealed_targets(one.number).await?;
+            let sealed = self.server().core.sealed_targets(one.number).await?;
             one.targets = sealed.into_iter().map(|sealed| sealed.target).collect();
         }
         for one in &mut all {
-            one.findings = self.server().findings(one.number, &one.targets).await?;
+            one.findings = self
+                .server()
+                .destructions
+                .findings(one.number, &one.targets)
+                .await?;
         }
         Ok(all)
     }
 
     async fn cancel_destruction(&self, number: u64) -> Result<(), MetadataError> {
         let cancel = DestructionCommand::Cancel { number };
-        self.server().propose_destruction(cancel).await?;
+        self.server()
+            .destructions
+            .propose_destruction(cancel)
+            .await?;
         tracing::warn!(
             operator = self.number,
             number,
@@ -210,7 +218,7 @@ impl CallingOperator {
             let text = "there is a receipt once the destruction is done".to_owned();
             return Err(MetadataError::MembersUnchanged(text));
         };
-        let sealed = self.server().sealed_targets(number).await?;
+        let sealed = self.server().core.sealed_targets(number).await?;
         let is_searched = row.targets.is_empty() && !sealed.is_empty();
         let unknown_copies = match is_searched && sealed.iter().all(|one| one.is_complete) {
             true => format!("{UNKNOWN_COPIES}; copies of what users have deleted themselves"),
@@ -223,18 +231,31 @@ impl CallingOperator {
             true => sealed.into_iter().map(|one| one.target).collect(),
             false => row.targets,
         };
-        let mut findings = self.server().findings(number, &targets).await?;
+        let mut findings = self
+            .server()
+            .destructions
+            .findings(number, &targets)
+            .await?;
         self.server()
+            .transfers
             .add_sites(number, &targets, &mut findings)
             .await?;
-        let (had, holders) = self.server().buckets_of_records(number).await?;
+        let (had, holders) = self
+            .server()
+            .destructions
+            .buckets_of_records(number)
+            .await?;
         copies.extend(
             holders
                 .into_iter()
                 .filter(|it| !targets.iter().any(|all| all.is_bucket(it.id))),
         );
         let named = targets.iter().map(DestructionTarget::bucket).chain(had);
-        let (exports, received_from) = self.server().copies_at_sites(named.collect()).await?;
+        let (exports, received_from) = self
+            .server()
+            .transfers
+            .copies_at_sites(named.collect())
+            .await?;
         // Earlier builds call each of these destroyed.
         targets.retain(|target| {
             let found = findings.iter().find(|it| it.target == *target);
@@ -258,10 +279,10 @@ impl CallingOperator {
             unknown_copies,
             exports,
             received_from,
-            signed: self.server().log.wall_now().0 / 1000,
+            signed: self.server().core.log.wall_now().0 / 1000,
         };
         let text = receipt.to_text();
-        let signature = self.server().sign(&text)?.to_text();
+        let signature = self.server().core.sign(&text)?.to_text();
         Ok(text + &signature)
     }
 }

@@ -23,7 +23,7 @@ impl CallingOperator {
         if server.read(feature_level::of_namespace).await? < feature_level::DOWNTIME {
             return Err(Refusal::LevelTooLow.into());
         }
-        server.propose(Command::Downtime(command)).await
+        server.core.propose(Command::Downtime(command)).await
     }
 
     async fn propose_downtime(&self, length_ms: u64, reason: String) -> Result<u64, MetadataError> {

@@ -77,7 +77,7 @@ impl Registrar {
     /// # Errors
     /// When the service does not answer.
     pub async fn note_first(&self, key: &[u8], address: String) -> Result<NodeId, MetadataError> {
-        self.server.raise_level().await?;
+        self.server.core.raise_level().await?;
         let role = ServerRole::Metadata;
         let lifetime_ms = 1000 * TOKEN_LIFETIME_SECONDS.start();
         let made = self.propose(ClusterCommand::AddToken {
@@ -147,7 +147,10 @@ impl Registrar {
         let certificate = signed.map_err(|error| malformed(&error))?;
         tracing::info!(token, %identity, names = ?asked.names, "a server has joined by a token");
         let joined = format!("{node} has joined as a {} server", identity.role);
-        self.server.record_event(EventKind::Action, &joined).await;
+        self.server
+            .core
+            .record_event(EventKind::Action, &joined)
+            .await;
         let keys = (role == ServerRole::Metadata).then(|| {
             tracing::warn!(%identity, "the cluster's keys are handed to a new metadata server");
             config.keys()

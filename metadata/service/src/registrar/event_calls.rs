@@ -13,7 +13,7 @@ impl CallingOperator {
         before: Option<u64>,
         most: u32,
     ) -> Result<Vec<LoggedEvent>, MetadataError> {
-        let mut events = self.server().events(before, most).await?;
+        let mut events = self.server().core.events(before, most).await?;
         if self.role != Role::Operator {
             // Details have names of users and the labels of buckets, which a monitor cannot list.
             for logged in &mut events {

@@ -9,7 +9,7 @@ types::job_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn jobs(&self) -> Result<Vec<ServerJobs>, MetadataError> {
-        let mut servers = self.server().jobs_of_cluster().await?;
+        let mut servers = self.server().health.jobs_of_cluster().await?;
         if self.role != Role::Operator {
             let jobs = servers
                 .iter_mut()

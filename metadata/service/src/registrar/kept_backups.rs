@@ -61,7 +61,7 @@ impl Registrar {
         let config = self.require_config().map_err(|error| error.to_string())?;
         let off_site = self.off_site.get().ok_or("it is still starting")?;
         // This read also makes sure that every later backup of this server has what the leader has applied.
-        let settings = self.server.current_settings().await;
+        let settings = self.server.core.current_settings().await;
         let settings = settings.map_err(|error| error.to_string())?;
         let kept_ms = (settings.number(Setting::BACKUP_HOURS))
             .zip(settings.number(Setting::BACKUP_KEEP))

@@ -9,24 +9,29 @@ types::label_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn labels(&self) -> Result<Vec<LabelEntry>, MetadataError> {
-        self.registrar.server.label_names().await
+        self.registrar.server.core.label_names().await
     }
 
     async fn review_labels(
         &self,
         entries: Vec<LabelEntry>,
     ) -> Result<Vec<GuardedChange>, MetadataError> {
-        self.registrar.server.review_labels(entries).await
+        self.registrar.server.core.review_labels(entries).await
     }
 
     async fn load_labels(&self, entries: Vec<LabelEntry>) -> Result<LabelLoad, MetadataError> {
         self.registrar
             .server
+            .core
             .load_labels(self.number, entries)
             .await
     }
 
     async fn relabel(&self, change: Relabel) -> Result<Relabelled, MetadataError> {
-        self.registrar.server.relabel(self.number, change).await
+        self.registrar
+            .server
+            .keys
+            .relabel(self.number, change)
+            .await
     }
 }

@@ -13,7 +13,7 @@ impl Job<Registrar> for LagMetrics {
     async fn step(&mut self, registrar: &Arc<Registrar>, _: &Turn) -> Result<Outcome, Failure> {
         let rows = registrar.node().applied_rows();
         // A bucket that lags costs thousands of rows.
-        match registrar.server.log.allows_threads() {
+        match registrar.server.core.log.allows_threads() {
             true => match tokio::task::spawn_blocking(move || record(&rows)).await {
                 Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
                 recorded => recorded??,

@@ -2,7 +2,7 @@
 
 use super::Registrar;
 use super::admin_calls::membership_error;
-use crate::server::run_to_completion;
+use crate::base::run_to_completion;
 use std::sync::Arc;
 use types::NodeId;
 use types::wire::metadata::MetadataError;
@@ -16,14 +16,14 @@ impl Registrar {
             return raft.remove_member(node).await.map_err(membership_error);
         }
         run_to_completion(async move {
-            let end = server.take_over_trail(&raft, node).await?;
+            let end = server.audit.take_over_trail(&raft, node).await?;
             if let Err(error) = raft.remove_member(node).await {
                 if end != HandoverPart::Lost {
-                    server.cancel_handover(&raft, node).await;
+                    server.audit.cancel_handover(&raft, node).await;
                 }
                 return Err(membership_error(error));
             }
-            server.record_departure(node, end).await;
+            server.audit.record_departure(node, end).await;
             Ok(())
         })
         .await
@@ -33,7 +33,10 @@ impl Registrar {
     pub(super) async fn remove_at_once(&self, node: NodeId) -> Result<(), MetadataError> {
         let removed = self.node().remove_member(node).await;
         removed.map_err(membership_error)?;
-        self.server.record_departure(node, HandoverPart::Lost).await;
+        self.server
+            .audit
+            .record_departure(node, HandoverPart::Lost)
+            .await;
         Ok(())
     }
 }

@@ -37,7 +37,9 @@ mod trail_calls;
 pub(crate) use enrolment::CallerEnrolment;
 pub use kept_backups::OffSiteBackups;
 
+use crate::recovery::Recovery;
 use crate::recovery::config::RegistrarConfig;
+use crate::recovery::disk_copy::keeper::{self, KeeperHost};
 use crate::rows::read_servers;
 use crate::server::MetadataServer;
 use backups::LastBackup;
@@ -107,14 +109,14 @@ impl Registrar {
     ) -> Arc<Self> {
         let gate = Arc::new(ReadmissionGate::default());
         if let Some(config) = &config {
-            *server.own_backups() = Some(ServerBackups {
+            *server.recovery.own_backups() = Some(ServerBackups {
                 server: node.id(),
                 newest: None,
                 failure: None,
                 copies: None,
                 unlisted: None,
             });
-            server.record_newest_backup(&config.backups);
+            server.recovery.record_newest_backup(&config.backups);
         }
         // The gate has to know who may be admitted before anybody calls.
         if let Err(error) = gate.learn(&node.applied_rows()) {
@@ -132,14 +134,14 @@ impl Registrar {
         });
         if registrar.config.is_some() {
             let census = kept_backups::MemberCensus(Arc::downgrade(&registrar));
-            registrar.server.list_backups_by(Arc::new(census));
+            registrar.server.recoder.list_backups_by(Arc::new(census));
         }
         registrar.start_jobs();
         registrar
     }
 
     fn start_jobs(self: &Arc<Self>) {
-        let (jobs, each_second) = (&self.server.jobs, Schedule::every(POLL_INTERVAL));
+        let (jobs, each_second) = (&self.server.core.jobs, Schedule::every(POLL_INTERVAL));
         jobs.start(
             "admission of servers",
             each_second,
@@ -157,9 +159,9 @@ impl Registrar {
         }
         let seldom = Schedule::every(10 * POLL_INTERVAL).first_after(POLL_INTERVAL);
         jobs.start("lag of replication", seldom, self, lag_metrics::LagMetrics);
-        let copy = crate::recovery::disk_copy::keeper::follow(Arc::downgrade(self));
+        let copy = keeper::follow(Arc::<Self>::downgrade(self));
         jobs.run_beside("copy on the data disks", Box::pin(copy));
-        self.server.start_events();
+        self.server.health.start_events();
     }
 
     /// The service behind it.
@@ -224,7 +226,7 @@ impl Registrar {
 
     async fn propose(&self, command: ClusterCommand) -> Result<Reply, MetadataError> {
         let command = Command::Cluster(command);
-        self.server.propose(command).await
+        self.server.core.propose(command).await
     }
 
     pub(crate) fn require_config(&self) -> Result<&Arc<RegistrarConfig>, MetadataError> {
@@ -240,5 +242,20 @@ impl Registrar {
         let row = row.await?;
         let row = row.filter(|row| row.removed.is_none() && !row.held);
         row.ok_or(MetadataError::NoSuchServer)
+    }
+}
+
+impl KeeperHost for Registrar {
+    fn recovery(&self) -> Arc<Recovery> {
+        Arc::clone(&self.server.recovery)
+    }
+
+    fn as_leader(&self) -> Option<(Arc<RaftNode>, Arc<RegistrarConfig>)> {
+        let config = self.config.clone().filter(|_| self.leads())?;
+        Some((Arc::clone(&self.node), config))
+    }
+
+    fn storage_addresses(&self) -> BTreeMap<u64, String> {
+        self.storage()
     }
 }

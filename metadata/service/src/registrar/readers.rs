@@ -31,7 +31,10 @@ impl Registrar {
         &self,
         node: NodeId,
     ) -> Result<AddMemberProgress, MetadataError> {
-        self.server.require_level(feature_level::READERS).await?;
+        self.server
+            .core
+            .require_level(feature_level::READERS)
+            .await?;
         let row = self.row(node).await?;
         let (is_noted, address) = (row.reader, member_address(node, row)?);
         let members = self.node().members();
@@ -53,9 +56,9 @@ impl Registrar {
         let level = self.applied(feature_level::of_cluster).ok()?;
         let server = &self.server;
         (level >= feature_level::READERS).then(|| ReadOffer {
-            busy: server.load.is_busy(),
-            audited: server.is_audited() && server.audit.get().is_some(),
-            reclaim_after_ms: server.settings.millis(Setting::RECLAIM_AFTER),
+            busy: server.core.load.is_busy(),
+            audited: server.core.is_audited() && server.audit.has_trail(),
+            reclaim_after_ms: server.core.settings.millis(Setting::RECLAIM_AFTER),
         })
     }
 }

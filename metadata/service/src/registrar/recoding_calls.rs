@@ -9,18 +9,18 @@ types::recoding_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn recode_bucket(&self, bucket: BucketId, goal: RecodeGoal) -> Result<(), MetadataError> {
-        self.server().start_recoding(bucket, goal).await
+        self.server().recoder.start_recoding(bucket, goal).await
     }
 
     async fn recode_all(&self, goal: RecodeGoal) -> Result<u64, MetadataError> {
-        self.server().start_recoding_all(goal).await
+        self.server().recoder.start_recoding_all(goal).await
     }
 
     async fn stop_recoding(&self, bucket: Option<BucketId>) -> Result<u64, MetadataError> {
-        self.server().stop_recodings(bucket).await
+        self.server().recoder.stop_recodings(bucket).await
     }
 
     async fn recoding_status(&self) -> Result<RecodingStatus, MetadataError> {
-        self.server().recoding_status().await
+        self.server().recoder.recoding_status().await
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{CallingOperator, Registrar};
 use crate::errors::unexpected_reply;
+use crate::recovery::disk_copy::disks::CopyDisks;
 use metadata_state::command::{ClusterCommand, RecoveryCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;
@@ -55,7 +56,11 @@ types::recovery_calls!(answered by CallingOperator);
 impl CallingOperator {
     async fn recovery_status(&self) -> Result<RecoveryStatus, MetadataError> {
         self.registrar.require_config()?;
-        self.server().recovery().await?.ok_or_else(unexpected_reply)
+        self.server()
+            .recovery
+            .recovery()
+            .await?
+            .ok_or_else(unexpected_reply)
     }
 
     async fn confirm_recovery_key(&self, key: RecoveryPublicKey) -> Result<bool, MetadataError> {
@@ -86,10 +91,21 @@ impl CallingOperator {
         objects: u64,
         after: Option<(BucketId, ObjectKey)>,
     ) -> Result<GiveUpStep, MetadataError> {
-        self.registrar.give_up((self.number, objects), after).await
+        let cluster = self.registrar.require_config()?.cluster;
+        let credentials = self
+            .server()
+            .core
+            .credentials()
+            .ok_or_else(unexpected_reply)?;
+        let disks = CopyDisks::new(cluster, credentials.clone());
+        disks.learn_addresses(self.registrar.storage());
+        self.server()
+            .fleet
+            .give_up(disks, (self.number, objects), after)
+            .await
     }
 
     async fn release_restored_bucket(&self, bucket: BucketId) -> Result<(), MetadataError> {
-        self.server().release_bucket(bucket).await
+        self.server().objects.release_bucket(bucket).await
     }
 }

@@ -119,13 +119,16 @@ impl Registrar {
             );
             let text =
                 format!("the rotation of the ring key has ended: version {version} is in use");
-            self.server.record_event(EventKind::Action, &text).await;
+            self.server
+                .core
+                .record_event(EventKind::Action, &text)
+                .await;
         }
         Ok(())
     }
 
     fn use_ring_version(&self, config: &RegistrarConfig, version: u32) {
-        self.server.keys.use_version(version);
+        self.server.core.keyring.use_version(version);
         config.secrets.use_version(version);
     }
 
@@ -145,7 +148,7 @@ impl Registrar {
         if !config.secrets.add(&ring)? {
             return Ok(());
         }
-        self.server.keys.add(ring);
+        self.server.core.keyring.add(ring);
         Ok(())
     }
 

@@ -24,6 +24,7 @@ impl Registrar {
             return Err(MetadataError::Malformed(SERVER_NAME_RULE.to_owned()));
         }
         self.server
+            .core
             .require_level(feature_level::SERVER_NAMES)
             .await?;
         self.propose(ClusterCommand::NameServer { node, name })

@@ -11,50 +11,56 @@ types::site_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn site_identity(&self) -> Result<SiteIdentity, MetadataError> {
-        self.server().site_identity(None).await
+        self.server().transfers.site_identity(None).await
     }
 
     async fn replace_site_key(
         &self,
         old: RecoveryPublicKey,
     ) -> Result<SiteIdentity, MetadataError> {
-        self.server().site_identity(Some(old)).await
+        self.server().transfers.site_identity(Some(old)).await
     }
 
     async fn add_site(&self, site: Site) -> Result<bool, MetadataError> {
-        self.server().add_site(self.number, site).await
+        self.server().transfers.add_site(self.number, site).await
     }
 
     async fn remove_site(&self, name: String) -> Result<(), MetadataError> {
         self.server()
+            .transfers
             .propose_transfer(TransferCommand::RemoveSite { name })
             .await
             .map(drop)
     }
 
     async fn approve_export(&self, scope: ExportScope) -> Result<bool, MetadataError> {
-        self.server().approve_export(self.number, scope).await
+        self.server()
+            .transfers
+            .approve_export(self.number, scope)
+            .await
     }
 
     async fn withdraw_exports(&self, bucket: BucketId, site: String) -> Result<(), MetadataError> {
         self.server()
+            .transfers
             .propose_transfer(TransferCommand::Withdraw { bucket, site })
             .await
             .map(drop)
     }
 
     async fn decline_erasures(&self, bucket: BucketId) -> Result<(), MetadataError> {
-        self.server().decline_erasures(bucket).await
+        self.server().transfers.decline_erasures(bucket).await
     }
 
     async fn allow_carry_over(&self, bucket: BucketId, for_ms: u64) -> Result<(), MetadataError> {
         self.server()
+            .transfers
             .propose_transfer(TransferCommand::AllowCarryOver { bucket, for_ms })
             .await
             .map(drop)
     }
 
     async fn sites(&self) -> Result<SitesReport, MetadataError> {
-        self.server().sites().await
+        self.server().transfers.sites().await
     }
 }

@@ -17,7 +17,12 @@ impl CallingOperator {
         query: TrailQuery,
     ) -> Result<TrailPage, MetadataError> {
         match query.former {
-            Some(former) => self.server().stored_trail_page(former, from, query).await,
+            Some(former) => {
+                self.server()
+                    .audit
+                    .stored_trail_page(former, from, query)
+                    .await
+            }
             None => self.signed_page(from, Some(query)).await,
         }
     }
@@ -28,21 +33,21 @@ impl CallingOperator {
         from: Option<TrailPosition>,
         query: Option<TrailQuery>,
     ) -> Result<TrailPage, MetadataError> {
-        let mut page = self.server().own_trail_page(from, query).await?;
+        let mut page = self.server().audit.own_trail_page(from, query).await?;
         if from.is_none() && (page.on || page.head.records > 0) {
             let checkpoint = TrailCheckpoint {
                 audit_records: page.head.records,
                 hash: hex::encode(page.head.hash),
-                signed: self.server().log.wall_now().0 / 1000,
+                signed: self.server().core.log.wall_now().0 / 1000,
             };
             let text = checkpoint.to_text();
-            let signature = self.server().sign(&text)?.to_text();
+            let signature = self.server().core.sign(&text)?.to_text();
             page.checkpoint = Some(text + &signature);
         }
         Ok(page)
     }
 
     async fn trail_anchors(&self) -> Result<Vec<TrailAnchor>, MetadataError> {
-        self.server().anchors().await
+        self.server().audit.anchors().await
     }
 }

@@ -3,8 +3,7 @@
 //! Invariant: each erasure of a record that may have left is in every header for that site, until one has a receipt.
 
 use super::letters::sources;
-use super::refused;
-use crate::server::MetadataServer;
+use super::{Transfers, refused};
 use bytes::Bytes;
 use metadata_state::queries::transfers::exports_of;
 use metadata_state::store::{Store, StoreError};
@@ -41,7 +40,7 @@ impl NamedRecord {
     }
 }
 
-impl MetadataServer {
+impl Transfers {
     /// The destructions that the next header for a site tells of. Those that do not fit wait for the header after it.
     /// Also returns whether they have erased a record of the bucket.
     pub(super) async fn untold_destructions(
@@ -74,7 +73,7 @@ impl MetadataServer {
             };
             Ok(Some((to, told.max().unwrap_or(first)..unbegun)))
         };
-        let Some((to, untold)) = self.read(find).await? else {
+        let Some((to, untold)) = self.core.read(find).await? else {
             return Ok((0..0, false));
         };
         let erasures = self.erasures_in(bucket, to, untold.clone()).await?;
@@ -123,7 +122,7 @@ impl MetadataServer {
 
     /// The oldest first.
     pub(crate) async fn erased_records(&self) -> Result<Vec<NamedRecord>, MetadataError> {
-        let all = self.read(|store| {
+        let all = self.core.read(|store| {
             DESTRUCTIONS
                 .entries(store, &[])
                 .collect::<Result<Vec<_>, _>>()
@@ -131,7 +130,7 @@ impl MetadataServer {
         let mut records = Vec::new();
         for (number, mut row) in all.await? {
             if row.targets.is_empty() {
-                let sealed = self.sealed_targets(number).await?;
+                let sealed = self.core.sealed_targets(number).await?;
                 row.targets.extend(sealed.into_iter().map(|it| it.target));
             }
             let named = (0..).zip(row.targets).filter(|(_, it)| it.is_record());
@@ -147,12 +146,13 @@ impl MetadataServer {
 
     /// 0: none is done.
     pub(super) async fn last_ended_destruction(&self) -> Result<u64, MetadataError> {
-        self.read(|store| {
-            DESTRUCTIONS.entries(store, &[]).try_fold(0, |last, row| {
-                row.map(|(number, row)| row.ended.map_or(last, |_| number))
+        self.core
+            .read(|store| {
+                DESTRUCTIONS.entries(store, &[]).try_fold(0, |last, row| {
+                    row.map(|(number, row)| row.ended.map_or(last, |_| number))
+                })
             })
-        })
-        .await
+            .await
     }
 
     pub(super) async fn erasures_asked_in(
@@ -198,6 +198,7 @@ impl MetadataServer {
     pub(super) async fn requested_erasures(&self) -> Result<Vec<RequestedErasure>, MetadataError> {
         let mut all = Vec::new();
         for bucket in self
+            .core
             .read(|store| buckets_with(store, SiteSecret::ERASURES))
             .await?
         {
@@ -205,6 +206,7 @@ impl MetadataServer {
         }
         let mut all = self.without_followed(all).await?;
         for bucket in self
+            .core
             .read(|store| buckets_with(store, SiteSecret::INCOMING))
             .await?
         {
@@ -239,7 +241,7 @@ impl MetadataServer {
         if erasures.is_empty() {
             return Ok(());
         }
-        let name = self.bucket_row(bucket).await?.bucket.name.clone();
+        let name = self.core.bucket_row(bucket).await?.bucket.name.clone();
         let (was, known) = self.erasures_asked_in(bucket).await?;
         let (mut all, after) = (known.clone(), self.last_ended_destruction().await?);
         for erased in erasures {

@@ -2,9 +2,9 @@
 
 use super::choice::{Choice, choose_next, choose_version};
 use super::erasures::MAX_ERASURES;
-use super::refused;
+use super::{Transfers, refused};
+use crate::base::random;
 use crate::errors::unexpected_reply;
-use crate::server::{MetadataServer, random};
 use metadata_state::command::{NewExport, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{
@@ -22,21 +22,21 @@ use types::wire::metadata::{
     SignedLine, TransferContents, TransferHeader, TransferReceipt, WantedExport,
 };
 
-impl MetadataServer {
+impl Transfers {
     pub(crate) async fn begin_export(
         &self,
         bucket: BucketId,
         site: String,
         wanted: WantedExport,
     ) -> Result<Option<Export>, MetadataError> {
-        self.require_level(feature_level::TRANSFERS).await?;
+        self.core.require_level(feature_level::TRANSFERS).await?;
         let (destructions, has_erasures) = self.untold_destructions(bucket, &site).await?;
         let is_continuous = matches!(wanted, WantedExport::Next { .. });
         let (choice, is_fresh) = match wanted {
             WantedExport::Open(number) => return self.header_of(bucket, number).await.map(Some),
             WantedExport::Version { number, since } => {
                 let choose = move |store: &Store| choose_version(store, bucket, number, since);
-                (self.read(choose).await??, false)
+                (self.core.read(choose).await??, false)
             }
             WantedExport::Next {
                 known,
@@ -48,7 +48,7 @@ impl MetadataServer {
                     let shown = shown.as_deref().filter(|_| !has_erasures);
                     choose_next(store, bucket, &to, &known, shown, &round.skipped)
                 };
-                let choice = self.read(choose).await??;
+                let choice = self.core.read(choose).await??;
                 self.note_contact(bucket, &site, seen.as_deref()).await?;
                 (choice, round.is_fresh)
             }
@@ -94,7 +94,9 @@ impl MetadataServer {
         number: u64,
         objects: Vec<LeftOutObject>,
     ) -> Result<(), MetadataError> {
-        self.require_level(feature_level::GUARDED_MIRRORS).await?;
+        self.core
+            .require_level(feature_level::GUARDED_MIRRORS)
+            .await?;
         for objects in objects.chunks(MAX_NOTED).map(<[_]>::to_vec) {
             self.propose_transfer(TransferCommand::LeaveOut {
                 bucket,
@@ -114,7 +116,10 @@ impl MetadataServer {
         choice: Choice,
         is_continuous: bool,
     ) -> Result<Option<u64>, MetadataError> {
-        let all = self.read(move |store| exports_of(store, bucket)).await?;
+        let all = self
+            .core
+            .read(move |store| exports_of(store, bucket))
+            .await?;
         let is_same = |row: &&ExportRow| {
             (Some(row.dataset), row.base, row.record.is_continuous)
                 == (choice.dataset, choice.base, is_continuous)
@@ -144,9 +149,10 @@ impl MetadataServer {
         destructions: Range<u64>,
     ) -> Result<u64, MetadataError> {
         let (id, key) = (TransferId::new(random()), OutsideKey::new(random()));
-        self.note_level().await?;
+        self.core.note_level().await?;
         let key = self
-            .keys
+            .core
+            .keyring
             .seal_site_secret(&SiteSecret::export(id), key.expose());
         self.propose_transfer(TransferCommand::Export(NewExport {
             id,
@@ -159,7 +165,10 @@ impl MetadataServer {
             key,
         }))
         .await?;
-        let all = self.read(move |store| exports_of(store, bucket)).await?;
+        let all = self
+            .core
+            .read(move |store| exports_of(store, bucket))
+            .await?;
         let entered = all.iter().rfind(|row| row.record.id == id);
         entered
             .map(|row| row.record.number)
@@ -187,7 +196,7 @@ impl MetadataServer {
                 row,
             )))
         };
-        let (allowed, row) = self.read(find).await?.ok_or_else(ended)?;
+        let (allowed, row) = self.core.read(find).await?.ok_or_else(ended)?;
         // The name may be another cluster's by now.
         let allowed = Some(allowed?).filter(|allowed| allowed.site.identity.cluster == row.to);
         let (_, key) = self
@@ -235,7 +244,7 @@ impl MetadataServer {
                 .transpose()?;
             Ok((live_dataset(store, bucket, id)?, base))
         };
-        let (dataset, base) = self.read(find).await?;
+        let (dataset, base) = self.core.read(find).await?;
         let dataset = dataset.ok_or(MetadataError::NoSuchBucket)?;
         let base = base
             .map(|base| {
@@ -245,6 +254,7 @@ impl MetadataServer {
             .transpose()?;
         let (export, version) = (row.clone(), dataset.clone());
         let sender = self
+            .core
             .read(move |store| sender_state(store, &export, &version))
             .await?;
         let mut erasures = self
@@ -262,10 +272,10 @@ impl MetadataServer {
             expected_label: allowed.label_there,
             is_locked: allowed.bucket.lock.is_some(),
             is_automatic: row.is_automatic,
-            description: self.dataset_description(id).await?,
+            description: self.objects.dataset_description(id).await?,
             erasures,
         };
-        let (from, receiver) = (self.cluster_id()?, &allowed.site.identity);
+        let (from, receiver) = (self.core.cluster_id()?, &allowed.site.identity);
         let (key, contents) = self.seal_for_site(&allowed.site, row.record.id, &key, &contents)?;
         let header = TransferHeader {
             transfer: row.record.id.to_string(),
@@ -274,7 +284,7 @@ impl MetadataServer {
             site_key: receiver.key.id().to_string(),
             key,
             contents,
-            signed: self.log.wall_now().0 / 1000,
+            signed: self.core.log.wall_now().0 / 1000,
         };
         Ok(Export {
             header: self.signed_line(&header)?,
@@ -298,6 +308,7 @@ impl MetadataServer {
         } = line.value.clone();
         let site = self.signing_site(&line, &to, signed).await?;
         let row = self
+            .core
             .read(move |store| EXPORTS.get(store, &(bucket, number)))
             .await?;
         let row = row
@@ -319,7 +330,7 @@ impl MetadataServer {
             }
         }
         Ok(ExportRecord {
-            confirmed: record.confirmed.or(Some(self.log.wall_now())),
+            confirmed: record.confirmed.or(Some(self.core.log.wall_now())),
             ..record
         })
     }

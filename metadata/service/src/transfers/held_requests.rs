@@ -3,8 +3,8 @@
 //! Its owner may delete it meanwhile. Other sites then still have it, and only this note can say what to ask them for,
 //! or recognise it when they send it again.
 
+use super::Transfers;
 use super::outgoing_requests::Subject;
-use crate::server::MetadataServer;
 use metadata_state::queries::erasure::queue::due_erasure;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::queries::versions::find_object;
@@ -24,17 +24,19 @@ pub(crate) struct ApprovedVersion {
     pub(crate) version: VersionId,
 }
 
-impl MetadataServer {
+impl Transfers {
     /// Repeating this changes nothing.
     pub(crate) async fn hold_requests(&self) -> Result<(), MetadataError> {
-        for it in self.read(unheld).await? {
+        for it in self.core.read(unheld).await? {
             let (object, version) = (it.object.clone(), it.version);
-            let head = self.read(move |store| find_object(store, &object, version));
+            let head = self
+                .core
+                .read(move |store| find_object(store, &object, version));
             let Some(head) = head.await?.filter(|head| !head.is_note()) else {
                 continue;
             };
             let (bucket, key) = it.object;
-            let attributes = match self.attributes(bucket, &key, &head).await {
+            let attributes = match self.objects.attributes(bucket, &key, &head).await {
                 // The other versions still need their notes.
                 Err(MetadataError::RowDamaged) => continue,
                 attributes => attributes?,
@@ -80,7 +82,7 @@ impl MetadataServer {
 
     /// Asks the other sites for the versions that their erasure has not seen, and forgets those of a cancelled one.
     pub(crate) async fn release_requests(&self) -> Result<(), MetadataError> {
-        let waiting = self.read(open_destruction).await?;
+        let waiting = self.core.read(open_destruction).await?;
         let waits = |(number, index): (u64, u32)| {
             let is_it = |(of, _): &&(u64, _)| *of == number;
             (waiting.as_ref().filter(is_it))
@@ -92,6 +94,7 @@ impl MetadataServer {
                 continue;
             }
             match self
+                .core
                 .read(move |store| DESTRUCTIONS.get(store, &at.0))
                 .await?
             {

@@ -1,9 +1,9 @@
 //! The receiver's calls. The state decides what may arrive; here it is proven who has sent it.
 
-use super::{damaged, refused};
-use crate::objects::limits::{bounded_attributes, bounded_label};
+use super::{Transfers, damaged, refused};
+use crate::base::random;
+use crate::limits::{bounded_attributes, bounded_label};
 use crate::objects::tags::{self, MAX_TAGS};
-use crate::server::{MetadataServer, random};
 use metadata_state::command::{
     Command, IncomingTransfer, NamespaceCommand, SealedMirrorChange, TransferCommand,
 };
@@ -31,13 +31,13 @@ struct VerifiedHeader {
     signed: u64,
 }
 
-impl MetadataServer {
+impl Transfers {
     pub(crate) async fn open_import(
         &self,
         bucket: BucketId,
         header: String,
     ) -> Result<Import, MetadataError> {
-        self.require_level(feature_level::TRANSFERS).await?;
+        self.core.require_level(feature_level::TRANSFERS).await?;
         self.import(bucket, self.verify_header(bucket, &header).await?)
             .await
     }
@@ -47,7 +47,9 @@ impl MetadataServer {
         bucket: BucketId,
         header: String,
     ) -> Result<Import, MetadataError> {
-        self.require_level(feature_level::GUARDED_MIRRORS).await?;
+        self.core
+            .require_level(feature_level::GUARDED_MIRRORS)
+            .await?;
         let mut verified = self.verify_header(bucket, &header).await?;
         verified.transfer.may_go_back = true;
         self.import(bucket, verified).await
@@ -81,7 +83,7 @@ impl MetadataServer {
                 .get(store, &stream)?
                 .filter(|row| (row.id, row.mirror) == (id, bucket)))
         };
-        if self.read_few(arrived.clone()).await?.is_none() {
+        if self.core.read_few(arrived.clone()).await?.is_none() {
             self.propose_transfer(TransferCommand::Open(transfer.clone()))
                 .await?;
             self.note_erasures(bucket, &site, contents.erasures.clone())
@@ -91,6 +93,7 @@ impl MetadataServer {
             }
             import.is_repeated = false;
             let mirror = self
+                .core
                 .read_few(move |store| MIRRORS.get(store, &bucket))
                 .await?;
             if mirror
@@ -100,17 +103,18 @@ impl MetadataServer {
                 self.publish(transfer, contents).await?;
             }
         }
-        if let Some(row) = self.read_few(arrived).await? {
+        if let Some(row) = self.core.read_few(arrived).await? {
             let receipt = TransferReceipt {
                 received: id.to_string(),
                 from: from.to_string(),
-                to: self.cluster_id()?.to_string(),
+                to: self.core.cluster_id()?.to_string(),
                 identity: record.identity.to_string(),
                 number: record.number,
-                signed: self.log.wall_now().0 / 1000,
+                signed: self.core.log.wall_now().0 / 1000,
                 letter: self.write_letter(bucket, &site, false).await?,
             };
             let mirror = self
+                .core
                 .read_few(move |store| MIRRORS.get(store, &bucket))
                 .await?;
             let shown_by = mirror.and_then(|mirror| mirror.shown_by);
@@ -130,7 +134,7 @@ impl MetadataServer {
         text: &str,
     ) -> Result<VerifiedHeader, MetadataError> {
         let line = SignedLine::<TransferHeader>::parse("header", text).map_err(refused)?;
-        let (header, own) = (&line.value, self.cluster_id()?);
+        let (header, own) = (&line.value, self.core.cluster_id()?);
         if header.to != own.to_string() {
             let to =
                 ClusterId::parse(&header.to).map_or_else(|| "?".to_owned(), |to| to.to_string());
@@ -205,8 +209,8 @@ impl MetadataServer {
         transfer: IncomingTransfer,
         contents: TransferContents,
     ) -> Result<(), MetadataError> {
-        let kek_version = self.bucket_row(transfer.bucket).await?.kek_version;
-        let sealer = self.bucket_key(transfer.bucket, kek_version).await?;
+        let kek_version = self.core.bucket_row(transfer.bucket).await?.kek_version;
+        let sealer = self.core.bucket_key(transfer.bucket, kek_version).await?;
         let description =
             Some(contents.description).filter(|it| *it != DatasetDescription::default());
         let description =
@@ -246,7 +250,7 @@ impl MetadataServer {
                 .flatten();
             Ok(Some((site, base.transpose()?, work)))
         };
-        let Some((site, base, work)) = self.read_few(find).await? else {
+        let Some((site, base, work)) = self.core.read_few(find).await? else {
             return Ok(None);
         };
         let transfer = match work.transfer {
@@ -288,10 +292,10 @@ impl MetadataServer {
         turn: u64,
         change: MirrorChange,
     ) -> Result<(), MetadataError> {
-        self.require_level(feature_level::TRANSFERS).await?;
-        let kek_version = self.bucket_row(bucket).await?.kek_version;
+        self.core.require_level(feature_level::TRANSFERS).await?;
+        let kek_version = self.core.bucket_row(bucket).await?.kek_version;
         let (sealer, version) = (
-            self.bucket_key(bucket, kek_version).await?,
+            self.core.bucket_key(bucket, kek_version).await?,
             VersionId::new(random()),
         );
         let change = match change {
@@ -300,6 +304,7 @@ impl MetadataServer {
                 tags::bounded(&tags, MAX_TAGS)?;
                 let object = (bucket, key.clone());
                 let head = self
+                    .core
                     .read_few(move |store| HEADS.get(store, &object))
                     .await?;
                 let version = head.ok_or(MetadataError::NoSuchObject)?.version;
@@ -308,7 +313,7 @@ impl MetadataServer {
                     version,
                     kek_version,
                     tags,
-                    lock: self.new_lock(bucket, lock).await?,
+                    lock: self.objects.new_lock(bucket, lock).await?,
                 }
             }
             MirrorChange::Erased {
@@ -336,20 +341,22 @@ impl MetadataServer {
                 }
             }
         };
-        self.propose(Command::Namespace(NamespaceCommand::ChangeMirror {
-            bucket,
-            key,
-            turn,
-            change,
-        }))
-        .await
-        .map(drop)
+        self.core
+            .propose(Command::Namespace(NamespaceCommand::ChangeMirror {
+                bucket,
+                key,
+                turn,
+                change,
+            }))
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn promote_mirror(&self, bucket: BucketId) -> Result<bool, MetadataError> {
         self.propose_transfer(TransferCommand::Promote { bucket })
             .await?;
-        self.read_few(move |store| Ok(!MIRRORS.contains(store, &bucket)?))
+        self.core
+            .read_few(move |store| Ok(!MIRRORS.contains(store, &bucket)?))
             .await
     }
 

@@ -1,8 +1,8 @@
 //! What other sites ask this one to erase. The objects decide whether a request is open, not a note that somebody has
 //! followed it.
 
+use super::Transfers;
 use super::erasures::NamedRecord;
-use crate::server::MetadataServer;
 use bytes::Bytes;
 use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::record_versions::record_versions;
@@ -42,7 +42,7 @@ enum RequestState {
     Answered(ErasureAnswer),
 }
 
-impl MetadataServer {
+impl Transfers {
     /// Each with the name of its row, and its sealed value.
     pub(super) async fn incoming_requests(
         &self,
@@ -118,13 +118,14 @@ impl MetadataServer {
                 continue;
             };
             let site = self
+                .core
                 .read(move |store| site_of(store, incoming.from))
                 .await?;
             let requested = RequestedErasure {
                 site: site.map_or_else(|| incoming.from.to_string(), |site| site.name),
                 target: DestructionTarget::Record {
                     bucket,
-                    name: self.bucket_row(bucket).await?.bucket.name.clone(),
+                    name: self.core.bucket_row(bucket).await?.bucket.name.clone(),
                     key: request.key,
                     member: request.member,
                     versions,
@@ -171,6 +172,7 @@ impl MetadataServer {
         let (noted, under_way) = ([&incoming.versions[..], taken].concat(), request.under_way);
         let from = incoming.from;
         let (is_clean, is_receiving, copied) = self
+            .core
             .read(move |store| {
                 let outcome = at.map(|at| ERASURE_OUTCOMES.get(store, &at)).transpose()?;
                 let known = record_versions(store, &(bucket, key), &noted)?.into_iter();
@@ -215,8 +217,8 @@ impl MetadataServer {
                 .collect()
         };
         let mut versions = Vec::new();
-        for head in self.read(of_length).await? {
-            let attributes = self.attributes(bucket, &request.key, &head).await?;
+        for head in self.core.read(of_length).await? {
+            let attributes = self.objects.attributes(bucket, &request.key, &head).await?;
             versions.extend(request.record.is_in(length, &attributes).then_some((
                 head.version,
                 attributes.erased.as_ref().map(|it| it.destruction),

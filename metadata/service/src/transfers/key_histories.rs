@@ -3,9 +3,9 @@
 //!
 //! Nothing is stored for this. When the last data set version with a note goes, the note goes, too.
 
+use super::Transfers;
 use super::held_requests::{ApprovedVersion, approved_versions};
 use crate::objects::changes::completed;
-use crate::server::MetadataServer;
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_kept_or_head, find_shown, find_view};
 use metadata_state::queries::erasure::heads_of;
@@ -36,13 +36,15 @@ struct KeyRows {
     approved: Vec<ApprovedVersion>,
 }
 
-impl MetadataServer {
+impl Transfers {
     pub(crate) async fn key_histories(
         &self,
         bucket: BucketId,
         arrivals: Vec<Arrival>,
     ) -> Result<Vec<KeyHistory>, MetadataError> {
-        self.require_level(feature_level::EXACT_ERASURES).await?;
+        self.core
+            .require_level(feature_level::EXACT_ERASURES)
+            .await?;
         if arrivals.len() > MAX_KEYS {
             return Err(MetadataError::Malformed(format!("at most {MAX_KEYS} keys")));
         }
@@ -62,6 +64,7 @@ impl MetadataServer {
         let mut histories = Vec::new();
         for some in arrivals.chunks(KEYS_AT_ONCE).map(<[_]>::to_vec) {
             for rows in self
+                .core
                 .read(move |store| key_rows(store, bucket, some))
                 .await?
             {
@@ -93,7 +96,7 @@ impl MetadataServer {
         let (mut notes, mut named_key, mut only_for) = (Vec::new(), None, None);
         let (Arrival { key, content }, mut same_content) = (arrival, None);
         for head in heads {
-            let attributes = self.attributes(bucket, &key, &head).await?;
+            let attributes = self.objects.attributes(bucket, &key, &head).await?;
             // A later upload of the same bytes is an object of its own, unless they are about to be erased.
             if let Some((record, modified)) = &content
                 && record.is_in(head.length.get(), &attributes)
@@ -113,7 +116,7 @@ impl MetadataServer {
                 .or(same_content);
         }
         if let Some((head, is_own)) = shown {
-            let attributes = self.attributes(bucket, &key, &head).await?;
+            let attributes = self.objects.attributes(bucket, &key, &head).await?;
             if let Some(ObjectEncryption::Named(used)) = attributes.encryption {
                 (named_key, only_for) = (Some(used), (!is_own).then_some(attributes.etag));
             }
@@ -166,8 +169,8 @@ impl MetadataServer {
             let (since, tags) = (head.shown_since(), None);
             Ok((Some(KeptHeadRow { since, head, tags }), None))
         };
-        let (shown, number) = self.read(find).await?;
-        Ok((self.open_state(bucket, key, shown).await?).map(|state| (state, number)))
+        let (shown, number) = self.core.read(find).await?;
+        Ok((self.objects.open_state(bucket, key, shown).await?).map(|state| (state, number)))
     }
 }
 

@@ -1,8 +1,8 @@
 //! Writes and reads the letters in which sites ask each other to erase, and answer (`types::wire::letters`).
 
 use super::outgoing_requests::counterparts;
-use super::refused;
-use crate::server::{MetadataServer, random};
+use super::{Transfers, refused};
+use crate::base::random;
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{exports_of, site_of};
 use metadata_state::store::{Store, StoreError};
@@ -19,13 +19,15 @@ const MAX_REQUEST_BYTES: usize = 64 << 10;
 /// Most open requests, and most answers, that one letter lists.
 const MAX_LISTED: usize = 1000;
 
-impl MetadataServer {
+impl Transfers {
     pub(crate) async fn exchange_letters(
         &self,
         bucket: BucketId,
         letters: Vec<String>,
     ) -> Result<Vec<String>, MetadataError> {
-        self.require_level(feature_level::EXACT_ERASURES).await?;
+        self.core
+            .require_level(feature_level::EXACT_ERASURES)
+            .await?;
         if letters.len() > MAX_SITES {
             return Err(refused(format!("there are more than {MAX_SITES} letters")));
         }
@@ -35,11 +37,12 @@ impl MetadataServer {
         }
         let mut written = Vec::new();
         for cluster in self
+            .core
             .read(move |store| counterparts(store, bucket, None))
             .await?
             .into_keys()
         {
-            if let Some(site) = self.read(move |store| site_of(store, cluster)).await? {
+            if let Some(site) = self.core.read(move |store| site_of(store, cluster)).await? {
                 // A site forgets its answers when it hears that they have arrived.
                 written.extend(
                     self.write_letter(bucket, &site, answered_by.contains(&cluster))
@@ -67,11 +70,11 @@ impl MetadataServer {
         let (key, contents) = self.seal_for_site(site, id, &key, &mail)?;
         let letter = SiteLetter {
             letter: id.to_string(),
-            from: self.cluster_id()?.to_string(),
+            from: self.core.cluster_id()?.to_string(),
             to: site.identity.cluster.to_string(),
             key,
             contents,
-            signed: self.log.wall_now().0 / 1000,
+            signed: self.core.log.wall_now().0 / 1000,
         };
         self.signed_line(&letter).map(Some)
     }
@@ -84,7 +87,7 @@ impl MetadataServer {
     ) -> Result<Option<ClusterId>, MetadataError> {
         let line = SignedLine::<SiteLetter>::parse("letter", text).map_err(refused)?;
         let letter = &line.value;
-        if letter.to != self.cluster_id()?.to_string() {
+        if letter.to != self.core.cluster_id()?.to_string() {
             return Ok(None);
         }
         let from = self
@@ -100,7 +103,7 @@ impl MetadataServer {
             let has_sent = exports_of(store, bucket)?.iter().any(|row| row.to == from);
             Ok(has_received && has_sent || sources(store, bucket, from)?.contains(&theirs))
         };
-        if !self.read(is_counterpart).await? {
+        if !self.core.read(is_counterpart).await? {
             return Ok(None);
         }
         let has_answers = !mail.answers.is_empty();
@@ -125,7 +128,7 @@ impl MetadataServer {
             .collect();
         let open =
             (requests.len() <= MAX_LISTED).then(|| requests.iter().map(|it| it.id).collect());
-        let label = self.bucket_row(bucket).await?.bucket.label.clone();
+        let label = self.core.bucket_row(bucket).await?.bucket.label.clone();
         // Names go only where their label may.
         let mut room = site.label_there(&label).map_or(0, |_| MAX_REQUEST_BYTES);
         shuffle_start(&mut requests);
@@ -141,7 +144,10 @@ impl MetadataServer {
         answers.truncate(MAX_LISTED);
         Ok(Some(ErasureMail {
             bucket,
-            sources: self.read(move |store| sources(store, bucket, to)).await?,
+            sources: self
+                .core
+                .read(move |store| sources(store, bucket, to))
+                .await?,
             requests,
             open,
             answers,

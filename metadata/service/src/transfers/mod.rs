@@ -26,12 +26,12 @@ mod sites;
 mod state;
 mod upkeep;
 
-pub(crate) use upkeep::TransferUpkeep;
-
+use crate::base::Core;
 use crate::errors::unopened;
-use crate::server::MetadataServer;
+use crate::objects::Objects;
 use bytes::Bytes;
 use ca::{Role, TextSignature};
+use jobs::Schedule;
 use metadata_state::command::{Command, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::site_of;
@@ -41,20 +41,43 @@ use seal::recovery::{RecoveryKey, seal_transfer_key};
 use seal::transfer::{Message, TransferKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::sync::Arc;
 use types::id::{BucketId, TransferId};
 use types::secret::OutsideKey;
 use types::wire::metadata::{MetadataError, SignedLine};
 use types::wire::sites::Site;
 use types::{ClusterId, codec};
+use upkeep::TransferUpkeep;
 use zeroize::Zeroizing;
 
-impl MetadataServer {
+/// Answers the calls about other sites.
+pub struct Transfers {
+    core: Arc<Core>,
+    objects: Arc<Objects>,
+}
+
+impl Transfers {
+    pub(crate) fn start(core: &Arc<Core>, objects: &Arc<Objects>) -> Arc<Self> {
+        let transfers = Arc::new(Self {
+            core: Arc::clone(core),
+            objects: Arc::clone(objects),
+        });
+        let seldom = Schedule::every(core.config.pace.look_interval());
+        core.lead(
+            "leftovers of transfers",
+            seldom,
+            &transfers,
+            TransferUpkeep::default,
+        );
+        transfers
+    }
+
     pub(crate) async fn propose_transfer(
         &self,
         command: TransferCommand,
     ) -> Result<Reply, MetadataError> {
-        self.require_level(feature_level::TRANSFERS).await?;
-        self.propose(Command::Transfer(command.into())).await
+        self.core.require_level(feature_level::TRANSFERS).await?;
+        self.core.propose(Command::Transfer(command.into())).await
     }
 
     pub(crate) async fn hold_dataset(&self, dataset: BucketId) -> Result<(), MetadataError> {
@@ -70,13 +93,15 @@ impl MetadataServer {
     ) -> Result<Option<(Bytes, Zeroizing<Vec<u8>>)>, MetadataError> {
         let row = name.to_owned();
         let Some(sealed) = self
+            .core
             .read_few(move |store| SITE_SECRETS.get(store, &row))
             .await?
         else {
             return Ok(None);
         };
         let plain = self
-            .keys
+            .core
+            .keyring
             .open_site_secret(name, &sealed)
             .map_err(unopened)?;
         Ok(Some((sealed, plain)))
@@ -89,8 +114,8 @@ impl MetadataServer {
         was: Option<Bytes>,
         plain: Option<&[u8]>,
     ) -> Result<(), MetadataError> {
-        self.note_level().await?;
-        let now = plain.map(|plain| self.keys.seal_site_secret(name, plain));
+        self.core.note_level().await?;
+        let now = plain.map(|plain| self.core.keyring.seal_site_secret(name, plain));
         self.propose_transfer(TransferCommand::SetSecret {
             name: name.to_owned(),
             was,
@@ -105,14 +130,15 @@ impl MetadataServer {
         &self,
         prefix: String,
     ) -> Result<Vec<(String, Bytes, T)>, MetadataError> {
-        let rows = self.read(move |store| {
+        let rows = self.core.read(move |store| {
             SITE_SECRETS
                 .entries(store, prefix.as_bytes())
                 .collect::<Result<Vec<_>, _>>()
         });
         let open = |(name, sealed): (String, Bytes)| {
             let plain = self
-                .keys
+                .core
+                .keyring
                 .open_site_secret(&name, &sealed)
                 .map_err(unopened)?;
             let content = codec::decode(&plain).map_err(|_| MetadataError::RowDamaged)?;
@@ -145,7 +171,7 @@ impl MetadataServer {
 
     /// Whether the cluster has feature level 9.
     async fn has_exact_erasures(&self) -> Result<bool, MetadataError> {
-        Ok(self.read_few(feature_level::of_namespace).await? >= feature_level::EXACT_ERASURES)
+        Ok(self.core.read_few(feature_level::of_namespace).await? >= feature_level::EXACT_ERASURES)
     }
 
     /// The key, sealed for a site, and the contents under that key. Both are in hex.
@@ -156,7 +182,7 @@ impl MetadataServer {
         key: &OutsideKey,
         contents: &impl Serialize,
     ) -> Result<(String, String), MetadataError> {
-        let sealed = seal_transfer_key(&site.identity.key, self.cluster_id()?, key)
+        let sealed = seal_transfer_key(&site.identity.key, self.core.cluster_id()?, key)
             .map_err(|_| refused("the site's key is damaged; add the site again"))?;
         let contents = TransferKey::new(id, key).seal(Message::Contents, &codec::encode(contents));
         Ok((hex::encode(sealed), hex::encode(contents)))
@@ -195,7 +221,7 @@ impl MetadataServer {
     fn signed_line(&self, value: &impl Serialize) -> Result<String, MetadataError> {
         let text =
             serde_json::to_string(value).expect("text and numbers have a form in JSON") + "\n";
-        let signature = self.sign(&text)?.to_text();
+        let signature = self.core.sign(&text)?.to_text();
         Ok(text + &signature)
     }
 
@@ -207,7 +233,7 @@ impl MetadataServer {
         signed: u64,
     ) -> Result<Site, MetadataError> {
         let cluster = ClusterId::parse(from).ok_or_else(|| refused("it names no cluster"))?;
-        let site = self.read(move |store| site_of(store, cluster)).await?;
+        let site = self.core.read(move |store| site_of(store, cluster)).await?;
         let site = site.ok_or_else(|| {
             refused(format!(
                 "it is from cluster {cluster}, which is not a site here; see `strongroom site add`"

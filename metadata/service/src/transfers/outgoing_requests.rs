@@ -3,7 +3,7 @@
 //! Invariant: a request is stored before its object version is erased, and stays until the other site has signed an
 //! answer. The answer then takes its place, and has neither the key nor the ETag.
 
-use crate::server::MetadataServer;
+use super::Transfers;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::DueErasure;
 use metadata_state::queries::transfers::{exports_of, live_dataset};
@@ -51,7 +51,7 @@ struct StoredAnswer {
     finding: SiteFinding,
 }
 
-impl MetadataServer {
+impl Transfers {
     /// Stores a request for each site that may have this object version. Repeating this changes nothing.
     pub(crate) async fn ask_sites(
         &self,
@@ -61,12 +61,14 @@ impl MetadataServer {
         ranges: Vec<(u64, u64)>,
     ) -> Result<(), MetadataError> {
         let wanted = key.clone();
-        let sites = self.read(move |store| counterparts(store, bucket, Some(&wanted)));
+        let sites = self
+            .core
+            .read(move |store| counterparts(store, bucket, Some(&wanted)));
         // Only a request needs the attributes, which may be damaged.
         if sites.await?.is_empty() {
             return self.forget_held(due.at, head.version).await;
         }
-        let attributes = self.attributes(bucket, key, head).await?;
+        let attributes = self.objects.attributes(bucket, key, head).await?;
         let subject = Subject {
             at: due.at,
             bucket,
@@ -88,7 +90,10 @@ impl MetadataServer {
         for (to, site) in self.sites_to_ask(&subject).await? {
             let digest = Sha256::digest(codec::encode(&(version, at, to)));
             let id = ErasureRequestId::new(*digest.first_chunk().expect("it has 32 bytes"));
-            let ledger = self.read(move |store| exports_of(store, bucket)).await?;
+            let ledger = self
+                .core
+                .read(move |store| exports_of(store, bucket))
+                .await?;
             let last = ledger.into_iter().rfind(|row| row.to == to);
             let last = last.filter(|row| row.record.confirmed.is_none());
             let request = ErasureRequest {
@@ -119,6 +124,7 @@ impl MetadataServer {
     ) -> Result<BTreeMap<ClusterId, String>, MetadataError> {
         let (bucket, key) = (subject.bucket, subject.key.clone());
         let mut sites = self
+            .core
             .read(move |store| counterparts(store, bucket, Some(&key)))
             .await?;
         if sites.is_empty() {
@@ -173,30 +179,33 @@ impl MetadataServer {
         &self,
     ) -> Result<Vec<OutstandingErasure>, MetadataError> {
         let all = self.outgoing_requests(None).await?;
-        self.read(move |store| {
-            let mut outstanding = Vec::new();
-            for it in all {
-                let target = BUCKETS
-                    .get(store, &it.bucket)?
-                    .map(|row| DestructionTarget::Record {
-                        bucket: it.bucket,
-                        name: row.bucket.name,
-                        key: it.request.key,
-                        member: it.request.member,
-                        versions: Vec::new(),
-                    });
-                outstanding.extend(target.map(|target| (it.request.destruction, it.site, target)));
-            }
-            outstanding.sort();
-            outstanding.dedup();
-            let shown = |(destruction, site, target)| OutstandingErasure {
-                site,
-                target,
-                destruction,
-            };
-            Ok(outstanding.into_iter().map(shown).collect())
-        })
-        .await
+        self.core
+            .read(move |store| {
+                let mut outstanding = Vec::new();
+                for it in all {
+                    let target =
+                        BUCKETS
+                            .get(store, &it.bucket)?
+                            .map(|row| DestructionTarget::Record {
+                                bucket: it.bucket,
+                                name: row.bucket.name,
+                                key: it.request.key,
+                                member: it.request.member,
+                                versions: Vec::new(),
+                            });
+                    outstanding
+                        .extend(target.map(|target| (it.request.destruction, it.site, target)));
+                }
+                outstanding.sort();
+                outstanding.dedup();
+                let shown = |(destruction, site, target)| OutstandingErasure {
+                    site,
+                    target,
+                    destruction,
+                };
+                Ok(outstanding.into_iter().map(shown).collect())
+            })
+            .await
     }
 
     /// Adds to each finding what the other sites have answered by now.

@@ -1,7 +1,6 @@
 //! What operators ask about sites, and what receipts of destructions cite.
 
-use super::refused;
-use crate::server::MetadataServer;
+use super::{Transfers, refused};
 use metadata_state::command::TransferCommand;
 use metadata_state::queries::lag::lags;
 use metadata_state::reply::Reply;
@@ -19,10 +18,10 @@ use types::wire::sites::{
     ExportScope, OutstandingExports, Site, SiteIdentity, SitesHealth, SitesReport,
 };
 
-impl MetadataServer {
+impl Transfers {
     pub(crate) async fn add_site(&self, by: u64, site: Site) -> Result<bool, MetadataError> {
         site.check().map_err(refused)?;
-        let own = self.cluster_id()?;
+        let own = self.core.cluster_id()?;
         if site.identity.cluster == own {
             return Err(refused(
                 "that introduction is this cluster's own; take the other site's",
@@ -46,22 +45,23 @@ impl MetadataServer {
     pub(crate) async fn sites(&self) -> Result<SitesReport, MetadataError> {
         let erasures = self.requested_erasures().await?;
         let outstanding = self.outstanding_erasures().await?;
-        self.read(move |store| {
-            Ok(SitesReport {
-                sites: SITES
-                    .scan(store, &[])
-                    .map(|row| Ok(row?.1))
-                    .collect::<Result<_, StoreError>>()?,
-                approvals: EXPORT_APPROVALS
-                    .scan(store, &[])
-                    .map(|row| Ok(row?.1))
-                    .collect::<Result<_, StoreError>>()?,
-                lags: lags(store, &[])?,
-                erasures,
-                outstanding,
+        self.core
+            .read(move |store| {
+                Ok(SitesReport {
+                    sites: SITES
+                        .scan(store, &[])
+                        .map(|row| Ok(row?.1))
+                        .collect::<Result<_, StoreError>>()?,
+                    approvals: EXPORT_APPROVALS
+                        .scan(store, &[])
+                        .map(|row| Ok(row?.1))
+                        .collect::<Result<_, StoreError>>()?,
+                    lags: lags(store, &[])?,
+                    erasures,
+                    outstanding,
+                })
             })
-        })
-        .await
+            .await
     }
 
     pub(crate) async fn approve_export(
@@ -103,7 +103,7 @@ impl MetadataServer {
             }
         };
         Ok(SiteIdentity {
-            cluster: self.cluster_id()?,
+            cluster: self.core.cluster_id()?,
             key: key.public().clone(),
         })
     }
@@ -112,7 +112,7 @@ impl MetadataServer {
         // A ring key that is missing for a moment must not hide the health of the disks.
         let requested_erasures = self.requested_erasures().await.map_or(0, |all| all.len());
         Ok(SitesHealth {
-            lags: self.read(|store| lags(store, &[])).await?,
+            lags: self.core.read(|store| lags(store, &[])).await?,
             requested_erasures,
         })
     }
@@ -122,35 +122,36 @@ impl MetadataServer {
         &self,
         ids: Vec<BucketId>,
     ) -> Result<(Vec<OutstandingExports>, Vec<String>), MetadataError> {
-        self.read(move |store| {
-            let is_named = |id| ids.is_empty() || ids.contains(&id);
-            let mut exports: BTreeMap<_, Vec<u64>> = BTreeMap::new();
-            for row in EXPORTS.scan(store, &[]) {
-                let ExportRow {
-                    record, dataset, ..
-                } = row?.1;
-                if is_named(record.bucket) || is_named(dataset) {
-                    exports
-                        .entry((record.site, record.bucket))
-                        .or_default()
-                        .push(record.number);
+        self.core
+            .read(move |store| {
+                let is_named = |id| ids.is_empty() || ids.contains(&id);
+                let mut exports: BTreeMap<_, Vec<u64>> = BTreeMap::new();
+                for row in EXPORTS.scan(store, &[]) {
+                    let ExportRow {
+                        record, dataset, ..
+                    } = row?.1;
+                    if is_named(record.bucket) || is_named(dataset) {
+                        exports
+                            .entry((record.site, record.bucket))
+                            .or_default()
+                            .push(record.number);
+                    }
                 }
-            }
-            let mut senders = BTreeSet::new();
-            for row in RECEIVED.scan(store, &[]) {
-                let ReceivedRow { site, mirror, .. } = row?.1;
-                senders.extend(is_named(mirror).then_some(site));
-            }
-            let exports =
-                exports
-                    .into_iter()
-                    .map(|((site, bucket), transfers)| OutstandingExports {
-                        site,
-                        bucket,
-                        transfers,
-                    });
-            Ok((exports.collect(), senders.into_iter().collect()))
-        })
-        .await
+                let mut senders = BTreeSet::new();
+                for row in RECEIVED.scan(store, &[]) {
+                    let ReceivedRow { site, mirror, .. } = row?.1;
+                    senders.extend(is_named(mirror).then_some(site));
+                }
+                let exports =
+                    exports
+                        .into_iter()
+                        .map(|((site, bucket), transfers)| OutstandingExports {
+                            site,
+                            bucket,
+                            transfers,
+                        });
+                Ok((exports.collect(), senders.into_iter().collect()))
+            })
+            .await
     }
 }

@@ -1,7 +1,7 @@
 //! What a bucket has sent and received, and the earlier states of a mirror.
 
+use super::Transfers;
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
 use metadata_state::command::TransferCommand;
 use metadata_state::feature_level;
 use metadata_state::queries::changes::first_after;
@@ -22,12 +22,15 @@ use types::wire::metadata::{
 /// How many of the objects that are left out are named.
 const MAX_NAMED: usize = 100;
 
-impl MetadataServer {
+impl Transfers {
     pub(crate) async fn bucket_transfers(
         &self,
         bucket: BucketId,
     ) -> Result<BucketTransfers, MetadataError> {
-        let mut all = self.read(move |store| transfers(store, bucket)).await?;
+        let mut all = self
+            .core
+            .read(move |store| transfers(store, bucket))
+            .await?;
         let incoming = self.incoming_requests(bucket).await?.into_iter();
         let by_key = self.erasures_asked_in(bucket).await?.1;
         all.unanswered_erasures = self.outgoing_requests(Some(bucket)).await?.len()
@@ -41,7 +44,9 @@ impl MetadataServer {
         bucket: BucketId,
         at: WallTime,
     ) -> Result<Dataset, MetadataError> {
-        self.require_level(feature_level::GUARDED_MIRRORS).await?;
+        self.core
+            .require_level(feature_level::GUARDED_MIRRORS)
+            .await?;
         let find = move |store: &Store| {
             let named = versions_of_bucket(store, bucket)?
                 .into_iter()
@@ -54,7 +59,11 @@ impl MetadataServer {
             }
             Ok(last)
         };
-        let (_, revision) = self.read(find).await?.ok_or(TransferRefusal::NoSuchState)?;
+        let (_, revision) = self
+            .core
+            .read(find)
+            .await?
+            .ok_or(TransferRefusal::NoSuchState)?;
         let recall = TransferCommand::Recall {
             bucket,
             revision,

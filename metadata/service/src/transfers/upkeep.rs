@@ -1,7 +1,7 @@
 //! The leader removes what transfers leave behind.
 
+use super::Transfers;
 use super::erasures::buckets_with;
-use crate::server::MetadataServer;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::TransferCommand;
 use metadata_state::queries::past_states::{
@@ -18,20 +18,21 @@ use types::id::BucketId;
 #[derive(Default)]
 pub(crate) struct TransferUpkeep;
 
-impl Job<MetadataServer> for TransferUpkeep {
-    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
-        for command in server.read(due_commands).await? {
-            server.propose_transfer(command).await?;
+impl Job<Transfers> for TransferUpkeep {
+    async fn step(&mut self, transfers: &Arc<Transfers>, _: &Turn) -> Result<Outcome, Failure> {
+        for command in transfers.core.read(due_commands).await? {
+            transfers.propose_transfer(command).await?;
         }
-        server.hold_requests().await?;
-        server.release_requests().await?;
+        transfers.hold_requests().await?;
+        transfers.release_requests().await?;
         // Without its bucket, no carrier brings a request or its answer.
-        for bucket in server
+        for bucket in transfers
+            .core
             .read(|store| deleted_with(store, SiteSecret::OUTGOING))
             .await?
         {
-            for request in server.outgoing_requests(Some(bucket)).await? {
-                server.end_request(request, None).await?;
+            for request in transfers.outgoing_requests(Some(bucket)).await? {
+                transfers.end_request(request, None).await?;
             }
         }
         Ok(Outcome::Idle)

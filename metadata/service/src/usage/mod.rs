@@ -1,142 +1,23 @@
-//! Usage and quotas: shows them, sets them, and checks them before an upload begins.
-//!
-//! Operators see the rows that `apply` keeps. Only the number of a tenant's buckets is counted here.
+//! Who uses how much, and who may: quotas of space, and shares of the traffic.
 
+mod quotas;
 pub(crate) mod shares;
 
-use crate::errors::unexpected_reply;
-use crate::keys::reseal_walk;
-use crate::keys::rotation::key_versions;
-use crate::reclaim::lifecycle;
-use crate::server::MetadataServer;
-use metadata_state::apply;
-use metadata_state::command::{Command, NamespaceCommand};
-use metadata_state::queries::buckets::buckets_named;
-use metadata_state::queries::time::cluster_time_ms;
-use metadata_state::reply::{Refusal, Reply};
-use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{
-    BUCKET_USAGE, BUCKETS, LIFECYCLES, TENANT_USAGE, TableKey, TenantUsageRow, USAGE_COUNT, USERS,
-    UsageCountRow,
-};
-use std::collections::BTreeMap;
-use types::id::TenantId;
-use types::name::BucketName;
-use types::wire::metadata::{Bucket, MetadataError};
-use types::wire::usage::{
-    BucketUsage, LifecycleUsage, Quota, QuotaChange, QuotaCheck, QuotaHolder, TenantUsage,
-    UsageCount,
-};
+use crate::base::Core;
+use shares::ShareReports;
+use std::sync::Arc;
 
-types::usage_calls!(answered by MetadataServer);
+/// Answers the calls about quotas and shares.
+pub struct Usage {
+    core: Arc<Core>,
+    shares: ShareReports,
+}
 
-impl MetadataServer {
-    async fn bucket_usages(
-        &self,
-        name: Option<BucketName>,
-    ) -> Result<Vec<BucketUsage>, MetadataError> {
-        let prefix = name.map(|name| name.bytes()).unwrap_or_default();
-        self.read(move |store| bucket_usages(store, &prefix)).await
-    }
-
-    async fn tenant_usages(&self) -> Result<Vec<TenantUsage>, MetadataError> {
-        self.read(tenant_usages).await
-    }
-
-    /// Whether an object of this size would be accepted now.
-    pub(super) async fn fits(&self, asked: QuotaCheck) -> Result<(), MetadataError> {
-        let exceeded = self
-            .read_few(move |store| apply::exceeded_quota(store, &asked))
-            .await?;
-        exceeded.map_or(Ok(()), |exceeded| {
-            Err(MetadataError::QuotaExceeded(exceeded))
+impl Usage {
+    pub(crate) fn new(core: &Arc<Core>) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            shares: ShareReports::default(),
         })
     }
-
-    async fn set_quota(
-        &self,
-        holder: QuotaHolder,
-        change: QuotaChange,
-    ) -> Result<Quota, MetadataError> {
-        // A server that does not know usage could not read the command.
-        if !self.read(|store| USAGE_COUNT.contains(store, &())).await? {
-            return Err(Refusal::UsageNotKept.into());
-        }
-        if let QuotaHolder::Tenant(tenant) = holder {
-            self.require_tenant(tenant).await?;
-        }
-        let set = NamespaceCommand::SetQuota { holder, change };
-        match self.propose(Command::Namespace(set)).await? {
-            Reply::Quota(quota) => Ok(quota),
-            _ => Err(unexpected_reply()),
-        }
-    }
-
-    /// A tenant exists if it has users, buckets or a quota. These are in both halves, so no command can check it.
-    pub(crate) async fn require_tenant(&self, tenant: TenantId) -> Result<(), MetadataError> {
-        let known = self.read(tenant_usages).await?;
-        match known.iter().any(|known| known.tenant == tenant) {
-            true => Ok(()),
-            false => Err(MetadataError::NoSuchTenant),
-        }
-    }
-}
-
-fn bucket_usages(store: &Store, prefix: &[u8]) -> Result<Vec<BucketUsage>, StoreError> {
-    // What versions of data sets keep counts with their buckets.
-    let buckets = buckets_named(store, prefix)?.into_iter();
-    let buckets = buckets.filter(|bucket| bucket.dataset.is_none());
-    buckets.map(|bucket| bucket_usage(store, bucket)).collect()
-}
-
-fn bucket_usage(store: &Store, bucket: Bucket) -> Result<BucketUsage, StoreError> {
-    let row = BUCKET_USAGE.get(store, &bucket.id)?;
-    let counted = row.as_ref().filter(|row| row.counted.is_none());
-    let now_ms = cluster_time_ms(store)?;
-    Ok(BucketUsage {
-        resealing: reseal_walk::progress(store, bucket.id)?,
-        usage: counted.map_or(UsageCount::Counting, |row| UsageCount::Counted(row.used)),
-        quota: row.map(|row| row.quota).unwrap_or_default(),
-        key: key_versions(store, bucket.id)?.unwrap_or_default(),
-        lifecycle: LIFECYCLES
-            .get(store, &bucket.id)?
-            .map(|row| LifecycleUsage {
-                finished: row.finished,
-                removed: row.removed,
-                bytes: row.bytes,
-                walk: lifecycle::progress(&row, now_ms),
-            }),
-        bucket,
-    })
-}
-
-/// All tenants, by number.
-fn tenant_usages(store: &Store) -> Result<Vec<TenantUsage>, StoreError> {
-    let mut buckets: BTreeMap<TenantId, u64> = BTreeMap::new();
-    for row in BUCKETS.scan(store, &[]) {
-        *buckets.entry(row?.1.bucket.tenant).or_default() += 1;
-    }
-    for row in USERS.scan(store, &[]) {
-        buckets.entry(row?.1.user.tenant).or_default();
-    }
-    for row in TENANT_USAGE.entries(store, &[]) {
-        let (tenant, row) = row?;
-        if row != TenantUsageRow::default() {
-            buckets.entry(tenant).or_default();
-        }
-    }
-    let counted = USAGE_COUNT.get(store, &())? == Some(UsageCountRow::Counted);
-    let told = |(tenant, buckets)| {
-        let row = TENANT_USAGE.get(store, &tenant)?.unwrap_or_default();
-        Ok(TenantUsage {
-            tenant,
-            buckets,
-            usage: match counted {
-                true => UsageCount::Counted(row.used),
-                false => UsageCount::Counting,
-            },
-            quota: row.quota,
-        })
-    };
-    buckets.into_iter().map(told).collect()
 }

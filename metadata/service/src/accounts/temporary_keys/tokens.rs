@@ -1,9 +1,9 @@
 //! Seals and opens the tokens of sessions: under a token key, or under the ring key in use while there is none.
 
 use super::SealedSession;
-use crate::accounts::cluster;
+use crate::accounts::Accounts;
+use crate::accounts::users::cluster;
 use crate::keyring::KeyError;
-use crate::server::MetadataServer;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jobs::{Failure, Job, Outcome, Turn};
@@ -21,37 +21,38 @@ use types::wire::roles::MAX_SESSION_TOKEN_BYTES;
 #[derive(Default)]
 pub(crate) struct TokenKeys;
 
-impl Job<MetadataServer> for TokenKeys {
-    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
-        let due = server.read(due_version).await?;
-        let Some(version) = due.filter(|version| *version == server.keys.used_version()) else {
+impl Job<Accounts> for TokenKeys {
+    async fn step(&mut self, accounts: &Arc<Accounts>, _: &Turn) -> Result<Outcome, Failure> {
+        let due = accounts.core.read(due_version).await?;
+        let Some(version) = due.filter(|version| *version == accounts.core.keyring.used_version())
+        else {
             return Ok(Outcome::Idle);
         };
-        server.note_level().await?;
+        accounts.core.note_level().await?;
         let key = OutsideKey::new(*seal::key::random_data_key().expose());
-        let secret = server.keys.seal_token_key(version, &key);
+        let secret = accounts.core.keyring.seal_token_key(version, &key);
         let add = ClusterCommand::AddTokenKey { version, secret };
-        server.propose(cluster(add)).await?;
+        accounts.core.propose(cluster(add)).await?;
         Ok(Outcome::Idle)
     }
 }
 
-impl MetadataServer {
+impl Accounts {
     /// The token of a session whose access key has this id.
     pub(super) async fn seal_token(
         &self,
         id: &str,
         session: &SealedSession,
     ) -> Result<AccessKeySecret, MetadataError> {
-        self.note_level().await?;
-        let newest = self.read(newest_key).await?;
+        self.core.note_level().await?;
+        let newest = self.core.read(newest_key).await?;
         let session = codec::encode(session);
         let sealed = match newest {
             Some((version, row)) => {
-                let sealed = self.keys.seal_token((version, &row), id, &session);
+                let sealed = self.core.keyring.seal_token((version, &row), id, &session);
                 sealed.map_err(unusable)?
             }
-            None => self.keys.seal_session(id, &session),
+            None => self.core.keyring.seal_session(id, &session),
         };
         Ok(AccessKeySecret::new(URL_SAFE_NO_PAD.encode(sealed)))
     }
@@ -66,16 +67,20 @@ impl MetadataServer {
         let Some(sealed) = token.and_then(|token| URL_SAFE_NO_PAD.decode(token).ok()) else {
             return Ok(None);
         };
-        if let Ok(opened) = self.keys.open_session(id, &sealed) {
+        if let Ok(opened) = self.core.keyring.open_session(id, &sealed) {
             return Ok(codec::decode(&opened).ok());
         }
         let Ok(version) = ring_key_version(&sealed) else {
             return Ok(None);
         };
-        let Some(row) = self.read(move |store| valid_key(store, version)).await? else {
+        let Some(row) = self
+            .core
+            .read(move |store| valid_key(store, version))
+            .await?
+        else {
             return Ok(None);
         };
-        match self.keys.open_token((version, &row), id, &sealed) {
+        match self.core.keyring.open_token((version, &row), id, &sealed) {
             Ok(opened) => Ok(codec::decode(&opened).ok()),
             Err(KeyError::Refused) => Ok(None),
             Err(error) => Err(unusable(error)),

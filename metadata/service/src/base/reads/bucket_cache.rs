@@ -7,17 +7,19 @@
 //! A server may not have applied everything when a call asks the cache. The call's own read catches up, and
 //! [`BucketCache::relabellings`] then shows whether a label from the cache may have been outdated.
 
+use crate::base::Core;
 use crate::errors::{missing_key, report_damaged};
 use crate::keyring::{BucketKey, Keyring};
-use crate::server::MetadataServer;
 use metadata_state::feature_level;
+use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::store::{RowChange, RowObserver, Store};
-use metadata_state::tables::{BUCKETS, BucketRow, DATASETS, KEKS, ReadKey};
+use metadata_state::tables::{BUCKETS, BucketRow, DATASETS, KEKS, ReadKey, TableKey};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
+use types::name::BucketName;
 use types::wire::metadata::{Bucket, DatasetIdentity, MetadataError};
 use types::{BucketId, Label, codec};
 
@@ -125,7 +127,7 @@ impl RowObserver for BucketCache {
     }
 }
 
-impl MetadataServer {
+impl Core {
     /// A bucket, as far as this server has applied the log. Whether a command fits it is up to `apply`.
     pub(crate) async fn bucket_row(&self, id: BucketId) -> Result<Arc<BucketRow>, MetadataError> {
         if let Some(row) = self.buckets.rows.lock().get(&id) {
@@ -168,10 +170,10 @@ impl MetadataServer {
         bucket: BucketId,
         version: u32,
     ) -> Result<Arc<BucketKey>, MetadataError> {
-        if let Some(key) = self.keys.cached_key(bucket, version) {
+        if let Some(key) = self.keyring.cached_key(bucket, version) {
             return Ok(key);
         }
-        let keys = self.keys.clone();
+        let keys = self.keyring.clone();
         let unseal = move |store: &Store| {
             keys.note_level(feature_level::of_namespace(store)?);
             match KEKS.get(store, &(bucket, version))? {
@@ -185,6 +187,14 @@ impl MetadataServer {
 
     /// Whether a version of a bucket's key is open in this server's memory.
     pub fn holds_bucket_key(&self, bucket: BucketId, version: u32) -> bool {
-        self.keys.cached_key(bucket, version).is_some()
+        self.keyring.cached_key(bucket, version).is_some()
+    }
+
+    pub(crate) async fn buckets_named(
+        &self,
+        name: BucketName,
+    ) -> Result<Vec<Bucket>, MetadataError> {
+        self.read_few(move |store| buckets_named(store, &name.bytes()))
+            .await
     }
 }

@@ -14,8 +14,8 @@ mod load;
 pub(crate) use bucket_cache::{BucketCache, NamedBucket};
 pub(crate) use load::ReadLoad;
 
+use super::Core;
 use crate::errors::unavailable;
-use crate::server::MetadataServer;
 use disk_waits::DiskWaits;
 use metadata_state::queries::buckets::is_outdated;
 use metadata_state::store::{Store, StoreError};
@@ -52,7 +52,7 @@ impl Default for RowReads {
     }
 }
 
-impl MetadataServer {
+impl Core {
     /// Reads any number of rows, all of one moment. Later batches may be applied meanwhile.
     ///
     /// # Errors

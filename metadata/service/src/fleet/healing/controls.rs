@@ -2,7 +2,7 @@
 //! is healed.
 
 use super::outages::Outages;
-use crate::server::MetadataServer;
+use crate::fleet::Fleet;
 use metadata_state::command::{ClusterCommand, Command, HealingCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
@@ -20,7 +20,7 @@ use types::wire::metadata::MetadataError;
 /// One new disk rebuilds less than this within minutes, or some hours under load.
 const TOO_MUCH_FOR_ONE_DISK: u64 = 256 * GIB;
 
-impl MetadataServer {
+impl Fleet {
     /// Declares a maintenance that ends after so many seconds of cluster time, or ends it now.
     ///
     /// # Errors
@@ -35,13 +35,13 @@ impl MetadataServer {
             let text = "a maintenance lasts a minute to 30 days".to_owned();
             return Err(MetadataError::Malformed(text));
         }
-        self.require_level(feature_level::HEALING).await?;
+        self.core.require_level(feature_level::HEALING).await?;
         let named = scope.clone();
         let read = move |store: &Store| {
             let now_ms = cluster_time_ms(store)?;
             Ok((now_ms, has_servers(store, &named)?))
         };
-        let (now_ms, exists) = self.read(read).await?;
+        let (now_ms, exists) = self.core.read(read).await?;
         // A maintenance can be ended after its server was removed.
         if !exists && seconds.is_some() {
             let text =
@@ -53,7 +53,7 @@ impl MetadataServer {
             now_ms,
             until_ms: now_ms + seconds.unwrap_or(0) * 1000,
         });
-        match self.propose_raw(Command::Cluster(command)).await? {
+        match self.core.propose_raw(Command::Cluster(command)).await? {
             Reply::Refused(Refusal::TooLarge) => Err(MetadataError::MembersUnchanged(format!(
                 "there are {MAX_MAINTENANCES} maintenances already: end some, or declare one for a rack or the cluster"
             ))),
@@ -66,7 +66,7 @@ impl MetadataServer {
     /// # Errors
     /// When the feature level is too low, or the service does not answer.
     pub async fn pause_repairs(&self, paused: bool) -> Result<(), MetadataError> {
-        self.require_level(feature_level::HEALING).await?;
+        self.core.require_level(feature_level::HEALING).await?;
         self.propose_healing(HealingCommand::Pause { paused }).await
     }
 
@@ -80,7 +80,7 @@ impl MetadataServer {
                 "the limit is at least {MIN_REPAIR_LIMIT} a second; `strongroom repair pause` stops all work"
             )));
         }
-        self.require_level(feature_level::HEALING).await?;
+        self.core.require_level(feature_level::HEALING).await?;
         self.propose_healing(HealingCommand::Limit { limit }).await
     }
 
@@ -94,7 +94,7 @@ impl MetadataServer {
             return Ok(false);
         };
         let slots = placement.slots_of(lost);
-        let reports = self.fleet.disk_reports.lock();
+        let reports = self.disk_reports.lock();
         let memory = &reports.healing;
         let is_healing = slots.iter().any(|(it, _)| memory.spare.contains_key(it));
         let is_large = reports.space.bytes_left_on(lost, &placement) >= TOO_MUCH_FOR_ONE_DISK;

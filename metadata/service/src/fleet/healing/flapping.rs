@@ -6,9 +6,9 @@
 use super::brakes::{LARGE_SHARE, MAX_FILL_PERCENT};
 use super::flap_pattern::{FlapPattern, is_forgotten};
 use super::outages::{Maintenances, Outages};
+use crate::fleet::Fleet;
 use crate::fleet::disk_space::DiskSpace;
 use crate::fleet::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
 use metadata_raft::time::millis;
 use metadata_state::apply::MAX_ABSENCES;
 use metadata_state::command::HealingCommand;
@@ -22,7 +22,7 @@ use types::profile::DiskClass;
 use types::wire::checkup::{Flapping, FlappingRemedy, Part};
 use types::wire::metadata::MetadataError;
 
-impl MetadataServer {
+impl Fleet {
     /// The parts that flap, except those in maintenance.
     pub(crate) async fn flapping(&self) -> Result<Vec<Flapping>, MetadataError> {
         let read = |store: &Store, placement: &PlacementIndex| {
@@ -39,7 +39,7 @@ impl MetadataServer {
             Ok(found)
         };
         let (placement, found) = self.read_with_placement(read).await?;
-        let reports = self.fleet.disk_reports.lock();
+        let reports = self.disk_reports.lock();
         let shown = found.into_iter().map(|(part, node, pattern)| Flapping {
             part,
             node,
@@ -70,10 +70,10 @@ impl MetadataServer {
         let may_excuse = !outages.absent.is_empty() && !outages.maintenance.is_empty();
         let is_calm = absences.is_empty() && outages.histories.is_empty() && !may_excuse;
         if !outages.keeps_histories || is_calm {
-            self.fleet.disk_reports.lock().healing.flapping.clear();
+            self.disk_reports.lock().healing.flapping.clear();
             return Ok(());
         }
-        let maintenances = self.read(Maintenances::read).await?;
+        let maintenances = self.core.read(Maintenances::read).await?;
         let heal_after_ms = self.heal_after().map(millis);
         let due = patterns(outages, placement, &maintenances)
             .into_iter()
@@ -87,7 +87,7 @@ impl MetadataServer {
             });
         let due: BTreeSet<DiskId> = due.collect();
         {
-            let reports = &mut *self.fleet.disk_reports.lock();
+            let reports = &mut *self.disk_reports.lock();
             reports.healing.flapping = unbraked(&due, placement, &reports.space);
             let excused = &mut reports.healing.excused;
             absences.retain(|(part, _)| !matches!(part, Part::Disk(disk) if excused.remove(disk)));

@@ -25,9 +25,9 @@ mod outages;
 mod plan;
 mod status;
 
+use super::Fleet;
 use super::disk_reports::{DiskReports, MoveGoals};
 use super::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
 use metadata_state::apply::MAX_ABSENCES;
 use metadata_state::command::{ClusterCommand, HealingCommand};
 use metadata_state::placement::move_planner::SlotLayout;
@@ -103,7 +103,7 @@ impl DiskReports {
     }
 }
 
-impl MetadataServer {
+impl Fleet {
     /// Records which disks are away, and begins the moves that heal. Returns what healing wants of all moves.
     pub(super) async fn healing_round(&self) -> Result<HealingPlan, MetadataError> {
         let (placement, mut outages) = self.read_with_placement(Outages::read).await?;
@@ -113,7 +113,7 @@ impl MetadataServer {
         let has_changed = self.note_absences(&placement, &mut outages).await?;
         self.flapping_round(&placement, &outages).await?;
         let is_needed = {
-            let reports = &mut *self.fleet.disk_reports.lock();
+            let reports = &mut *self.disk_reports.lock();
             let memory = &mut reports.healing;
             let has_no_slots = |disk: &DiskId| placement.slots_of(*disk).is_empty();
             memory.away = outages.absent.keys().copied().collect();
@@ -144,7 +144,7 @@ impl MetadataServer {
         outages: &mut Outages,
     ) -> Result<bool, MetadataError> {
         let (mut away, mut back): (Vec<DiskId>, Vec<DiskId>) = {
-            let reports = self.fleet.disk_reports.lock();
+            let reports = self.disk_reports.lock();
             let absent = outages.absent.keys().copied();
             let back = absent.filter(|disk| reports.is_present(*disk));
             let away = reports.silent_disks(placement).into_iter().collect();
@@ -185,7 +185,7 @@ impl MetadataServer {
         let weights = self.weights(&goals.disks);
         let away: BTreeSet<DiskId> = outages.absent.keys().copied().collect();
         let (verdicts, takers, sole_copies) = {
-            let reports = self.fleet.disk_reports.lock();
+            let reports = self.disk_reports.lock();
             let mut verdicts = self.judge_absences(&reports, placement, outages, &goals);
             let swapping = &reports.healing.swapping;
             verdicts.states.retain(|disk, _| !swapping.contains(disk));
@@ -217,7 +217,7 @@ impl MetadataServer {
             is_paused: outages.pace.paused,
         });
         {
-            let memory = &mut self.fleet.disk_reports.lock().healing;
+            let memory = &mut self.disk_reports.lock().healing;
             if memory.spare.is_empty() && !plan.begins.is_empty() {
                 tracing::info!(slots = plan.begins.len(), "healing moves slots");
             }
@@ -241,14 +241,14 @@ impl MetadataServer {
     }
 
     async fn move_goals(&self) -> Result<MoveGoals, MetadataError> {
-        let dying = self.fleet.disk_reports.lock().dying();
+        let dying = self.disk_reports.lock().dying();
         self.read_placed(move |store, placement| MoveGoals::read(store, placement, &dying))
             .await
     }
 
     /// `None` means never.
     fn heal_after(&self) -> Option<Duration> {
-        let seconds = self.settings.number(Setting::HEAL_AFTER);
+        let seconds = self.core.settings.number(Setting::HEAL_AFTER);
         seconds.map(Duration::from_secs)
     }
 
@@ -270,7 +270,8 @@ impl MetadataServer {
     }
 
     async fn propose_healing(&self, command: HealingCommand) -> Result<(), MetadataError> {
-        self.propose_cluster_change(ClusterCommand::Healing(command))
+        self.core
+            .propose_cluster_change(ClusterCommand::Healing(command))
             .await
     }
 }

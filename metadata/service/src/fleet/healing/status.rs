@@ -3,10 +3,11 @@
 use super::brakes::Verdicts;
 use super::outages::Outages;
 use super::plan::BlockedSlots;
+use crate::fleet::Fleet;
 use crate::fleet::disk_reports::MoveGoals;
 use crate::fleet::disk_space::{DiskSpace, mean_slot_bytes};
 use crate::fleet::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
+use crate::fleet::tasks::bounded;
 use metadata_state::store::Store;
 use metadata_state::tables::REPAIR_PACE;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,14 +19,14 @@ use types::wire::healing::{
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep::RepairBacklog;
 
-impl MetadataServer {
+impl Fleet {
     pub(crate) async fn note_progress(
         &self,
         disks: Vec<DiskProgress>,
     ) -> Result<RepairOrders, MetadataError> {
-        crate::fleet::bounded(disks.len())?;
-        let pace = self.read(|store| REPAIR_PACE.get(store, &())).await?;
-        let mut reports = self.fleet.disk_reports.lock();
+        bounded(disks.len())?;
+        let pace = self.core.read(|store| REPAIR_PACE.get(store, &())).await?;
+        let mut reports = self.disk_reports.lock();
         for report in disks {
             reports.space.note(report);
         }
@@ -37,34 +38,25 @@ impl MetadataServer {
 
     /// The used and the free bytes of each disk that has reported lately.
     pub(crate) fn reported_space(&self) -> BTreeMap<DiskId, (u64, u64)> {
-        let reports = self.fleet.disk_reports.lock();
+        let reports = self.disk_reports.lock();
         let disks = reports.space.all();
         disks
             .map(|it| (it.disk, (it.used.get(), it.free.get())))
             .collect()
     }
 
-    /// What healing, moves and repairs do now, or why they wait.
-    ///
-    /// # Errors
-    /// When the service does not answer.
-    pub async fn healing_status(&self) -> Result<HealingStatus, MetadataError> {
-        Ok(self.health(Vec::new()).await?.healing.unwrap_or_default())
-    }
-
-    /// `None` if there is nothing to say.
-    pub(in crate::fleet) async fn healing_status_with(
+    /// All but the recoding, which is no work of the fleet.
+    pub(crate) async fn healing_status_with(
         &self,
         repairs: &[RepairBacklog],
-    ) -> Result<Option<HealingStatus>, MetadataError> {
-        let recoding = self.recoding_summary().await?;
-        let dying = self.fleet.disk_reports.lock().dying();
+    ) -> Result<HealingStatus, MetadataError> {
+        let dying = self.disk_reports.lock().dying();
         let read = move |store: &Store, placement: &PlacementIndex| {
             let goals = MoveGoals::read(store, placement, &dying)?;
             Ok((Outages::read(store, placement)?, goals))
         };
         let (placement, (mut outages, goals)) = self.read_with_placement(read).await?;
-        let reports = self.fleet.disk_reports.lock();
+        let reports = self.disk_reports.lock();
         let verdicts = if outages.may_heal {
             self.judge_absences(&reports, &placement, &outages, &goals)
         } else {
@@ -89,16 +81,15 @@ impl MetadataServer {
         });
         let away = away.collect();
         let [healing, moves] = slot_progress(&placement, &goals, &verdicts.due, &reports.space);
-        let status = HealingStatus {
+        Ok(HealingStatus {
             away,
             healing,
             moves,
             repairs: repair_progress(repairs, &outages, &reports.space),
             pace: outages.pace,
             maintenance: outages.maintenance,
-            recoding,
-        };
-        Ok((status != HealingStatus::default()).then_some(status))
+            recoding: None,
+        })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The leader collects the records of all servers' jobs.
 
+use crate::health::Health;
 use crate::peer_calls::JOBS_PATH;
-use crate::server::MetadataServer;
 use futures::future::join_all;
 use metadata_raft::RaftNode;
 use metadata_state::store::Store;
@@ -51,7 +51,7 @@ impl JobReports {
     }
 }
 
-impl MetadataServer {
+impl Health {
     /// Every server is listed, also if nothing is known of its jobs.
     pub(crate) async fn jobs_of_cluster(&self) -> Result<Vec<ServerJobs>, MetadataError> {
         let read = |store: &Store| {
@@ -59,15 +59,15 @@ impl MetadataServer {
                 .entries(store, &[])
                 .collect::<Result<BTreeMap<_, _>, _>>()
         };
-        let servers = self.read(read).await?;
-        let mut known = self.sightings.lock().jobs.known(Instant::now());
+        let servers = self.core.read(read).await?;
+        let mut known = self.heard.lock().jobs.known(Instant::now());
         for (server, row) in &servers {
             if let Some(role @ (ServerRole::Storage | ServerRole::Gateway)) = row.role {
                 known.entry((*server, role)).or_default();
             }
         }
         known.retain(|(server, _), _| servers.get(server).is_none_or(|row| row.removed.is_none()));
-        if let Some(node) = self.raft_node() {
+        if let Some(node) = self.core.raft_node() {
             let members = node.members();
             let answers = join_all(
                 members
@@ -95,7 +95,7 @@ impl MetadataServer {
         member: &MetadataMember,
     ) -> Option<Vec<JobRecord>> {
         if member.node == node.id() {
-            return Some(self.jobs.records());
+            return Some(self.core.jobs.records());
         }
         let peer = node.channel_to(member.node, &member.address)?;
         let answer = peer.call(JOBS_PATH, codec::encode(&()), TIMEOUT).await;

@@ -19,8 +19,8 @@ mod stopping;
 pub(crate) mod troubles;
 mod vitals;
 
+use super::Health;
 use crate::fleet::healing::Maintenances;
-use crate::server::MetadataServer;
 use gateways::ExpectedGateway;
 use metadata_state::apply::SESSION_TTL_MS;
 use metadata_state::queries::time::cluster_time_ms;
@@ -41,7 +41,7 @@ const CHECKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Between two looks at what the gateways have reported.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-impl MetadataServer {
+impl Health {
     pub(crate) async fn next_probe(
         &self,
         gateway: NodeId,
@@ -50,15 +50,15 @@ impl MetadataServer {
         let roll_call = pin!(self.roll_call.notified());
         let asked = report.asked;
         let wanted = {
-            let mut sightings = self.sightings.lock();
-            let away = sightings.gateways.hear(gateway, report, Instant::now());
-            sightings.note_interruption(Part::Server(gateway), away);
-            sightings.gateways.wanted()
+            let mut heard = self.heard.lock();
+            let away = heard.gateways.hear(gateway, report, Instant::now());
+            self.fleet.note_interruption(Part::Server(gateway), away);
+            heard.gateways.wanted()
         };
         if wanted == asked {
             drop(timeout(gateways::QUESTION_LASTS, roll_call).await);
         }
-        Ok(self.sightings.lock().gateways.wanted())
+        Ok(self.heard.lock().gateways.wanted())
     }
 
     pub(crate) async fn checkup(&self, max_age_ms: u64) -> Result<Checkup, MetadataError> {
@@ -66,7 +66,7 @@ impl MetadataServer {
         let (gateways, replicas, flapping, jobs) = tokio::join!(
             gateways,
             self.check_replicas(CHECKUP_TIMEOUT),
-            self.flapping(),
+            self.fleet.flapping(),
             self.jobs_of_cluster()
         );
         Ok(Checkup {
@@ -80,7 +80,7 @@ impl MetadataServer {
 
     /// Empty if the log is not Raft's.
     pub(crate) async fn check_replicas(&self, limit: Duration) -> Vec<ReplicaCheck> {
-        match self.raft_node() {
+        match self.core.raft_node() {
             Some(node) => node.check_replicas(limit).await,
             None => Vec::new(),
         }
@@ -88,18 +88,18 @@ impl MetadataServer {
 
     async fn check_gateways(&self, max_age: Duration) -> Result<Vec<GatewayCheck>, MetadataError> {
         let began = Instant::now();
-        let roll_call = self
-            .sightings
-            .lock()
-            .gateways
-            .begin(began, max_age, self.log.wall_now().0);
+        let roll_call =
+            self.heard
+                .lock()
+                .gateways
+                .begin(began, max_age, self.core.log.wall_now().0);
         self.roll_call.notify_waiters();
         let expected = self.expected_gateways().await?;
         loop {
             let now = Instant::now();
             let is_over = now >= began + CHECKUP_TIMEOUT;
             let checks = self
-                .sightings
+                .heard
                 .lock()
                 .gateways
                 .checks(&expected, roll_call, now, is_over);
@@ -114,15 +114,17 @@ impl MetadataServer {
     pub(crate) async fn known_gateways(&self) -> Result<Vec<GatewayCheck>, MetadataError> {
         let expected = self.expected_gateways().await?;
         Ok(self
-            .sightings
+            .heard
             .lock()
             .gateways
             .last_known(&expected, Instant::now()))
     }
 
     async fn expected_gateways(&self) -> Result<Vec<ExpectedGateway>, MetadataError> {
-        let heard = self.sightings.lock().gateways.heard();
-        self.read(move |store| read_expected(store, &heard)).await
+        let heard = self.heard.lock().gateways.heard();
+        self.core
+            .read(move |store| read_expected(store, &heard))
+            .await
     }
 }
 

@@ -5,7 +5,7 @@
 use crate::fleet::disks_of_servers::disks_of_removed_servers;
 use crate::fleet::healing::Maintenances;
 use crate::fleet::placement_index::PlacementIndex;
-use crate::server::MetadataServer;
+use crate::health::Health;
 use metadata_state::placement::disk_weights::is_fallback;
 use metadata_state::store::Store;
 use metadata_state::tables::NODES;
@@ -32,7 +32,7 @@ struct Situation<'a> {
     spare: SpareDisks<'a>,
 }
 
-impl MetadataServer {
+impl Health {
     /// What it would harm to stop some servers now.
     ///
     /// # Errors
@@ -46,8 +46,8 @@ impl MetadataServer {
             }
         }
         // A shard that was left out a moment ago counts.
-        self.invalidate_tally().await;
-        let tally = self.tally().await?;
+        self.fleet.invalidate_tally().await;
+        let tally = self.fleet.tally().await?;
         let read = |store: &Store, _: &PlacementIndex| {
             let (maintenances, mut servers) = (Maintenances::read(store)?, Vec::new());
             for row in NODES.entries(store, &[]) {
@@ -56,7 +56,7 @@ impl MetadataServer {
             }
             Ok((servers, disks_of_removed_servers(store)?))
         };
-        let (placement, (servers, lost)) = self.read_with_placement(read).await?;
+        let (placement, (servers, lost)) = self.fleet.read_with_placement(read).await?;
         let exists = |node: &&NodeId| {
             servers.iter().any(|(known, _)| known == *node)
                 || placement.disks.iter().any(|disk| disk.node == **node)

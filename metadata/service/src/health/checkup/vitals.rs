@@ -1,7 +1,7 @@
 //! The leader receives what servers notice in their own work, and advises gateways. It proposes nothing for that.
 
 use super::troubles::Reporter;
-use crate::server::MetadataServer;
+use crate::health::Health;
 use metadata_raft::RaftNode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use types::{DiskId, NodeId};
 /// A disk reports every five seconds. Gateways are asked about it well before it counts as absent.
 const MISSED_AFTER: Duration = Duration::from_secs(7);
 
-impl MetadataServer {
+impl Health {
     /// Reports on disks of other servers are dropped.
     pub(crate) async fn note_vitals(
         &self,
@@ -26,14 +26,14 @@ impl MetadataServer {
         let (placement, now) = (self.fleet.known_placement(), Instant::now());
         let own = placement.disks.iter().filter(|disk| disk.node == server);
         let own: BTreeSet<DiskId> = own.map(|disk| disk.id).collect();
-        let mut sightings = self.sightings.lock();
+        let mut heard = self.heard.lock();
         for time in disks.into_iter().filter(|it| own.contains(&it.disk)) {
-            sightings.disk_times.hear(time, now);
+            heard.disk_times.hear(time, now);
         }
-        sightings
+        heard
             .jobs
             .hear(server, ServerRole::Storage, &vitals.jobs, now);
-        sightings
+        heard
             .complaints
             .hear(server, Reporter::Storage, vitals, now);
         Ok(())
@@ -50,16 +50,17 @@ impl MetadataServer {
         for disk in &placement.disks {
             if readable.contains(&disk.id) && silent.contains(&disk.node) {
                 self.fleet.note_readable(disk.id);
-                let mut sightings = self.sightings.lock();
-                sightings.note_readable(disk.id);
-                sightings.complaints.hear_second_hand(disk.node, now);
+                self.heard
+                    .lock()
+                    .complaints
+                    .hear_second_hand(disk.node, now);
             }
         }
-        self.sightings
+        self.heard
             .lock()
             .jobs
             .hear(gateway, ServerRole::Gateway, &report.vitals.jobs, now);
-        self.sightings
+        self.heard
             .lock()
             .complaints
             .hear(gateway, Reporter::Gateway, report.vitals, now);
@@ -76,11 +77,7 @@ impl MetadataServer {
             .disks
             .iter()
             .filter(|disk| !placement.slots_of(disk.id).is_empty());
-        let mut troubles = self
-            .sightings
-            .lock()
-            .disk_times
-            .troubles(disks, Instant::now());
+        let mut troubles = self.heard.lock().disk_times.troubles(disks, Instant::now());
         troubles.extend_from_slice(&self.troubles_of_servers());
         troubles
     }
@@ -88,13 +85,13 @@ impl MetadataServer {
     fn troubles_of_servers(&self) -> Arc<[Trouble]> {
         let placement = self.fleet.known_placement();
         let mut known: BTreeSet<NodeId> = placement.disks.iter().map(|disk| disk.node).collect();
-        let node = self.raft_node();
+        let node = self.core.raft_node();
         known.extend(
             node.iter()
                 .flat_map(|it| it.membership().1.into_keys().map(NodeId::new)),
         );
         let members = node.map(RaftNode::vitals);
-        let board = &mut self.sightings.lock().complaints;
+        let board = &mut self.heard.lock().complaints;
         if let Some((all, asked)) = members {
             for (member, vitals) in all {
                 board.hear(member, Reporter::Metadata, vitals, asked);
@@ -106,7 +103,7 @@ impl MetadataServer {
     /// Why a gateway is told to report "not ready".
     pub(super) fn stands_aside(&self, gateway: NodeId) -> Option<Trouble> {
         let troubles = self.troubles_of_servers();
-        self.sightings
+        self.heard
             .lock()
             .complaints
             .reason_to_step_aside(gateway, &troubles, Instant::now())
@@ -128,7 +125,7 @@ impl MetadataServer {
                 with_slots.insert(disk.node);
             }
         }
-        let (board, now) = (&self.sightings.lock().complaints, Instant::now());
+        let (board, now) = (&self.heard.lock().complaints, Instant::now());
         with_slots.retain(|node| !heard.contains(node) && board.misses_storage_server(*node, now));
         with_slots
     }

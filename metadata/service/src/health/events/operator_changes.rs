@@ -1,7 +1,7 @@
 //! Events for what operators change. Every call that is declared as a command becomes one, in the words of the audit.
 
 use crate::audit::{audit_kind, command_outcome};
-use crate::server::MetadataServer;
+use crate::health::Health;
 use ca::{Identity, Role};
 use types::LabelCatalogue;
 use types::wire::events::Event;
@@ -27,7 +27,7 @@ const WITH_TEXTS: [&str; 7] = [
     account_calls::remove_key::PATH,
 ];
 
-impl MetadataServer {
+impl Health {
     /// Records a call, if an operator has changed something with it. `body` and `answer` are encoded.
     pub(crate) async fn record_change(
         &self,
@@ -39,7 +39,7 @@ impl MetadataServer {
         if caller.role == Role::Operator
             && let Some(event) = change(caller.number(), call, body, answer)
         {
-            self.append_event(event).await;
+            self.core.append_event(event).await;
         }
     }
 }

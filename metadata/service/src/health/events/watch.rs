@@ -6,8 +6,8 @@ use super::checks;
 use super::observations::{DiskPlace, Presence, Scene, layout_events};
 use super::transitions::UnsettledStates;
 use crate::fleet::placement_index::PlacementIndex;
-use crate::fleet::sightings::{Sighting, Sightings};
-use crate::server::MetadataServer;
+use crate::fleet::sightings::Sighting;
+use crate::health::{Health, Heard};
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use metadata_raft::RaftNode;
 use metadata_state::apply::MAX_NOTED;
@@ -38,24 +38,24 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The content of a disk that reports is written again when it differs by this fraction.
 const CONTENT_FRACTION: u64 = 100;
 
-impl MetadataServer {
+impl Health {
     /// Records events whenever this server leads. A registrar starts this.
     pub fn start_events(self: &Arc<Self>) {
         let schedule = Schedule::every(ROUND).pause_first();
-        self.jobs
-            .start_on_leader("events", schedule, self, Watch::default);
+        self.core.lead("events", schedule, self, Watch::default);
     }
 }
 
-impl Job<MetadataServer> for Watch {
-    async fn step(&mut self, server: &Arc<MetadataServer>, _: &Turn) -> Result<Outcome, Failure> {
-        let members = server.raft_node().map(RaftNode::members);
-        self.round(server, members.unwrap_or_default()).await?;
+impl Job<Health> for Watch {
+    async fn step(&mut self, health: &Arc<Health>, _: &Turn) -> Result<Outcome, Failure> {
+        let members = health.core.raft_node().map(RaftNode::members);
+        self.round(health, members.unwrap_or_default()).await?;
         Ok(Outcome::Idle)
     }
 
-    fn forget(server: &MetadataServer) {
-        *server.sightings.lock() = Sightings::default();
+    fn forget(health: &Health) {
+        *health.heard.lock() = Heard::default();
+        health.fleet.forget_sightings();
     }
 }
 
@@ -123,32 +123,33 @@ impl WatchedRows {
 impl Watch {
     async fn round(
         &mut self,
-        server: &MetadataServer,
+        health: &Health,
         members: Vec<MetadataMember>,
     ) -> Result<(), MetadataError> {
         let known = self.layout.as_ref().map(|(version, _)| *version);
-        let rows =
-            server.read_placed(move |store, placement| WatchedRows::read(store, placement, known));
+        let rows = health
+            .fleet
+            .read_placed(move |store, placement| WatchedRows::read(store, placement, known));
         let rows = rows.await?;
         let before = self.layout.clone();
         let (version, places) = rows.layout.or_else(|| before.clone()).unwrap_or_default();
         if let Some(contents) = rows.contents {
             self.contents = contents;
         }
+        let now = Instant::now();
+        // The report of a new disk may come before this watch has read its row.
+        let reports = health.fleet.retain_sightings(|disk, seen| {
+            places.contains_key(&disk) || now - seen.at < SILENT_AFTER
+        });
         let mut scene = Scene {
             slots_move: rows.slots_move,
             deletions_held: rows.deletions_held,
-            backup_fails: server
-                .backups
-                .lock()
+            backup_fails: health
+                .recovery
+                .own_backups()
                 .as_ref()
                 .is_some_and(|own| own.failure.is_some()),
-            ..self.look(
-                &mut server.sightings.lock(),
-                &places,
-                members,
-                Instant::now(),
-            )
+            ..self.look(health, &reports, &places, members, now)
         };
         if rows.level < feature_level::EVENTS {
             self.layout = Some((version, places));
@@ -157,33 +158,33 @@ impl Watch {
         if let Some((_, before)) = before.filter(|(known, _)| *known != version) {
             for events in layout_events(&before, &places).chunks(MAX_NOTED) {
                 let (events, states) = (events.to_vec(), Vec::new());
-                server
+                health
+                    .core
                     .propose_cluster_change(ClusterCommand::RecordEvents { events, states })
                     .await?;
             }
         }
         self.layout = Some((version, places));
-        self.write_contents(server, &scene).await?;
+        self.write_contents(health, &reports, &scene).await?;
         let mut disks = scene.disks.values();
         if rows.has_repairs
             || disks.any(|(place, seen)| *seen == Presence::Silent && place.slots > 0)
         {
-            scene.health = server.health(scene.silent_disks()).await?;
+            scene.health = health.health(scene.silent_disks()).await?;
         } else {
             let away = scene.silent_disks().into_iter().collect();
-            scene.health = server.with_losses(scene.health, away).await?;
+            scene.health = health.with_members(health.fleet.with_losses(scene.health, away).await?);
         }
-        note_lag(server, &mut scene).await;
+        note_lag(health, &mut scene).await;
         let mut observations = scene.observations();
-        observations.extend(server.known_gateways().await?.iter().map(checks::gateway));
-        observations.extend(checks::flapping(&server.flapping().await?, &rows.states));
-        let is_informed = server
-            .sightings
-            .lock()
-            .complaints
-            .is_informed(Instant::now());
+        observations.extend(health.known_gateways().await?.iter().map(checks::gateway));
+        observations.extend(checks::flapping(
+            &health.fleet.flapping().await?,
+            &rows.states,
+        ));
+        let is_informed = health.heard.lock().complaints.is_informed(Instant::now());
         observations.extend(checks::troubles(
-            &server.troubles(),
+            &health.troubles(),
             &rows.states,
             is_informed,
         ));
@@ -196,11 +197,13 @@ impl Watch {
                 .iter()
                 .map(|one| (one.subject.clone(), one.state.clone()))
                 .collect();
-            server
+            health
+                .core
                 .propose_cluster_change(ClusterCommand::RecordEvents { events, states })
                 .await?;
         }
-        for node in server
+        for node in health
+            .core
             .raft_node()
             .map(RaftNode::take_restored)
             .unwrap_or_default()
@@ -208,7 +211,7 @@ impl Watch {
             let text = format!(
                 "the metadata server {node} was damaged, or started from an older copy of its folder; the leader has sent it everything"
             );
-            server.record_event(EventKind::Failure, &text).await;
+            health.core.record_event(EventKind::Failure, &text).await;
         }
         Ok(())
     }
@@ -216,22 +219,18 @@ impl Watch {
     /// The presence of every disk and metadata server.
     fn look(
         &mut self,
-        sightings: &mut Sightings,
+        health: &Health,
+        reports: &BTreeMap<DiskId, Sighting>,
         places: &BTreeMap<DiskId, DiskPlace>,
         members: Vec<MetadataMember>,
         now: Instant,
     ) -> Scene {
         let mut scene = Scene::default();
-        // The report of a new disk may come before this watch has read its row.
-        let is_kept = |disk: &DiskId, seen: &mut Sighting| {
-            places.contains_key(disk) || now - seen.at < SILENT_AFTER
-        };
-        sightings.disks.retain(is_kept);
+
         self.known_disks.retain(|disk, _| places.contains_key(disk));
         for (disk, place) in places {
             let known_since = *self.known_disks.entry(*disk).or_insert(now);
-            let presence = match sightings
-                .disks
+            let presence = match reports
                 .get(disk)
                 .filter(|seen| now - seen.at < SILENT_AFTER)
             {
@@ -244,11 +243,12 @@ impl Watch {
         }
         self.known_members
             .retain(|node, _| members.iter().any(|member| member.node == *node));
-        sightings.silent_members.clear();
+        let mut heard = health.heard.lock();
+        heard.silent_members.clear();
         let caches = members
             .iter()
             .filter_map(|it| Some((it.node, it.row_cache?)));
-        sightings.row_caches = caches.filter(|(_, cache)| cache.is_notable()).collect();
+        heard.row_caches = caches.filter(|(_, cache)| cache.is_notable()).collect();
         for member in members {
             let known_since = *self.known_members.entry(member.node).or_insert(now);
             let presence = match member.silent_ms.map(Duration::from_millis) {
@@ -268,12 +268,14 @@ impl Watch {
                         .away_members
                         .remove(&member.node)
                         .map(|since| since..now);
-                    sightings.note_interruption(Part::Server(member.node), absence);
+                    health
+                        .fleet
+                        .note_interruption(Part::Server(member.node), absence);
                 }
                 None => {}
             }
             if presence == Presence::Silent && (member.voter || member.reader) {
-                sightings.silent_members.push(member.node);
+                heard.silent_members.push(member.node);
             }
             scene.members.push((member, presence));
         }
@@ -283,7 +285,8 @@ impl Watch {
     /// Writes the contents that have changed much, and the last report of each disk that is away.
     async fn write_contents(
         &mut self,
-        server: &MetadataServer,
+        health: &Health,
+        reports: &BTreeMap<DiskId, Sighting>,
         scene: &Scene,
     ) -> Result<(), MetadataError> {
         let gone = self
@@ -291,7 +294,7 @@ impl Watch {
             .keys()
             .filter(|disk| !scene.disks.contains_key(disk));
         let mut changes: Vec<_> = gone.map(|disk| (*disk, None)).collect();
-        for (disk, sighting) in &server.sightings.lock().disks {
+        for (disk, sighting) in reports {
             let (Some(held), Some((_, presence))) = (sighting.held, scene.disks.get(disk)) else {
                 continue;
             };
@@ -306,7 +309,8 @@ impl Watch {
         }
         for some in changes.chunks(MAX_NOTED) {
             let contents = some.to_vec();
-            server
+            health
+                .core
                 .propose_cluster_change(ClusterCommand::NoteDiskContents { contents })
                 .await?;
             for (disk, row) in some {
@@ -319,14 +323,14 @@ impl Watch {
 }
 
 /// Under load a sound follower lacks some entries, too. It has them a moment later.
-async fn note_lag(server: &MetadataServer, scene: &mut Scene) {
+async fn note_lag(health: &Health, scene: &mut Scene) {
     let is_suspect = |(member, presence): &(MetadataMember, Presence)| {
         *presence == Presence::Well && member.behind >= SUSPECT_BEHIND
     };
     if !scene.members.iter().any(is_suspect) {
         return;
     }
-    let checks = server.check_replicas(CATCH_UP_TIMEOUT).await;
+    let checks = health.check_replicas(CATCH_UP_TIMEOUT).await;
     for (member, presence) in scene.members.iter_mut().filter(|it| is_suspect(it)) {
         if checks
             .iter()

@@ -4,7 +4,7 @@
 //! object lock: briefly when an operator asks for the removal, and to the end before the leader removes the key.
 
 use super::{buckets_of, page, propose};
-use crate::server::MetadataServer;
+use crate::keys::Keys;
 use jobs::Outcome;
 use metadata_state::command::NamedKeyCommand;
 use metadata_state::queries::versions::VersionCursor;
@@ -46,7 +46,7 @@ enum SearchOutcome {
     Unfinished,
 }
 
-impl MetadataServer {
+impl Keys {
     /// Refuses to begin the removal of a key if a version that needs it is still locked after `days`.
     pub(super) async fn check_removal(&self, name: &str, days: u32) -> Result<(), MetadataError> {
         let mut search = self.begin_search(name, u64::from(days) * DAY_MS).await?;
@@ -81,7 +81,8 @@ impl MetadataServer {
             };
             match self.search(&name, &mut search, deadline).await? {
                 SearchOutcome::NoneLocked => {
-                    self.propose(propose(NamedKeyCommand::Destroy { name }))
+                    self.core
+                        .propose(propose(NamedKeyCommand::Destroy { name }))
                         .await?;
                     tracing::info!("a named key was removed after its waiting period");
                 }
@@ -104,7 +105,8 @@ impl MetadataServer {
 
     async fn begin_search(&self, name: &str, after_ms: u64) -> Result<LockSearch, MetadataError> {
         let name = name.to_owned();
-        self.read(move |store| LockSearch::new(store, &name, after_ms))
+        self.core
+            .read(move |store| LockSearch::new(store, &name, after_ms))
             .await
     }
 
@@ -115,7 +117,10 @@ impl MetadataServer {
         deadline: Instant,
     ) -> Result<SearchOutcome, MetadataError> {
         while let Some((bucket, from)) = search.buckets.pop() {
-            let seen = self.read(move |store| page(store, bucket, &from)).await?;
+            let seen = self
+                .core
+                .read(move |store| page(store, bucket, &from))
+                .await?;
             for version in &seen {
                 if version.lock.holds_at(search.running_ms)
                     && self.needs(bucket, version, name).await?

@@ -4,9 +4,9 @@ use super::disks::CopyDisks;
 use super::format::{AnchorTerms, Catalogue, Piece};
 use super::placement::DiskMap;
 use super::progress::{CopyProgress, is_wanted};
+use crate::base::Core;
+use crate::recovery::Recovery;
 use crate::recovery::config::RegistrarConfig;
-use crate::registrar::Registrar;
-use crate::server::MetadataServer;
 use bytes::Bytes;
 use ca::Credentials;
 use metadata_raft::{BlockPurpose, BlockSealer, LogPosition, RaftNode, applied_position};
@@ -16,6 +16,7 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CLOCK, DELETION_HOLD, INCARNATION, RECOVERY, RING_KEY};
 use parking_lot::Mutex;
 use seal::RingKey;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -28,8 +29,16 @@ use types::wire::recovery::RecoveryPublicKey;
 /// Between two looks whether this server leads, and what the cluster wants.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The server on which a keeper runs.
+pub(crate) trait KeeperHost: Send + Sync {
+    fn recovery(&self) -> Arc<Recovery>;
+    /// `None` unless it leads, and has the cluster's keys.
+    fn as_leader(&self) -> Option<(Arc<RaftNode>, Arc<RegistrarConfig>)>;
+    fn storage_addresses(&self) -> BTreeMap<u64, String>;
+}
+
 pub(super) struct Keeper {
-    pub(super) server: Arc<MetadataServer>,
+    pub(super) recovery: Arc<Recovery>,
     pub(super) node: Arc<RaftNode>,
     pub(super) config: Arc<RegistrarConfig>,
     pub(super) credentials: Credentials,
@@ -42,7 +51,7 @@ pub(super) struct Keeper {
     pub(super) state: tokio::sync::Mutex<CopyState>,
     /// Wakes the loop of snapshots and sweeps.
     pub(super) upkeep_due: Notify,
-    registrar: Weak<Registrar>,
+    host: Weak<dyn KeeperHost>,
     fleet: Mutex<Arc<DiskMap>>,
     serial: AtomicU64,
 }
@@ -106,11 +115,11 @@ pub(super) struct Facts {
     is_wanted: bool,
 }
 
-/// Keeps the copy whenever this server leads, while the registrar exists.
-pub(crate) async fn follow(registrar: Weak<Registrar>) {
+/// Keeps the copy whenever this server leads, while the host exists.
+pub(crate) async fn follow(host: Weak<dyn KeeperHost>) {
     loop {
         sleep(POLL_INTERVAL).await;
-        let Some(strong) = registrar.upgrade() else {
+        let Some(strong) = host.upgrade() else {
             return;
         };
         let Some(keeper) = Keeper::new(strong).await else {
@@ -125,19 +134,18 @@ pub(crate) async fn follow(registrar: Weak<Registrar>) {
 
 impl Keeper {
     /// `None` unless this server leads a cluster that may have a copy.
-    async fn new(registrar: Arc<Registrar>) -> Option<Self> {
-        let config = Arc::clone(registrar.require_config().ok()?);
-        let (server, node) = (Arc::clone(registrar.server()), Arc::clone(registrar.node()));
-        let credentials = server.credentials.get()?.clone();
+    async fn new(host: Arc<dyn KeeperHost>) -> Option<Self> {
+        let ((node, config), recovery) = (host.as_leader()?, host.recovery());
+        let credentials = recovery.core.credentials()?.clone();
         let rows = node.applied_rows();
         let may_have_copy = feature_level::of_cluster(&*rows).ok()? >= feature_level::DISK_COPY
             && super::progress::has_recovery_key(&rows).ok()?;
-        if !may_have_copy || !registrar.leads() {
+        if !may_have_copy {
             return None;
         }
-        let weak = Arc::downgrade(&registrar);
-        drop((registrar, rows));
-        let facts = read_facts(&server, &node, &config).await.ok()?;
+        let weak = Arc::downgrade(&host);
+        drop((host, rows));
+        let facts = read_facts(&recovery.core, &node, &config).await.ok()?;
         let LogPosition { leader, index, .. } = facts.applied;
         (leader == node.id().get()).then(|| Self {
             disks: CopyDisks::new(config.cluster, credentials.clone()),
@@ -150,13 +158,13 @@ impl Keeper {
                 entry: index,
             },
             is_wanted: facts.is_wanted,
-            server,
+            recovery,
             node,
             config,
             credentials,
             state: tokio::sync::Mutex::default(),
             upkeep_due: Notify::new(),
-            registrar: weak,
+            host: weak,
             fleet: Mutex::default(),
             // The same leader may begin again at the same entry.
             serial: AtomicU64::new(facts.wall.0),
@@ -168,7 +176,8 @@ impl Keeper {
         let leadership = self.node.leadership();
         let goes_on = || {
             let rows = self.node.applied_rows();
-            let is_wanted = is_wanted(&rows, &self.server.settings).unwrap_or(self.is_wanted);
+            let is_wanted =
+                is_wanted(&rows, &self.recovery.core.settings).unwrap_or(self.is_wanted);
             self.node.leadership() == leadership
                 && leadership.leader == Some(self.node.id())
                 && is_wanted == self.is_wanted
@@ -193,12 +202,12 @@ impl Keeper {
     }
 
     pub(super) fn progress(&self) -> &CopyProgress {
-        &self.server.disk_copy
+        &self.recovery.disk_copy
     }
 
     /// Fails if the cluster wants something else than this keeper does.
     pub(super) async fn facts(&self) -> Result<Facts, String> {
-        let facts = read_facts(&self.server, &self.node, &self.config).await?;
+        let facts = read_facts(&self.recovery.core, &self.node, &self.config).await?;
         match facts.is_wanted == self.is_wanted && facts.applied.leader == self.node.id().get() {
             true => Ok(facts),
             false => Err("the leader or the setting has changed".to_owned()),
@@ -212,10 +221,10 @@ impl Keeper {
 
     /// Reads the disks and their servers again. Returns whether they have changed.
     pub(super) async fn read_fleet(&self) -> Result<bool, String> {
-        let fleet = self.server.read(DiskMap::read).await;
+        let fleet = self.recovery.core.read(DiskMap::read).await;
         let fleet = fleet.map_err(|error| error.to_string())?;
-        let registrar = self.registrar.upgrade().ok_or("the server stops")?;
-        self.disks.learn_addresses(registrar.storage());
+        let host = self.host.upgrade().ok_or("the server stops")?;
+        self.disks.learn_addresses(host.storage_addresses());
         let replicas = u32::try_from(fleet.replicas()).unwrap_or(u32::MAX);
         (self.progress()).update(|known| known.told.replicas = replicas);
         let before = std::mem::replace(&mut *self.fleet.lock(), Arc::new(fleet));
@@ -267,13 +276,13 @@ impl Facts {
 }
 
 async fn read_facts(
-    server: &MetadataServer,
+    core: &Core,
     node: &RaftNode,
     config: &RegistrarConfig,
 ) -> Result<Facts, String> {
-    let (at, wall) = (Instant::now(), server.log.wall_now());
+    let (at, wall) = (Instant::now(), core.log.wall_now());
     let read = |store: &Store| -> Result<Option<Facts>, StoreError> {
-        server.settings.confirm(store)?;
+        core.settings.confirm(store)?;
         let recovery = RECOVERY.get(store, &())?.unwrap_or_default();
         let ring = RING_KEY.get(store, &())?.unwrap_or_default();
         let (Some(applied), Some(recovery_key)) = (applied_position(store), recovery.key) else {
@@ -291,7 +300,7 @@ async fn read_facts(
             held_since: DELETION_HOLD.get(store, &())?.map(|row| row.entry),
             is_destroying: open_destruction(store)?.is_some_and(|(_, row)| row.begun.is_some()),
             incarnation: INCARNATION.get(store, &())?.unwrap_or(0),
-            is_wanted: is_wanted(store, &server.settings)?,
+            is_wanted: is_wanted(store, &core.settings)?,
         }))
     };
     let facts = node.linearizable(read).await;

@@ -2,7 +2,7 @@
 //! status.
 
 use crate::known_settings::KnownSettings;
-use crate::server::MetadataServer;
+use crate::recovery::Recovery;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::RECOVERY;
 use parking_lot::Mutex;
@@ -125,7 +125,7 @@ impl CopyProgress {
     }
 }
 
-impl MetadataServer {
+impl Recovery {
     /// Lets everything be reclaimed that was deleted before this cluster time, as if it were in the copy. For full disks,
     /// and for simulations that keep the copy themselves.
     pub fn note_copied(&self, cluster_ms: u64) {

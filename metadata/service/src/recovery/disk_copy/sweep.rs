@@ -68,7 +68,7 @@ impl Keeper {
         let is_stuck = is_behind && self.disks.lack_only_space(&self.fleet());
         (self.progress()).update(|known| known.is_out_of_space = is_stuck);
         if is_stuck {
-            self.server.note_copied(self.facts().await?.cluster_ms);
+            self.recovery.note_copied(self.facts().await?.cluster_ms);
         }
         Ok(())
     }
@@ -184,7 +184,7 @@ impl Keeper {
         let silent = silent.filter(|disk| !listing.contains_key(disk));
         let since = |disk| *memory.silent_since.get(&disk).unwrap_or(&Instant::now());
         memory.silent_since = silent.map(|disk| (disk, since(disk))).collect();
-        let patience = self.server.settings.number(Setting::HEAL_AFTER);
+        let patience = self.recovery.core.settings.number(Setting::HEAL_AFTER);
         let patience = patience.map_or(DEFAULT_PATIENCE, Duration::from_secs);
         let longest = memory.silent_since.values().min();
         longest.is_some_and(|since| since.elapsed() < patience)

@@ -12,8 +12,8 @@ mod division;
 mod ledger;
 mod traffic;
 
+use super::Usage;
 use crate::errors::unexpected_reply;
-use crate::server::MetadataServer;
 use ledger::{Ledger, RuledReport};
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
@@ -41,13 +41,13 @@ pub(crate) struct ShareReports {
     traffic: Mutex<Traffic>,
 }
 
-impl MetadataServer {
+impl Usage {
     pub(crate) async fn set_share(
         &self,
         holder: ShareHolder,
         change: ShareChange,
     ) -> Result<ShareRule, MetadataError> {
-        self.require_level(feature_level::SHARES).await?;
+        self.core.require_level(feature_level::SHARES).await?;
         if let ShareHolder::Tenant(tenant) | ShareHolder::Anonymous(tenant) = holder {
             // A rule can be removed also when nothing else is left of its tenant.
             if self.share_rule(holder.clone()).await? == ShareRule::default() {
@@ -60,7 +60,7 @@ impl MetadataServer {
             holder: holder.clone(),
             change,
         };
-        match self.propose(Command::Cluster(set)).await? {
+        match self.core.propose(Command::Cluster(set)).await? {
             Reply::Done => self.share_rule(holder).await,
             _ => Err(unexpected_reply()),
         }
@@ -82,8 +82,8 @@ impl MetadataServer {
             });
             ruled.collect::<Result<Vec<_>, StoreError>>()
         };
-        let ruled = self.read(with_rules).await?;
-        let (now, wall) = (Instant::now(), self.log.wall_now());
+        let ruled = self.core.read(with_rules).await?;
+        let (now, wall) = (Instant::now(), self.core.log.wall_now());
         let reports = ruled.iter().map(|ruled| &ruled.report);
         self.shares.traffic.lock().record(reports, now, wall);
         Ok(self.shares.ledger.lock().answer(gateway, &ruled, now))
@@ -100,11 +100,11 @@ impl MetadataServer {
                 left_out,
             })
         };
-        self.read(overview).await
+        self.core.read(overview).await
     }
 
     async fn share_rule(&self, holder: ShareHolder) -> Result<ShareRule, MetadataError> {
-        self.read(move |store| rule_of(store, &holder)).await
+        self.core.read(move |store| rule_of(store, &holder)).await
     }
 }
 

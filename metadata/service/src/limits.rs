@@ -53,7 +53,7 @@ fn names_each_slot_once(run: &WrittenRun) -> bool {
         && run.missing.iter().collect::<BTreeSet<_>>().len() == run.missing.len()
 }
 
-pub(super) fn bounded_bucket(request: &CreateBucket) -> Result<(), MetadataError> {
+pub(crate) fn bounded_bucket(request: &CreateBucket) -> Result<(), MetadataError> {
     let length = request.owner.len();
     if length > MAX_OWNER {
         let text = format!("an owner of {length} bytes; {MAX_OWNER} are allowed");
