@@ -59,6 +59,7 @@ mod server;
 pub mod server_secrets;
 mod transfers;
 mod usage;
+mod walker;
 
 pub use audit::{AuditSink, RecordSelection, TrailCheck, TrailReading};
 pub use endpoint::{replica, replica_supervisor, request_router};

@@ -1,12 +1,14 @@
 //! The steps of an erasure that need the leader: it finds the keys of copies, asks other sites, and seals notes.
 
 use super::Destructions;
+use crate::walker::{Page, Walker, Walks};
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::queries::erasure::keys_after;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{HashedObject, HeadRow};
 use std::collections::BTreeSet;
+use tokio::time::Instant;
 use types::id::BucketId;
 use types::name::ObjectKey;
 use types::wire::metadata::MetadataError;
@@ -36,7 +38,8 @@ impl Destructions {
     /// Takes one step. Returns whether there was one.
     pub(super) async fn erasure_step(
         &self,
-        walk: &mut Option<KeyWalk>,
+        walker: &mut Walker<KeyWalk>,
+        deadline: Instant,
     ) -> Result<bool, MetadataError> {
         let Some((due, step)) = self.core.read(next_step).await? else {
             return Ok(false);
@@ -61,46 +64,17 @@ impl Destructions {
                 }
             }
             LeaderStep::Name(objects) => {
-                let begun = walk.take().filter(|walk| walk.at == due.at);
-                let begun = begun.unwrap_or_else(|| KeyWalk {
+                walker.offer(&[objects[0].bucket]);
+                let search = KeySearch {
+                    destructions: self,
                     at: due.at,
-                    bucket: objects[0].bucket,
-                    wanted: objects.iter().map(|object| object.digest).collect(),
-                    after: None,
-                });
-                *walk = self.search_keys(begun).await?;
+                    objects,
+                };
+                walker.round(&search, deadline).await;
+                walker.check()?;
             }
         }
         Ok(true)
-    }
-
-    /// Reads the next keys. `None`: the walk has ended.
-    async fn search_keys(&self, mut walk: KeyWalk) -> Result<Option<KeyWalk>, MetadataError> {
-        let (bucket, after) = (walk.bucket, walk.after.take());
-        let (keys, next) = self
-            .core
-            .read(move |store| keys_after(store, bucket, after))
-            .await?;
-        for key in keys {
-            let object = HashedObject::new(bucket, &key);
-            if walk.wanted.remove(&object.digest) {
-                let key = Some(key);
-                self.propose_erasure(EraseStep::Name { object, key })
-                    .await?;
-            }
-        }
-        if next.is_some() && !walk.wanted.is_empty() {
-            return Ok(Some(KeyWalk {
-                after: next,
-                ..walk
-            }));
-        }
-        for digest in walk.wanted {
-            let object = HashedObject { bucket, digest };
-            self.propose_erasure(EraseStep::Name { object, key: None })
-                .await?;
-        }
-        Ok(None)
     }
 
     pub(crate) async fn propose_erasure(&self, step: EraseStep) -> Result<(), MetadataError> {
@@ -108,6 +82,63 @@ impl Destructions {
             .propose_transfer(TransferCommand::Erase(step))
             .await
             .map(drop)
+    }
+}
+
+/// The search for the keys of these copies.
+struct KeySearch<'a> {
+    destructions: &'a Destructions,
+    at: (u64, u32),
+    objects: Vec<HashedObject>,
+}
+
+impl Walks for KeySearch<'_> {
+    type Cursor = KeyWalk;
+    type Walk = KeyWalk;
+
+    async fn begin_round(
+        &self,
+        bucket: BucketId,
+        last: Option<Self::Cursor>,
+    ) -> Result<Option<Self::Walk>, MetadataError> {
+        let objects = self.objects.iter().filter(|object| object.bucket == bucket);
+        let new = || KeyWalk {
+            at: self.at,
+            bucket,
+            wanted: objects.map(|object| object.digest).collect(),
+            after: None,
+        };
+        Ok(Some(
+            last.filter(|last| last.at == self.at).unwrap_or_else(new),
+        ))
+    }
+
+    async fn page(&self, walk: &mut Self::Walk) -> Result<Page, MetadataError> {
+        let name = |object, key| {
+            self.destructions
+                .propose_erasure(EraseStep::Name { object, key })
+        };
+        let (bucket, after) = (walk.bucket, walk.after.take());
+        let read = move |store: &Store| keys_after(store, bucket, after);
+        let (keys, next) = self.destructions.core.read(read).await?;
+        for key in keys {
+            let object = HashedObject::new(bucket, &key);
+            if walk.wanted.remove(&object.digest) {
+                name(object, Some(key)).await?;
+            }
+        }
+        if next.is_some() && !walk.wanted.is_empty() {
+            walk.after = next;
+            return Ok(Page::More);
+        }
+        for digest in std::mem::take(&mut walk.wanted) {
+            name(HashedObject { bucket, digest }, None).await?;
+        }
+        Ok(Page::Last)
+    }
+
+    async fn end_round(&self, walk: Self::Walk) -> Result<Self::Cursor, MetadataError> {
+        Ok(walk)
     }
 }
 

@@ -7,6 +7,7 @@
 use super::Destructions;
 use super::erasure::KeyWalk;
 use crate::keyring::targets::DestroyedTarget;
+use crate::walker::Walker;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
@@ -36,7 +37,7 @@ pub(super) struct UnsealedTarget {
 #[derive(Default)]
 pub(crate) struct TargetSearch {
     copies: Option<((u64, u32), CopySearch)>,
-    keys: Option<KeyWalk>,
+    keys: Walker<KeyWalk>,
 }
 
 impl Destructions {
@@ -50,7 +51,7 @@ impl Destructions {
         let delete = Command::DeleteTarget(DeleteTarget { number });
         let mut deletes = true;
         while deletes {
-            if !self.erasure_step(&mut state.keys).await? {
+            if !self.erasure_step(&mut state.keys, deadline).await? {
                 self.core.propose(delete.clone()).await?;
                 let row = self
                     .core

@@ -3,10 +3,11 @@
 //! From feature level 8 on, its position is recorded after every round, and a new leader goes on from there. The pages
 //! after that position may have been sealed again already. The walk then finds nothing in them, which is true.
 
-use super::Keys;
+use crate::base::Core;
 use crate::errors::report_damaged;
 use crate::keyring::{BucketKey, Resealer};
 use crate::rows::versions;
+use crate::walker::Page;
 use metadata_state::command::{Command, NamespaceCommand, ResealRows, ResealedRow};
 use metadata_state::feature_level;
 use metadata_state::queries::stale_rows::{self, ResealPosition};
@@ -15,7 +16,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_USAGE, BucketRow, RESEAL_WALKS, ResealWalkRow};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::time::Instant;
 use types::id::BucketId;
 use types::wire::metadata::MetadataError;
 use types::wire::usage::{ResealProgress, WalkProgress};
@@ -32,21 +32,21 @@ pub(super) struct ResealWalk {
 impl ResealWalk {
     /// Goes on with the last walk under the current key, or begins the next one.
     pub(super) async fn after(
-        keys: &Keys,
+        core: &Core,
         bucket_row: &BucketRow,
         last: Option<ResealWalkRow>,
     ) -> Result<Self, MetadataError> {
         let (bucket, kek_version) = (bucket_row.bucket.id, bucket_row.kek_version);
-        let mut by_version = BTreeMap::new();
-        for version in keys.core.read(move |store| versions(store, bucket)).await? {
-            by_version.insert(version, keys.core.bucket_key(bucket, version).await?);
+        let mut keys = BTreeMap::new();
+        for version in core.read(move |store| versions(store, bucket)).await? {
+            keys.insert(version, core.bucket_key(bucket, version).await?);
         }
-        let key = keys.core.bucket_key(bucket, kek_version).await?;
+        let key = core.bucket_key(bucket, kek_version).await?;
         let sealed = last.as_ref().and_then(|last| last.position.as_ref());
         let (at, row) = match (sealed.and_then(|sealed| key.open_position(sealed)), last) {
             (Some(at), Some(last)) => (at, last),
             (_, last) => {
-                let now_ms = keys.core.read(cluster_time_ms).await?;
+                let now_ms = core.read(cluster_time_ms).await?;
                 let row = ResealWalkRow {
                     kek_version,
                     pass: last.map_or(1, |last| last.pass.saturating_add(1)),
@@ -64,33 +64,35 @@ impl ResealWalk {
             bucket,
             row,
             key,
-            resealer: Resealer::new(bucket_row, by_version).ok_or(MetadataError::RowDamaged)?,
+            resealer: Resealer::new(bucket_row, keys).ok_or(MetadataError::RowDamaged)?,
             at: Some(at),
         })
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    fn has_ended(&self) -> bool {
         self.at.is_none()
     }
 
-    /// Walks to the end, or until `until` has passed. After an error the walk must be dropped.
-    pub(super) async fn go_on(&mut self, keys: &Keys, until: Instant) -> Result<(), MetadataError> {
-        while let Some(at) = self.at.clone() {
-            self.at = self.reseal_page(keys, at).await?;
-            if Instant::now() >= until {
-                break;
-            }
+    /// Seals the next page again. After an error the walk must be dropped.
+    pub(super) async fn go_on(&mut self, core: &Core) -> Result<Page, MetadataError> {
+        if let Some(at) = self.at.clone() {
+            self.at = self.reseal_page(core, at).await?;
         }
+        Ok(Page::last_if(self.has_ended()))
+    }
+
+    /// Records how far the walk is.
+    pub(super) async fn record(&mut self, core: &Core) -> Result<(), MetadataError> {
         self.row.position = self.at.as_ref().map(|at| self.key.seal_position(at));
-        self.row.at_ms = keys.core.read(cluster_time_ms).await?;
+        self.row.at_ms = core.read(cluster_time_ms).await?;
         let (bucket, walk) = (self.bucket, self.row.clone());
         if self.has_ended() {
             let (stale, unreadable) = (walk.stale, walk.unreadable);
             tracing::info!(%bucket, stale, unreadable, "the rows of a bucket were looked through for old keys");
         }
-        if keys.core.read(feature_level::of_namespace).await? >= feature_level::RESEAL_WALKS {
+        if core.read(feature_level::of_namespace).await? >= feature_level::RESEAL_WALKS {
             let note = NamespaceCommand::NoteResealWalk { bucket, walk };
-            keys.core.propose(Command::Namespace(note)).await?;
+            core.propose(Command::Namespace(note)).await?;
         }
         Ok(())
     }
@@ -98,12 +100,11 @@ impl ResealWalk {
     /// Returns where the walk goes on.
     async fn reseal_page(
         &mut self,
-        keys: &Keys,
+        core: &Core,
         at: ResealPosition,
     ) -> Result<Option<ResealPosition>, MetadataError> {
         let (bucket, kek_version, from) = (self.bucket, self.row.kek_version, at.clone());
-        let page = keys
-            .core
+        let page = core
             .read(move |store| stale_rows::find_stale_rows(store, bucket, kek_version, &from))
             .await?;
         let mut rows = Vec::with_capacity(page.stale.len());
@@ -128,7 +129,7 @@ impl ResealWalk {
                 kek_version,
                 rows,
             });
-            keys.core.propose(Command::Namespace(reseal)).await?;
+            core.propose(Command::Namespace(reseal)).await?;
         }
         Ok(page.next.filter(|next| !(stuck && *next == at)))
     }

@@ -19,7 +19,7 @@ use super::reseal_walk::{ResealWalk, resealing_walks};
 use crate::base::DELETIONS_HELD;
 use crate::config::Pace;
 use crate::rows::versions;
-use futures::future::join_all;
+use crate::walker::{Page, Walker, Walks};
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
@@ -33,7 +33,7 @@ use metadata_state::tables::{
     REVISION, ResealWalkRow, SWEEPS, SweepKind, TableKey,
 };
 use seal::wrap;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use types::id::BucketId;
@@ -41,8 +41,6 @@ use types::wire::events::EventKind;
 use types::wire::metadata::MetadataError;
 use types::wire::usage::BucketKeyVersions;
 
-/// Buckets that are walked at once. A commit may wait for one command of each.
-const WALKS_AT_ONCE: usize = 4;
 /// Cluster time after which rows that do not open are tried again.
 const UNREADABLE_FOR_MS: u64 = 3_600_000;
 
@@ -57,11 +55,7 @@ pub(crate) struct KeyRotation {
     looked: Option<Instant>,
     /// Why a rotation could not go on at the last look.
     obstacle: Option<&'static str>,
-    /// A walk that has failed since the last look. The next look tries it again.
-    failure: Option<String>,
-    walks: Vec<ResealWalk>,
-    /// Buckets that were due for a walk at the last look.
-    waiting: VecDeque<BucketId>,
+    walker: Walker<ResealWalk>,
     /// The walks that have ended under this leader. Below feature level 8 the rows do not have them.
     walked: BTreeMap<BucketId, ResealWalkRow>,
 }
@@ -77,18 +71,22 @@ enum RotationStep {
 impl Job<Keys> for KeyRotation {
     async fn step(&mut self, keys: &Arc<Keys>, turn: &Turn) -> Result<Outcome, Failure> {
         let interval = keys.core.config.pace.look_interval();
-        if !self.is_walking() || self.looked.is_none_or(|at| at.elapsed() >= interval) {
-            (self.looked, self.failure) = (Some(Instant::now()), None);
+        if !self.walker.is_busy() || self.looked.is_none_or(|at| at.elapsed() >= interval) {
+            self.looked = Some(Instant::now());
             if !self.none_worn {
                 self.none_worn = keys.replace_worn(turn).await?;
             }
             keys.begin_due(self).await?;
         }
-        keys.continue_walks(self, turn.deadline()).await?;
-        if let Some(failure) = &self.failure {
-            turn.fail(failure);
-        }
-        if !self.is_walking() {
+        let walks = Resealing {
+            keys,
+            walked: &self.walked,
+        };
+        let ended = self.walker.round(&walks, turn.deadline()).await;
+        self.walked
+            .extend(ended.into_iter().map(|walk| (walk.bucket, walk.row)));
+        self.walker.report_failure(turn);
+        if !self.walker.is_busy() {
             return Ok(self.obstacle.map_or(Outcome::Idle, Outcome::waiting));
         }
         let walks = keys.core.read(resealing_walks).await?;
@@ -99,9 +97,51 @@ impl Job<Keys> for KeyRotation {
     }
 }
 
-impl KeyRotation {
-    fn is_walking(&self) -> bool {
-        !self.walks.is_empty() || !self.waiting.is_empty()
+struct Resealing<'a> {
+    keys: &'a Keys,
+    walked: &'a BTreeMap<BucketId, ResealWalkRow>,
+}
+
+impl Walks for Resealing<'_> {
+    type Cursor = ResealWalk;
+    type Walk = ResealWalk;
+
+    async fn begin_round(
+        &self,
+        bucket: BucketId,
+        last: Option<Self::Cursor>,
+    ) -> Result<Option<Self::Walk>, MetadataError> {
+        if last.is_some() {
+            return Ok(last);
+        }
+        let (walked, wraps_ms) = (
+            self.walked.get(&bucket).cloned(),
+            self.keys.old_keys_last_ms(),
+        );
+        let due = self.keys.core.read(move |store| {
+            let Some(row) = BUCKETS.get(store, &bucket)? else {
+                return Ok(None);
+            };
+            let step = due_of(store, &row, walked.as_ref(), wraps_ms)?;
+            Ok(Some((row, step)))
+        });
+        match due.await? {
+            Some((row, RotationStep::Walk { last })) => {
+                ResealWalk::after(&self.keys.core, &row, last)
+                    .await
+                    .map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn page(&self, walk: &mut Self::Walk) -> Result<Page, MetadataError> {
+        walk.go_on(&self.keys.core).await
+    }
+
+    async fn end_round(&self, mut walk: Self::Walk) -> Result<Self::Cursor, MetadataError> {
+        walk.record(&self.keys.core).await?;
+        Ok(walk)
     }
 }
 
@@ -149,38 +189,6 @@ impl Keys {
         Ok(version)
     }
 
-    /// Continues the walks that are due, for a while.
-    async fn continue_walks(
-        &self,
-        rekeying: &mut KeyRotation,
-        until: Instant,
-    ) -> Result<(), MetadataError> {
-        loop {
-            while rekeying.walks.len() < WALKS_AT_ONCE
-                && let Some(bucket) = rekeying.waiting.pop_front()
-            {
-                let walked = rekeying.walked.get(&bucket).cloned();
-                rekeying
-                    .walks
-                    .extend(self.begin_walk(bucket, walked).await?);
-            }
-            let mut walks = std::mem::take(&mut rekeying.walks);
-            let gone = join_all(walks.iter_mut().map(|walk| walk.go_on(self, until))).await;
-            for (walk, gone) in walks.into_iter().zip(gone) {
-                match gone {
-                    Ok(()) if walk.has_ended() => {
-                        drop(rekeying.walked.insert(walk.bucket, walk.row))
-                    }
-                    Ok(()) => rekeying.walks.push(walk),
-                    Err(error) => rekeying.failure = Some(format!("{}: {error}", walk.bucket)),
-                }
-            }
-            if rekeying.waiting.is_empty() || Instant::now() >= until {
-                return Ok(());
-            }
-        }
-    }
-
     /// Replaces some keys that may be worn out. Returns whether none is left, for good.
     async fn replace_worn(&self, turn: &Turn) -> Result<bool, MetadataError> {
         let after = self.core.config.worn_after;
@@ -202,7 +210,12 @@ impl Keys {
             .core
             .read(move |store| due_steps(store, &walked, wraps_ms))
             .await?;
-        rekeying.waiting.clear();
+        let to_walk = due
+            .iter()
+            .filter(|(_, step)| matches!(step, RotationStep::Walk { .. }));
+        rekeying
+            .walker
+            .offer(&to_walk.map(|(bucket, _)| *bucket).collect::<Vec<_>>());
         rekeying.obstacle = None;
         for (bucket, due) in due {
             match due {
@@ -213,11 +226,7 @@ impl Keys {
                     };
                     self.core.propose(Command::Namespace(retire)).await?;
                 }
-                RotationStep::Walk { .. } => {
-                    if rekeying.walks.iter().all(|walk| walk.bucket != bucket) {
-                        rekeying.waiting.push_back(bucket);
-                    }
-                }
+                RotationStep::Walk { .. } => {}
                 RotationStep::Wait(reason) => rekeying.obstacle = Some(reason),
                 RotationStep::Destroy { before } => {
                     self.destroy_before(bucket, before).await?;
@@ -233,28 +242,6 @@ impl Keys {
             Pace::Normal => self.core.config.wraps_last,
             Pace::Trial => Pace::TRIAL_OLD_KEYS_LAST,
         })
-    }
-
-    /// `None` if no walk is due any more.
-    async fn begin_walk(
-        &self,
-        bucket: BucketId,
-        walked: Option<ResealWalkRow>,
-    ) -> Result<Option<ResealWalk>, MetadataError> {
-        let wraps_ms = self.old_keys_last_ms();
-        let due = self.core.read(move |store| {
-            let Some(row) = BUCKETS.get(store, &bucket)? else {
-                return Ok(None);
-            };
-            let step = due_of(store, &row, walked.as_ref(), wraps_ms)?;
-            Ok(Some((row, step)))
-        });
-        match due.await? {
-            Some((row, RotationStep::Walk { last })) => {
-                ResealWalk::after(self, &row, last).await.map(Some)
-            }
-            _ => Ok(None),
-        }
     }
 
     async fn destroy_before(&self, bucket: BucketId, before: u32) -> Result<(), MetadataError> {

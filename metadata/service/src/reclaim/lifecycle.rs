@@ -19,8 +19,8 @@ use super::Reclaimer;
 use crate::base::{DELETIONS_HELD, random};
 use crate::keyring::BucketKey;
 use crate::rows::versions;
-use due::{BucketWalk, due_walks};
-use futures::future::join_all;
+use crate::walker::{Page, Walker, Walks};
+use due::{BucketWalk, due_buckets, due_walk};
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::command::{Command, Expire, ExpiredVersion, NamespaceCommand};
 use metadata_state::queries::expiry::ExpiryRules;
@@ -43,29 +43,18 @@ use types::wire::metadata::{BucketSetting, MetadataError, WallTime};
 
 pub(crate) use due::progress;
 
-/// So that a large bucket does not hold up the others.
-const WALKS_AT_ONCE: usize = 4;
 /// A walk that finds nothing stores its position after so many versions.
 const STORED_EVERY: usize = 50_000;
 
-/// What a leader remembers between rounds.
 #[derive(Default)]
-pub(crate) struct Lifecycles {
-    walks: Vec<BucketWalk>,
-    /// The bucket of the last walk. The next one begins after it, so that a bucket that fails does not block others.
-    last: Option<BucketId>,
-    /// Walks whose transitions wait for room in the queue.
-    waiting: BTreeMap<BucketId, BucketWalk>,
-    /// Why a walk has failed while others go on.
-    failure: Option<MetadataError>,
+pub(super) struct Lifecycles {
+    walker: Walker<BucketWalk>,
 }
 
-/// Where a round has left a walk.
-enum WalkOutcome {
-    GoesOn,
-    /// Its transitions wait for room in the queue.
-    Waits,
-    Ended,
+/// The walks while wall clocks show `wall`.
+struct Expiring<'a> {
+    reclaimer: &'a Reclaimer,
+    wall: WallTime,
 }
 
 /// A bucket's rules, and what is needed to judge by them.
@@ -85,20 +74,58 @@ impl Job<Reclaimer> for Lifecycles {
             let outcome = reclaimer
                 .lifecycle_round(self, wall, turn.deadline())
                 .await?;
-            if let Some(failure) = self.failure.take() {
-                turn.fail(failure);
-            }
+            self.walker.report_failure(turn);
             if outcome == Outcome::Idle && reclaimer.core.read(removals_are_held).await? {
                 return Ok(Outcome::waiting(DELETIONS_HELD));
             }
             if outcome != Outcome::More || turn.is_over() {
-                let counts = self.walks.iter().filter_map(|walk| walk.counts);
+                let counts = self.walker.cursors().filter_map(|walk| walk.counts);
                 let (read, all) =
                     counts.fold((0, 0), |sum, walk| (sum.0 + walk.read, sum.1 + walk.all));
                 turn.report(format!("{read} of about {all} versions are read"));
                 return Ok(outcome);
             }
         }
+    }
+}
+
+impl Walks for Expiring<'_> {
+    type Cursor = BucketWalk;
+    type Walk = (BucketWalk, Arc<OpenRules>);
+
+    async fn begin_round(
+        &self,
+        bucket: BucketId,
+        last: Option<Self::Cursor>,
+    ) -> Result<Option<Self::Walk>, MetadataError> {
+        let Self { reclaimer, wall } = *self;
+        let walk = match last {
+            Some(last) if !last.is_at_transitions() => Some(last),
+            // The next day's walk may have taken the place of transitions.
+            last => {
+                let due = reclaimer
+                    .core
+                    .read(move |store| due_walk(store, bucket, wall))
+                    .await?;
+                due.map(|due| {
+                    last.filter(|last| last.began_ms == due.began_ms)
+                        .unwrap_or(due)
+                })
+            }
+        };
+        // Rules and keys may have changed since the last round.
+        Ok(walk.zip(reclaimer.open_rules(bucket).await?.map(Arc::new)))
+    }
+
+    async fn page(&self, (walk, rules): &mut Self::Walk) -> Result<Page, MetadataError> {
+        if walk.is_at_transitions() && !self.reclaimer.core.read(has_room).await? {
+            return Ok(Page::Waits);
+        }
+        self.reclaimer.walk_on(walk, rules, self.wall).await
+    }
+
+    async fn end_round(&self, (walk, _): Self::Walk) -> Result<Self::Cursor, MetadataError> {
+        Ok(walk)
     }
 }
 
@@ -123,9 +150,16 @@ impl Reclaimer {
         until: Instant,
     ) -> Result<Outcome, MetadataError> {
         let releases = self.recoder.release_staged().await?;
-        self.begin_due_walks(state, wall).await?;
-        let mut walks = std::mem::take(&mut state.walks);
-        if walks.is_empty() {
+        let walker = &mut state.walker;
+        if !walker.has_queue() {
+            walker.offer(
+                &self
+                    .core
+                    .read(move |store| due_buckets(store, wall))
+                    .await?,
+            );
+        }
+        if !walker.is_busy() {
             return Ok(Outcome::more_if(releases));
         }
         if !self.core.log.wall_is_confirmed().await {
@@ -136,68 +170,20 @@ impl Reclaimer {
                 "other servers do not confirm this server's clock",
             ));
         }
-        let rounds = walks.iter_mut().map(|it| self.walk_until(it, wall, until));
-        let (outcomes, mut more) = (join_all(rounds).await, Ok(Outcome::More));
-        for (walk, outcome) in walks.into_iter().zip(outcomes) {
-            match outcome {
-                Ok(WalkOutcome::GoesOn) => state.walks.push(walk),
-                Ok(WalkOutcome::Waits) => drop(state.waiting.insert(walk.bucket, walk)),
-                Ok(WalkOutcome::Ended) => {}
-                Err(error) => more = Err(error),
-            }
-        }
+        walker
+            .round(
+                &Expiring {
+                    reclaimer: self,
+                    wall,
+                },
+                until,
+            )
+            .await;
         // A bucket that fails does not make the others pause.
-        match state.walks.is_empty() {
-            true => more,
-            false => {
-                state.failure = more.err();
-                Ok(Outcome::More)
-            }
+        if !walker.is_busy() {
+            walker.check()?;
         }
-    }
-
-    async fn begin_due_walks(
-        &self,
-        state: &mut Lifecycles,
-        wall: WallTime,
-    ) -> Result<(), MetadataError> {
-        let busy: Vec<_> = state.walks.iter().map(|walk| walk.bucket).collect();
-        let (last, room) = (state.last, WALKS_AT_ONCE - busy.len());
-        if room == 0 {
-            return Ok(());
-        }
-        let due = move |store: &Store| due_walks(store, wall, last, &busy, room);
-        for due in self.core.read(due).await? {
-            state.last = Some(due.bucket);
-            let waiting = state.waiting.remove(&due.bucket);
-            let waiting = waiting.filter(|it| it.began_ms == due.began_ms);
-            state.walks.push(waiting.unwrap_or(due));
-        }
-        Ok(())
-    }
-
-    async fn walk_until(
-        &self,
-        walk: &mut BucketWalk,
-        wall: WallTime,
-        until: Instant,
-    ) -> Result<WalkOutcome, MetadataError> {
-        // Rules, keys and clocks may have changed since the last round.
-        let Some(open) = self.open_rules(walk.bucket).await? else {
-            return Ok(WalkOutcome::Ended);
-        };
-        let open = Arc::new(open);
-        loop {
-            if walk.is_at_transitions() && !self.core.read(has_room).await? {
-                return Ok(WalkOutcome::Waits);
-            }
-            if !self.walk_on(walk, &open, wall).await? {
-                return Ok(WalkOutcome::Ended);
-            }
-            if Instant::now() >= until {
-                return Ok(WalkOutcome::GoesOn);
-            }
-        }
+        Ok(Outcome::More)
     }
 
     /// The rules of a bucket. `None`: it has none any more, or nothing may be deleted.
@@ -239,13 +225,13 @@ impl Reclaimer {
         }))
     }
 
-    /// Looks at the next versions, and removes those that have expired. Returns whether there may be more.
+    /// Looks at the next versions, and removes those that have expired.
     async fn walk_on(
         &self,
         walk: &mut BucketWalk,
         open: &Arc<OpenRules>,
         wall: WallTime,
-    ) -> Result<bool, MetadataError> {
+    ) -> Result<Page, MetadataError> {
         let (bucket, at, rules) = (walk.bucket, walk.at.clone(), open.clone());
         let page = self
             .core
@@ -268,7 +254,7 @@ impl Reclaimer {
         if let Some(next) = page.next {
             walk.at = next;
         }
-        Ok(!ended)
+        Ok(Page::last_if(ended))
     }
 
     async fn expire(

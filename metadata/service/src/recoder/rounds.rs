@@ -5,17 +5,20 @@ use super::tasks::{DiskOutlook, Dispatcher};
 use super::{Recoder, rows_from};
 use crate::fleet::healing::MAX_FILL_PERCENT;
 use crate::fleet::placement_index::PlacementIndex;
+use crate::walker::{Page, Walker, Walks};
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::queries::recoding::{MAX_QUEUED, has_room, is_expired, still_wanted, totals};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, DISKS, LAYOUTS, QueuedBlobRow, RECODE_FAILURES, RECODE_QUEUE, RECODINGS, Table,
+    BUCKETS, DISKS, LAYOUTS, QueuedBlobRow, RECODE_FAILURES, RECODE_QUEUE, RECODINGS,
+    RecodeTotalsRow, RecodingRow, Table,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use types::BucketId;
 use types::id::{BlobId, DiskId};
 use types::placement::{Disk, GroupState};
 use types::profile::Profile;
@@ -75,13 +78,18 @@ impl Recoder {
         cursors: &mut RecodingQueue,
         turn: &Turn,
     ) -> Result<bool, MetadataError> {
-        let read = |store: &Store| Ok((due_steps(store)?, totals(store)?));
-        let (mut steps, mut sums) = self.core.read(read).await?;
-        while !steps.is_empty() {
-            for step in steps {
-                self.propose_recode(step).await?;
+        let read = |store: &Store| Ok((due_buckets(store)?, totals(store)?));
+        let (mut due, mut sums) = self.core.read(read).await?;
+        while !due.is_empty() || are_parts_due(&sums) {
+            if are_parts_due(&sums) {
+                self.propose_recode(RecodeCommand::QueueParts).await?;
             }
-            (steps, sums) = self.core.read(read).await?;
+            // A new walker, so that urgent buckets come first. All cursors are in the rows.
+            let mut walker = Walker::default();
+            walker.offer(&due);
+            walker.round(self, turn.deadline()).await;
+            walker.check()?;
+            (due, sums) = self.core.read(read).await?;
             if turn.is_over() {
                 break;
             }
@@ -101,7 +109,7 @@ impl Recoder {
         self.dispatcher
             .lock()
             .update(outlook, sums.queued.blobs > 0);
-        Ok(!steps.is_empty() || sums.queued.blobs > 0 || has_pruned)
+        Ok(!due.is_empty() || are_parts_due(&sums) || sums.queued.blobs > 0 || has_pruned)
     }
 
     /// Looks at the next rows of a table. Prunes those that nobody wants, and makes the groups that the others need.
@@ -148,25 +156,62 @@ impl Recoder {
     }
 }
 
-/// The next commands that fill the queue, or forget recodings.
-fn due_steps(store: &Store) -> Result<Vec<RecodeCommand>, StoreError> {
-    let has_room = has_room(store)?;
-    let (mut urgent, mut others) = (Vec::new(), Vec::new());
+impl Walks for Recoder {
+    type Cursor = ();
+    type Walk = BucketId;
+
+    async fn begin_round(
+        &self,
+        bucket: BucketId,
+        _: Option<Self::Cursor>,
+    ) -> Result<Option<Self::Walk>, MetadataError> {
+        Ok(Some(bucket))
+    }
+
+    async fn page(&self, bucket: &mut Self::Walk) -> Result<Page, MetadataError> {
+        let bucket = *bucket;
+        self.propose_recode(RecodeCommand::Walk { bucket }).await?;
+        // Buckets take turns at the queue, and `due_buckets` says whose walk goes on.
+        Ok(Page::Waits)
+    }
+
+    async fn end_round(&self, _: Self::Walk) -> Result<Self::Cursor, MetadataError> {
+        Ok(())
+    }
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    /// Somebody waits for a data set version, so it does not queue behind whole buckets.
+    First,
+    WhileThereIsRoom,
+}
+
+/// The buckets whose next command fills the queue, or forgets their recoding.
+fn due_buckets(store: &Store) -> Result<Vec<BucketId>, StoreError> {
+    let mut due = BTreeSet::new();
     for row in RECODINGS.entries(store, &[]) {
         let (bucket, row) = row?;
-        let may_walk = row.is_walking() && row.queued.blobs < QUEUED_PER_WALK;
-        // Somebody waits for a data set version, so it does not queue behind whole buckets.
-        if is_expired(store, bucket, &row)? || may_walk && !BUCKETS.contains(store, &bucket)? {
-            urgent.push(RecodeCommand::Walk { bucket });
-        } else if may_walk && has_room {
-            others.push(RecodeCommand::Walk { bucket });
-        }
+        due.extend(urgency(store, bucket, &row)?.map(|urgency| (urgency, bucket)));
     }
-    let sums = totals(store)?;
-    if sums.versions.blobs > 0 && sums.queued.blobs < MAX_QUEUED {
-        urgent.push(RecodeCommand::QueueParts);
+    Ok(due.into_iter().take(MAX_STEPS).map(|(_, bucket)| bucket).collect())
+}
+
+/// `None`: no command is due.
+fn urgency(
+    store: &Store,
+    bucket: BucketId,
+    row: &RecodingRow,
+) -> Result<Option<Urgency>, StoreError> {
+    let may_walk = row.is_walking() && row.queued.blobs < QUEUED_PER_WALK;
+    if is_expired(store, bucket, row)? || may_walk && !BUCKETS.contains(store, &bucket)? {
+        return Ok(Some(Urgency::First));
     }
-    Ok(urgent.into_iter().chain(others).take(MAX_STEPS).collect())
+    Ok((may_walk && has_room(store)?).then_some(Urgency::WhileThereIsRoom))
+}
+
+fn are_parts_due(sums: &RecodeTotalsRow) -> bool {
+    sums.versions.blobs > 0 && sums.queued.blobs < MAX_QUEUED
 }
 
 fn inspect_page(

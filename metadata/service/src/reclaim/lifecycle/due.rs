@@ -36,46 +36,40 @@ impl BucketWalk {
     }
 }
 
-/// The next walks that are due, of the buckets after `last` and then of the others, up to `most`. `busy` buckets are
-/// being walked.
-pub(super) fn due_walks(
-    store: &Store,
-    wall: WallTime,
-    last: Option<BucketId>,
-    busy: &[BucketId],
-    most: usize,
-) -> Result<Vec<BucketWalk>, StoreError> {
+/// The buckets whose walk is due, and can go on.
+pub(super) fn due_buckets(store: &Store, wall: WallTime) -> Result<Vec<BucketId>, StoreError> {
+    let mut due = Vec::new();
     if removals_are_held(store)? {
-        return Ok(Vec::new());
+        return Ok(due);
     }
-    let now_ms = cluster_time_ms(store)?;
-    let (mut due, mut before) = (Vec::new(), Vec::new());
+    let (now_ms, has_room) = (cluster_time_ms(store)?, has_room(store)?);
     for row in LIFECYCLES.entries(store, &[]) {
         let (bucket, row) = row?;
-        let Some(walk) = walk_of(bucket, &row, wall, now_ms) else {
-            continue;
-        };
-        if busy.contains(&bucket) || walk.is_at_transitions() && !has_room(store)? {
-            continue;
-        }
-        match last.is_none_or(|last| bucket > last) {
-            true => due.push(walk),
-            false => before.push(walk),
-        }
-        if due.len() >= most {
-            break;
-        }
-    }
-    due.extend(before);
-    due.truncate(most);
-    if feature_level::of_namespace(store)? >= feature_level::WALK_COUNTS {
-        for walk in &mut due {
-            let used = BUCKET_USAGE.get(store, &walk.bucket)?.map(|row| row.used);
-            let all = used.map_or(0, |used| used.versions + used.delete_markers);
-            walk.counts.get_or_insert(WalkCounts { read: 0, all });
+        if walk_of(bucket, &row, wall, now_ms)
+            .is_some_and(|walk| has_room || !walk.is_at_transitions())
+        {
+            due.push(bucket);
         }
     }
     Ok(due)
+}
+
+/// A bucket's due walk, at its stored position.
+pub(super) fn due_walk(
+    store: &Store,
+    bucket: BucketId,
+    wall: WallTime,
+) -> Result<Option<BucketWalk>, StoreError> {
+    let (row, now_ms) = (LIFECYCLES.get(store, &bucket)?, cluster_time_ms(store)?);
+    let Some(mut walk) = row.and_then(|row| walk_of(bucket, &row, wall, now_ms)) else {
+        return Ok(None);
+    };
+    if feature_level::of_namespace(store)? >= feature_level::WALK_COUNTS {
+        let used = BUCKET_USAGE.get(store, &bucket)?.map(|row| row.used);
+        let all = used.map_or(0, |used| used.versions + used.delete_markers);
+        walk.counts.get_or_insert(WalkCounts { read: 0, all });
+    }
+    Ok(Some(walk))
 }
 
 /// What an operator sees of a walk that is still looking for what has expired.
