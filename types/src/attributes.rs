@@ -5,7 +5,7 @@ use crate::acl::Acl;
 use crate::encryption::ObjectEncryption;
 use crate::id::VersionId;
 use crate::storage_class::StorageClass;
-use crate::wire::metadata::{Erasure, WallTime};
+use crate::wall_time::WallTime;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -61,6 +61,39 @@ impl Attributes {
     /// As in [`Erasure::former_etags`].
     pub fn former_etags(&self) -> &[String] {
         (self.erased.as_ref()).map_or(&[], |erasure| &erasure.former_etags)
+    }
+}
+
+/// The note about an erased record. The object keeps its key and its length, so that indexes and the order of
+/// samples stay valid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Erasure {
+    /// The number of the last destruction that has erased something here, at the site that did.
+    pub destruction: u64,
+    /// When that destruction was approved, in seconds since 1970.
+    pub approved: u64,
+    /// The first byte and the end of each erased member of a tar. Empty: all of the object is erased.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ranges: Vec<(u64, u64)>,
+    /// Of a shard: its first ETag, and the last ones after that. Indexes and loaders still name them. Empty if it
+    /// was rewritten below feature level 9, and has kept its ETag.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_etags: Vec<String>,
+}
+
+impl Erasure {
+    /// The most ranges of one object.
+    pub const MAX_RANGES: usize = 500;
+    pub const MAX_FORMER_ETAGS: usize = 32;
+
+    pub fn is_whole(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
+    /// Whether a read of these bytes wants nothing but what was erased.
+    pub fn covers(&self, wanted: &std::ops::Range<u64>) -> bool {
+        let is_inside = |(first, end): &(u64, u64)| *first <= wanted.start && wanted.end <= *end;
+        self.is_whole() || !wanted.is_empty() && self.ranges.iter().any(is_inside)
     }
 }
 

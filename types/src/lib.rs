@@ -47,6 +47,7 @@ pub mod shard;
 mod shard_key;
 pub mod size;
 pub mod storage_class;
+mod wall_time;
 pub mod wire;
 
 pub use attributes::Attributes;

@@ -4,7 +4,6 @@
 //! mean several servers, the role follows: `node1/storage`. Names are for people: calls, rows and logs have ids.
 
 use crate::id::NodeId;
-use crate::wire::admin::ServerRole;
 use serde::{Deserialize, Serialize};
 
 /// What [`is_server_name`] checks, for messages.
@@ -14,6 +13,15 @@ pub const SERVER_NAME_RULE: &str =
 /// Whether a text can name a server. Every host name can.
 pub fn is_server_name(text: &str) -> bool {
     (1..=253).contains(&text.len()) && !text.contains(char::is_control) && !text.starts_with('-')
+}
+
+/// The role of a server process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ServerRole {
+    Metadata,
+    Storage,
+    /// An S3 gateway.
+    Gateway,
 }
 
 /// A server that has a name.

@@ -25,20 +25,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
+pub use crate::server_names::ServerRole;
+
 /// Begins the names of the backups that the schedule makes and removes.
 pub const SCHEDULED_BACKUP: &str = "scheduled-";
 
 /// The allowed lifetime of a token in seconds: a minute to a week.
 pub const TOKEN_LIFETIME_SECONDS: std::ops::RangeInclusive<u64> = 60..=7 * 24 * 3600;
-
-/// The role of a server process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum ServerRole {
-    Metadata,
-    Storage,
-    /// An S3 gateway.
-    Gateway,
-}
 
 /// The state of a metadata server, as its leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -35,8 +35,9 @@ use crate::wire::service::service;
 use crate::wire::trail::{BucketReport, BucketReportPage};
 use crate::wire::trouble::{Advice, GatewayVitals};
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize};
 
+pub use crate::attributes::Erasure;
+pub use crate::wall_time::WallTime;
 pub use bucket::{
     Bucket, BucketSetting, CreateBucket, DeleteBucket, MAX_SETTING_BYTES, SetBucketSetting,
     SetBucketTags, StoredSetting,
@@ -52,7 +53,7 @@ pub use dataset_description::{
 };
 pub use digests::{DigestPage, ObjectDigests};
 pub use erasure::{
-    Arrival, EXACT_ERASURE_LEVEL, ErasedRecord, Erasure, ErasureObstacle, FILLER_NAME, KeyHistory,
+    Arrival, EXACT_ERASURE_LEVEL, ErasedRecord, ErasureObstacle, FILLER_NAME, KeyHistory,
     PendingRewrite, RecordIdentity, ShardVerdict,
 };
 pub use error::{ExceededQuota, MetadataError};
@@ -86,12 +87,6 @@ pub use version::{
     DeletedObject, ListVersions, LocatedVersion, ObjectVersion, SetVersioning, VersionEntry,
     VersionPage, VersionPosition, VersionTags, Versioning,
 };
-
-/// Milliseconds since 1970, UTC. It comes from one machine's clock, which may be wrong. Lifecycle rules take their
-/// dates and midnights from it, but ages, leases and retention are counted in cluster time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct WallTime(pub u64);
 
 /// The answer of a metadata server.
 pub type MetadataFuture<'a, T> = BoxFuture<'a, Result<T, MetadataError>>;
