@@ -5,7 +5,7 @@
 //! folder lies where earlier builds look for it.
 
 use crate::device::make_folder;
-use crate::group::{FILES, file_path};
+use crate::group_files::{FILES, file_path};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::iter::successors;

@@ -12,6 +12,7 @@
 
 use crate::device::{open_uncached, sync_folder};
 use crate::folders::create_group;
+use crate::group_files::{DATA_FILES, FILES, PARITY_FILES, file_path};
 use bytes::Bytes;
 use erasure::ErasureCoder;
 use std::fs::File;
@@ -23,9 +24,6 @@ use types::id::TransferId;
 use types::profile::{DiskClass, Profile};
 
 const MAGIC: &[u8; 8] = b"SRGROUP1";
-const DATA_FILES: u8 = 16;
-const PARITY_FILES: u8 = 2;
-pub(crate) const FILES: u8 = DATA_FILES + PARITY_FILES;
 const BLOCK_BYTES: u64 = 64 << 10;
 const ROW_BYTES: u64 = DATA_FILES as u64 * BLOCK_BYTES;
 const CHECK_BYTES: usize = 16;
@@ -76,12 +74,6 @@ pub struct Damage {
 #[derive(Debug, thiserror::Error)]
 #[error("more of its files are damaged or missing than parity makes up for")]
 pub struct Lost;
-
-/// Names are short and in capitals, as FAT has them without long names.
-pub(crate) fn file_path(folder: &Path, first_pack: u64, file: u8) -> PathBuf {
-    let name = format!("{first_pack:08}.{file:03}");
-    folder.join(name)
-}
 
 /// The room that a stream takes on a medium, at most.
 pub fn room_for(length: u64) -> u64 {

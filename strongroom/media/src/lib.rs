@@ -12,6 +12,7 @@
 mod device;
 mod folders;
 pub mod group;
+mod group_files;
 mod packs;
 
 pub use packs::Packs;
@@ -136,7 +137,7 @@ fn first_pack(name: &str) -> Option<u64> {
         .filter(|(pack, file)| pack.len() >= 8 && file.len() == 3)?;
     file.parse::<u8>()
         .ok()
-        .filter(|file| *file < group::FILES)
+        .filter(|file| *file < group_files::FILES)
         .and(pack.parse().ok())
 }
 
