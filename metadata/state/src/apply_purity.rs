@@ -76,7 +76,7 @@ const CLUSTER_HALF: [&str; 4] = ["cluster", "cluster.rs", "level_checks.rs", "mo
 #[test]
 fn apply_is_pure_and_its_halves_are_apart() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/apply");
-    let mut files = Vec::new();
+    let mut files = vec![folder.join("../id_counters.rs")];
     add_files(&folder, &mut files);
     let mut of_namespace = 0;
     for path in files {

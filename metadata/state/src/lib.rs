@@ -13,6 +13,7 @@
 //! | [`tables`] | what is in a row, and under which key |
 //! | [`command`], [`reply`] | what the log holds, and what applying it answers |
 //! | [`feature_level`] | which commands and rows the cluster may use |
+//! | `id_counters` | which ids a counter has issued |
 //! | [`queries`] | read-only views of the rows |
 //! | [`mod@apply`] | what each command does to the rows |
 //! | [`placement`] | planners: which disk holds which slot |
@@ -31,6 +32,7 @@ mod apply_purity;
 pub mod checksum;
 pub mod command;
 pub mod feature_level;
+mod id_counters;
 pub mod placement;
 pub mod queries;
 #[cfg(test)]

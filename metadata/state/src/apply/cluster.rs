@@ -23,10 +23,11 @@ mod settings;
 mod shares;
 pub(crate) mod slot_moves;
 
-use super::{ApplyResult, take_ids, was_issued};
+use super::ApplyResult;
 use crate::apply::level_checks;
 use crate::command::ClusterCommand;
 use crate::feature_level;
+use crate::id_counters::{take_ids, was_issued};
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};

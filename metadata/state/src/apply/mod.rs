@@ -26,7 +26,6 @@ use crate::reply::TransferRefusal;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use types::id;
 
 pub use crate::apply::cluster::approvals::{APPROVAL_MS, MAX_REQUESTS};
 pub use crate::apply::cluster::audit_trails::DAY_MS;
@@ -59,6 +58,7 @@ pub use crate::apply::namespace::uploads::MAX_MANIFEST_ROWS;
 pub(crate) use crate::apply::namespace::uploads::fence_uploads;
 pub use crate::apply::namespace::usage::exceeded_quota;
 pub use crate::apply::namespace::usage_count::{MAX_ROWS_PER_COUNT, MIN_ROWS_PER_COUNT};
+pub use crate::id_counters::first_unissued_id;
 pub use crate::queries::certificates::certificates_of;
 pub use crate::queries::expiry::MAX_EXPIRED;
 pub use crate::reply::{MAX_DATASETS, MAX_EARLIER_LABELS, MIN_TRAIL_DAYS};
@@ -67,9 +67,6 @@ pub(crate) use cluster::policy_rows::forget_policies;
 pub use downtime::DOWNTIME_PROPOSAL_TTL_MS;
 pub(crate) use namespace::locking::restore_lock;
 pub use rows_ahead::fetch_ahead;
-
-/// There is one namespace shard.
-const NAMESPACE_SHARD: u8 = 0;
 
 /// Applies one proposal.
 ///
@@ -131,38 +128,4 @@ fn into_reply(result: ApplyResult) -> Result<Reply, StoreError> {
         Err(ApplyError::Refused(refusal)) => Ok(Reply::Refused(refusal)),
         Err(ApplyError::Broken(error)) => Err(error),
     }
-}
-
-/// The id for a counter's value in an incarnation.
-fn id_of(incarnation: u8, counter: u64) -> Result<u64, Refusal> {
-    id::compose(incarnation, NAMESPACE_SHARD, counter).ok_or(Refusal::IdsExhausted)
-}
-
-/// Takes `count` ids from `next` on. Returns the first, and the counter's next value. Ids begin at 1.
-fn take_ids(incarnation: u8, next: Option<u64>, count: u64) -> Result<(u64, u64), Refusal> {
-    let first = next.unwrap_or(1);
-    let after = first.checked_add(count).ok_or(Refusal::IdsExhausted)?;
-    id_of(incarnation, after)?;
-    let id = id_of(incarnation, first)?;
-    assert!(!was_issued(incarnation, next, id), "no id is issued twice");
-    assert!(
-        count == 0 || was_issued(incarnation, Some(after), id),
-        "commits recognise the id"
-    );
-    Ok((id, after))
-}
-
-/// The first id that a counter has not issued yet. `next` is the counter's next value.
-pub fn first_unissued_id(incarnation: u8, next: Option<u64>) -> u64 {
-    id_of(incarnation, next.unwrap_or(1)).unwrap_or(u64::MAX)
-}
-
-/// Whether a counter, whose next value is `next`, has issued `id`. Nobody knows which ids an earlier incarnation issued
-/// after the backup was made, so any id of that incarnation counts as issued.
-fn was_issued(incarnation: u8, next: Option<u64>, id: u64) -> bool {
-    let Some((of, shard, counter)) = id::decompose(id) else {
-        return false;
-    };
-    let before = |next: u64| of < incarnation || of == incarnation && counter < next;
-    shard == NAMESPACE_SHARD && next.is_some_and(before)
 }

@@ -43,10 +43,11 @@ pub(crate) mod usage_count;
 mod versioning;
 mod versions;
 
-use super::{ApplyError, ApplyResult, level_checks, take_ids};
+use super::{ApplyError, ApplyResult, level_checks};
 use crate::command::request_digest::RequestDigest;
 use crate::command::{GroupSummary, MakeBucket, NamespaceCommand};
 use crate::feature_level;
+use crate::id_counters::take_ids;
 use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;

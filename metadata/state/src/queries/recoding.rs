@@ -1,6 +1,6 @@
 //! What is being recoded, and which blobs still wait for that.
 
-use crate::apply::first_unissued_id;
+use crate::id_counters::first_unissued_id;
 use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Rows;

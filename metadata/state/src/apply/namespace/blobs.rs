@@ -2,9 +2,10 @@
 //! loses its last reference is dead for good.
 
 use super::runs::{admit_runs, note_run_lengths};
+use crate::apply::ApplyError;
 use crate::apply::namespace::incarnation;
-use crate::apply::{ApplyError, was_issued};
 use crate::command::CommittedLocation;
+use crate::id_counters::was_issued;
 use crate::queries::time::cluster_time_ms;
 use crate::reply::Refusal;
 use crate::store::StoreError;
