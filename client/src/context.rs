@@ -2,14 +2,14 @@
 
 use crate::ClientConfig;
 use crate::budget::BufferBudget;
+use crate::cache::in_flight::ReadsInFlight;
+use crate::cache::read_cache::ReadCache;
 use crate::error::PutError;
 use crate::fair::share::Share;
 use crate::fair::turns::FairTurns;
 use crate::nodes::disk_queue::DiskQueues;
+use crate::nodes::hedges::HedgeBudget;
 use crate::nodes::placement::PlacementCache;
-use crate::read::hedges::HedgeBudget;
-use crate::read::in_flight::ReadsInFlight;
-use crate::read::read_cache::ReadCache;
 use crate::retry::{CallOutcome, MetadataCaller};
 use crate::session::bucket_lookups::BucketLookups;
 use crate::session::gateway_session::{Session, SessionManager};

@@ -13,6 +13,7 @@
 //! | `read/` | from an object's range to verified plaintext |
 //! | `recode/` | gives stored blobs another profile, as the leader asks |
 //! | `probe.rs` | tries a write and a read when the leader asks whether this gateway works |
+//! | `cache/` | encrypted blocks that downloads share |
 //! | `session/` | the metadata service: the session, what is reserved in it, and the way to the leader |
 //! | `nodes/` | the storage servers: where each disk is, which group takes a chunk, how fast disks answer |
 //! | `fair/` | who is served next when memory, disks or links are short |
@@ -36,6 +37,7 @@ mod background;
 mod bucket;
 mod budget;
 mod buffer_pool;
+mod cache;
 mod config;
 mod context;
 mod dataset;

@@ -4,7 +4,7 @@
 //! blocks from here while it runs, and from the read cache afterwards. If the first one fails or is dropped, one of the
 //! others claims the read. Blocks are shared still encrypted: each download has its own lookup and its own key.
 
-use crate::read::read_cache::CachedRead;
+use crate::cache::read_cache::CachedRead;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::hash_map::Entry;
@@ -17,7 +17,7 @@ type Follower = oneshot::Sender<VecDeque<Bytes>>;
 pub(crate) struct ReadsInFlight(Mutex<HashMap<CachedRead, Vec<Follower>>>);
 
 /// The duty to read. Dropping it tells those who wait that it brings no blocks.
-pub(super) struct Claim<'a> {
+pub(crate) struct Claim<'a> {
     reads: &'a ReadsInFlight,
     /// `None` after it has ended.
     read: Option<CachedRead>,
@@ -25,7 +25,7 @@ pub(super) struct Claim<'a> {
 
 impl ReadsInFlight {
     /// Claims a read. If somebody else has, returns where its blocks will arrive.
-    pub(super) fn claim(
+    pub(crate) fn claim(
         &self,
         read: CachedRead,
     ) -> Result<Claim<'_>, oneshot::Receiver<VecDeque<Bytes>>> {
@@ -47,7 +47,7 @@ impl ReadsInFlight {
 }
 
 impl Claim<'_> {
-    pub(super) fn deliver(mut self, blocks: &VecDeque<Bytes>) {
+    pub(crate) fn deliver(mut self, blocks: &VecDeque<Bytes>) {
         for follower in self.end() {
             drop(follower.send(blocks.clone()));
         }

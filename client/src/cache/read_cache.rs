@@ -10,7 +10,6 @@
 //!
 //! `quick_cache` keeps what is used again, however much is read once meanwhile.
 
-use crate::read::plan::{ChunkLocation, ShardRead};
 use bytes::Bytes;
 use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};
@@ -28,19 +27,9 @@ const USUAL_BYTES: u64 = 256 * KIB;
 /// Consecutive blocks of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CachedRead {
-    shard: ShardKey,
-    first_block: usize,
-    blocks: usize,
-}
-
-impl CachedRead {
-    pub(crate) fn of(chunk: &ChunkLocation<'_>, read: &ShardRead) -> Self {
-        Self {
-            shard: ShardKey::new(chunk.run.group, chunk.id, read.shard),
-            first_block: read.first_block,
-            blocks: read.blocks,
-        }
-    }
+    pub(crate) shard: ShardKey,
+    pub(crate) first_block: usize,
+    pub(crate) blocks: usize,
 }
 
 type Blocks = Arc<[Bytes]>;

@@ -7,7 +7,7 @@
 //!
 //! Beside it: the group table and the choice of groups (`placement.rs`, `group_choice.rs`), the requests that wait for
 //! each disk (`disk_queue.rs`), what this gateway noticed about disks (`disk_health.rs`, `disk_timing.rs`, `latency.rs`),
-//! and scrubs, which concern every server (`scrub.rs`).
+//! the budget for further reads when a disk is late (`hedges.rs`), and scrubs, which concern every server (`scrub.rs`).
 //!
 //! A disk stays in its server until that server is removed. A newer table is fetched, at most once a second, for a disk
 //! that is unknown or whose server was removed. What always holds: an answer comes from the server that the table
@@ -18,6 +18,7 @@ pub(crate) mod disk_health;
 pub(crate) mod disk_queue;
 mod disk_timing;
 mod group_choice;
+pub(crate) mod hedges;
 pub(crate) mod latency;
 pub(crate) mod placement;
 mod read_batches;

@@ -28,7 +28,6 @@ use crate::read::extent::{Extent, ExtentSource};
 use crate::read::extent_window::{ExtentWindow, NextExtent};
 use crate::read::fetched::{DECRYPT_AHEAD_BLOCKS, FetchedRead, execute_read, execute_stripe};
 use crate::read::plan::{ReadPlan, ShardRead};
-use crate::read::read_cache::CachedRead;
 use crate::read::stripe::Stripe;
 use crate::task::OwnedTask;
 use bytes::Bytes;
@@ -371,7 +370,7 @@ impl DownloadReader {
         };
         if read.blocks < DECRYPT_AHEAD_BLOCKS
             && let Ok(chunk) = extent.chunk(read.chunk)
-            && let Some(blocks) = self.context.read_cache.get(&CachedRead::of(&chunk, &read))
+            && let Some(blocks) = self.context.read_cache.get(&read.cache_key(&chunk))
         {
             return StartedRead::Done(Ok(FetchedRead::new(extent, read, blocks, memory)));
         }

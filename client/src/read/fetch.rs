@@ -12,7 +12,6 @@ use crate::nodes::disk_health::DiskUse;
 use crate::read::chunk_reader::{BlockCheck, ChunkReader, NotEnoughShards};
 use crate::read::extent::Extent;
 use crate::read::plan::{ChunkLocation, ShardRead};
-use crate::read::read_cache::CachedRead;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::collections::VecDeque;
@@ -73,7 +72,7 @@ pub(crate) async fn fetch_blocks(
     way: ReadPath,
 ) -> Result<VecDeque<Bytes>, GetError> {
     let chunk = extent.chunk(read.chunk)?;
-    let key = CachedRead::of(&chunk, read);
+    let key = read.cache_key(&chunk);
     let claim = loop {
         if way != ReadPath::DirectOrRebuilt {
             context.read_cache.forget(&key);

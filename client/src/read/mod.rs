@@ -5,7 +5,7 @@
 //!                                      `-> chunk_reader -> the queue of each disk
 //! ```
 //!
-//! `many` reads many small ranges together. `read_cache` keeps what was read, and `in_flight` shares what is being read.
+//! `many` reads many small ranges together.
 //!
 //! No plaintext is returned before its segment's tag was checked. `sealed_blob` reads for recoding, and opens nothing.
 
@@ -16,11 +16,8 @@ mod extent;
 mod extent_window;
 mod fetch;
 mod fetched;
-pub(crate) mod hedges;
-pub(crate) mod in_flight;
 pub(crate) mod many;
 mod plan;
-pub(crate) mod read_cache;
 pub(crate) mod sealed_blob;
 mod source_choice;
 mod stripe;

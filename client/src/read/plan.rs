@@ -6,6 +6,7 @@
 //! - a read stays within one data shard of one chunk, so that it is one request to one disk;
 //! - a plan holds two positions only, so that one for terabytes is as small as one for bytes.
 
+use crate::cache::read_cache::CachedRead;
 use erasure::{BlobLayout, ChunkLayout, ErasureCoder};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use types::block::{FRAMED_BLOCK_BYTES, SEGMENT_BYTES};
 use types::id::ChunkId;
 use types::manifest::ChunkRun;
 use types::profile::Profile;
+use types::shard::ShardKey;
 use types::size::{ByteCount, ByteOffset};
 
 /// Consecutive blocks of one data shard of one chunk.
@@ -42,6 +44,14 @@ impl ShardRead {
     /// The memory for its blocks.
     pub(crate) fn bytes(&self) -> usize {
         self.blocks * FRAMED_BLOCK_BYTES
+    }
+
+    pub(crate) fn cache_key(&self, chunk: &ChunkLocation<'_>) -> CachedRead {
+        CachedRead {
+            shard: ShardKey::new(chunk.run.group, chunk.id, self.shard),
+            first_block: self.first_block,
+            blocks: self.blocks,
+        }
     }
 
     /// The block rows that it reads.

@@ -9,15 +9,14 @@
 //! disks is unhealthy, or to spread its load over the links of the whole group (`source_choice.rs`). The second costs
 //! decoding, so it is done only while disks take their time and the processors have some to spare.
 
+use crate::cache::in_flight::Claim;
 use crate::context::ClientContext;
 use crate::error::GetError;
 use crate::nodes::disk_health::DiskUse;
 use crate::read::chunk_reader::ChunkReader;
 use crate::read::extent::Extent;
 use crate::read::fetch::{ReadPath, fetch_blocks};
-use crate::read::in_flight::Claim;
 use crate::read::plan::{ChunkLocation, ReadPlan, ShardRead};
-use crate::read::read_cache::CachedRead;
 use bytes::Bytes;
 use futures::future::join_all;
 use std::collections::VecDeque;
@@ -61,8 +60,7 @@ impl Stripe {
         let table = context.groups.table();
         let reader = ChunkReader::new(context, &chunk, table.group(chunk.run.group)?)?;
         let is_lost = |read: &ShardRead| reader.on_unhealthy_disk(read.shard);
-        let is_cached =
-            |read: &ShardRead| context.read_cache.contains(&CachedRead::of(&chunk, read));
+        let is_cached = |read: &ShardRead| context.read_cache.contains(&read.cache_key(&chunk));
         let is_better =
             stripe.0.iter().any(is_lost) || (may_balance && stripe.would_spread(&reader));
         (fits && is_better && !stripe.0.iter().any(is_cached)).then_some(stripe)
@@ -100,7 +98,7 @@ impl Stripe {
         let reader = ChunkReader::new(context, &chunk, table.group(chunk.run.group)?)?;
         let mut claims = Vec::with_capacity(self.0.len());
         for read in &self.0 {
-            let key = CachedRead::of(&chunk, read);
+            let key = read.cache_key(&chunk);
             let claim = context.reads_in_flight.claim(key).ok();
             claims.push((key, claim.filter(|_| !context.read_cache.contains(&key))?));
         }
