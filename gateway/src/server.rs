@@ -146,7 +146,7 @@ impl Gateway {
 
             let mut listeners = RunningListeners::new();
             for listener in [plain, over_tls].into_iter().flatten() {
-                let listener = listener.watching_access_keys(authenticator.clone());
+                let listener = listener.watching_access_keys(Arc::new(authenticator.clone()));
                 let s3 = s3.clone();
                 listeners.start(listener, move |_| s3.clone());
             }

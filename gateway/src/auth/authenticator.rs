@@ -17,6 +17,8 @@
 use crate::auth::caller::Caller;
 use crate::auth::session_tokens::SessionTokens;
 use crate::auth::user_directory::UserDirectory;
+use crate::http::key_revocation::RevokedKeys;
+use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::collections::HashMap;
@@ -78,6 +80,15 @@ impl Authenticator {
     /// not be looked up.
     pub(crate) async fn caller(&self, id: &str) -> S3Result<Arc<Caller>> {
         self.0.caller(id).await
+    }
+}
+
+impl RevokedKeys for Authenticator {
+    fn is_revoked<'a>(&'a self, key: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let caller = self.caller(key).await;
+            caller.is_err_and(|error| *error.code() == S3ErrorCode::InvalidAccessKeyId)
+        })
     }
 }
 

@@ -10,10 +10,9 @@
 //! The whole connection is closed, not only the body. Otherwise the part of the response that hyper and the kernel
 //! already hold would still be sent, which takes hours with a slow client.
 
-use crate::auth::authenticator::Authenticator;
 use crate::http::lingering::SocketHandle;
+use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
-use s3s::S3ErrorCode;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +20,12 @@ use std::time::Duration;
 tokio::task_local! {
     /// The access key of the current connection.
     static REQUEST_ACCESS_KEY: RequestAccessKey;
+}
+
+/// Knows which access keys are disabled or removed.
+pub(crate) trait RevokedKeys: Send + Sync {
+    /// `false` if the lookup fails.
+    fn is_revoked<'a>(&'a self, key: &'a str) -> BoxFuture<'a, bool>;
 }
 
 /// The access key of the current or last request of a connection.
@@ -45,19 +50,13 @@ impl RequestAccessKey {
     }
 
     /// Waits until the key is disabled or removed, and returns its id.
-    async fn wait_until_revoked(
-        &self,
-        authenticator: &Authenticator,
-        interval: Duration,
-    ) -> String {
+    async fn wait_until_revoked(&self, keys: &dyn RevokedKeys, interval: Duration) -> String {
         loop {
             tokio::time::sleep(interval).await;
             let Some(key) = self.key().clone() else {
                 continue;
             };
-            let caller = authenticator.caller(&key).await;
-            let is_revoked =
-                caller.is_err_and(|error| *error.code() == S3ErrorCode::InvalidAccessKeyId);
+            let is_revoked = keys.is_revoked(&key).await;
             // The connection may serve another request by now.
             if is_revoked && self.key().as_deref() == Some(&key) {
                 return key;
@@ -71,13 +70,13 @@ impl RequestAccessKey {
 pub(crate) async fn serve_until_revoked(
     connection: impl Future<Output = ()>,
     socket: &SocketHandle,
-    authenticator: &Authenticator,
+    keys: &dyn RevokedKeys,
     interval: Duration,
 ) {
     let access_key = RequestAccessKey::default();
     tokio::select! {
         () = REQUEST_ACCESS_KEY.scope(access_key.clone(), connection) => {}
-        key = access_key.wait_until_revoked(authenticator, interval) => {
+        key = access_key.wait_until_revoked(keys, interval) => {
             socket.reset_on_close();
             tracing::info!(key, "a connection was closed: its access key was disabled or removed");
         }

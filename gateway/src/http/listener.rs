@@ -7,10 +7,9 @@
 //! Every connection is a task of its listener, and every listener is a task of [`RunningListeners`]. Shutdown stops
 //! accepting, lets open requests finish within the drain time, and closes the rest.
 
-use crate::auth::authenticator::Authenticator;
 use crate::http::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use crate::http::gathered_body::GatheredBody;
-use crate::http::key_revocation;
+use crate::http::key_revocation::{self, RevokedKeys};
 use crate::http::limits::Limits;
 use crate::http::lingering::{Lingering, SocketHandle};
 use crate::http::request_body::{self, RequestBody};
@@ -30,6 +29,7 @@ use rustls::ProtocolVersion;
 use s3s::host::DomainError;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -144,7 +144,7 @@ pub(crate) struct HttpListener {
     admission: Option<AdmissionPolicy>,
     limits: Limits,
     /// Closes connections whose access key was disabled or removed. Only for S3.
-    authenticator: Option<Authenticator>,
+    revoked_keys: Option<Arc<dyn RevokedKeys>>,
     http: http1::Builder,
     graceful: GracefulShutdown,
     connections: JoinSet<()>,
@@ -177,7 +177,7 @@ impl HttpListener {
             tls: None,
             admission: None,
             limits,
-            authenticator: None,
+            revoked_keys: None,
             http,
             graceful: GracefulShutdown::new(),
             connections: JoinSet::new(),
@@ -202,9 +202,9 @@ impl HttpListener {
     }
 
     /// Closes connections whose access key is disabled or removed.
-    pub(crate) fn watching_access_keys(self, authenticator: Authenticator) -> Self {
+    pub(crate) fn watching_access_keys(self, revoked_keys: Arc<dyn RevokedKeys>) -> Self {
         Self {
-            authenticator: Some(authenticator),
+            revoked_keys: Some(revoked_keys),
             ..self
         }
     }
@@ -247,19 +247,19 @@ impl HttpListener {
                         stopped: stopped.clone(),
                     };
                     let services = services.clone();
-                    let (authenticator, recheck) =
-                        (self.authenticator.clone(), self.limits.key_recheck_interval);
+                    let (revoked_keys, recheck) =
+                        (self.revoked_keys.clone(), self.limits.key_recheck_interval);
                     self.connections.spawn(async move {
                         // On the heap: each future that wraps it would have room for another copy, for every idle
                         // connection.
                         let served = Box::pin(connection.run(stream, services));
                         let served = async {
-                            match &authenticator {
-                                Some(authenticator) => {
+                            match revoked_keys.as_deref() {
+                                Some(revoked_keys) => {
                                     key_revocation::serve_until_revoked(
                                         served,
                                         &socket,
-                                        authenticator,
+                                        revoked_keys,
                                         recheck,
                                     )
                                     .await;
