@@ -1,6 +1,8 @@
-//! What an error document says beside its code and its message.
+//! What an error response says beside its code and its message.
 
-use s3s::S3Error;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use s3s::{S3Error, S3ErrorCode};
+use std::borrow::Cow;
 
 /// Travels as the source of an [`S3Error`].
 #[derive(Debug, thiserror::Error)]
@@ -23,4 +25,19 @@ impl ErrorDetail {
     pub(crate) fn of(error: &S3Error) -> Option<&Self> {
         error.source()?.downcast_ref()
     }
+}
+
+/// The error for a header, a query parameter or an element with this name. The response contains its value.
+pub(crate) fn invalid_argument(
+    name: &'static str,
+    message: impl Into<Cow<'static, str>>,
+) -> S3Error {
+    let error = S3Error::with_message(S3ErrorCode::InvalidArgument, message);
+    ErrorDetail::Argument(name).on(error)
+}
+
+/// An error whose response has a header.
+pub(crate) fn with_header(mut error: S3Error, name: HeaderName, value: HeaderValue) -> S3Error {
+    error.set_headers(HeaderMap::from_iter([(name, value)]));
+    error
 }

@@ -1,6 +1,6 @@
 //! The name of the job that sends a request. A client chooses it, so it decides nothing and is only shown.
 
-use crate::s3::protocol::error::invalid_argument;
+use crate::error_details::invalid_argument;
 use http::HeaderMap;
 use http::header::USER_AGENT;
 use s3s::S3Result;

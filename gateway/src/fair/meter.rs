@@ -5,7 +5,7 @@ use super::ceilings::{MAX_PAUSE, Moves};
 use super::tally::Row;
 use super::users::{ActiveUser, ActiveUsers};
 use crate::auth::caller::Requester;
-use crate::s3::protocol::error::with_header;
+use crate::error_details::with_header;
 use http::header::RETRY_AFTER;
 use s3s::{Body, HttpResponse, S3Result, s3_error};
 use std::future::poll_fn;

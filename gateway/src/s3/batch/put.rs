@@ -9,11 +9,11 @@
 
 use super::{read_body, tar_reader};
 use crate::auth::action::PUT_OBJECT;
+use crate::error_details::invalid_argument;
 use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Object, SeenBucket};
 use crate::s3::object::new_object::NewObject;
 use crate::s3::object::put_object::{PutTerms, store};
-use crate::s3::protocol::error::invalid_argument;
 use crate::s3::protocol::request_guard;
 use crate::s3::protocol::response::{self, Response};
 use futures::{StreamExt, stream};

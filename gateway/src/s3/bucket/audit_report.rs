@@ -8,9 +8,10 @@
 //! every reader whose label the owner's access key does not dominate.
 
 use crate::auth::action::GET_BUCKET_LOGGING;
+use crate::error_details::invalid_argument;
 use crate::s3::call::Call;
 use crate::s3::gate::{Access, Whole};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::{Response, typed};
 use client::BucketError;

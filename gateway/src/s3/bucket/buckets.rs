@@ -4,9 +4,10 @@ use crate::auth::action::{
     DELETE_BUCKET, GET_BUCKET_LOCATION, LIST_ALL_MY_BUCKETS, LIST_BUCKET, PUT_BUCKET_POLICY,
 };
 use crate::auth::region::{DEFAULT_REGION, is_here};
+use crate::error_details::invalid_argument;
 use crate::s3::call::Call;
 use crate::s3::gate::{Access, Change, Whole};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::response::{self, Response, WithHeaders, no_content, ok};
 use base64::Engine;

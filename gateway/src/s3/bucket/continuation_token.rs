@@ -8,8 +8,8 @@
 //! and delimiter. With others, or if it was changed, it is refused instead of returning a wrong page. It protects no
 //! secret: a client that may list a bucket may begin anywhere.
 
+use crate::error_details::invalid_argument;
 use crate::s3::gate::{Listing, Permit};
-use crate::s3::protocol::error::invalid_argument;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use s3s::S3Result;

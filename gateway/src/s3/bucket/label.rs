@@ -7,9 +7,10 @@
 //! could tell whether a name is known or taken up there. All such labels are answered alike.
 
 use crate::auth::action::PUT_BUCKET_POLICY;
+use crate::error_details::invalid_argument;
 use crate::s3::call::Call;
 use crate::s3::gate::{Access, Whole};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{Response, no_content};
 use s3s::S3Result;
 

@@ -6,9 +6,10 @@
 use super::continuation_token::{ContinuationTokens, TokenVersion};
 use super::entry::EntryFormat;
 use crate::auth::action::{Action, LIST_BUCKET};
+use crate::error_details::invalid_argument;
 use crate::s3::call::Call;
 use crate::s3::gate::{Access, Listing, Permit};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::paging::{KeyEncoding, MAX_PAGE_ENTRIES, page_limit};
 use crate::s3::protocol::response::{self, Response};
 use crate::s3::sharing::Owners;

@@ -11,9 +11,10 @@
 use super::entry::EntryFormat;
 use super::list::ListRequest;
 use crate::auth::action::LIST_BUCKET_VERSIONS;
+use crate::error_details::invalid_argument;
 use crate::s3::call::Call;
 use crate::s3::protocol::document::NAMESPACE;
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::paging::KeyEncoding;
 use crate::s3::protocol::response::{self, Response};
 use crate::s3::protocol::version::parse_version;

@@ -18,6 +18,7 @@ use crate::auth::action::{
     GET_OBJECT_TAGGING, GET_OBJECT_VERSION_TAGGING, PUT_OBJECT, PUT_OBJECT_TAGGING, versioned,
 };
 use crate::checksum;
+use crate::error_details::invalid_argument;
 use crate::events::object_events::{ObjectChange, ObjectState};
 use crate::s3::call::{Call, MAX_ATTEMPTS, take_turn};
 use crate::s3::gate::{Access, Change, Need, Object, SeenBucket};
@@ -26,7 +27,7 @@ use crate::s3::protocol::acl::RequestedAcl;
 use crate::s3::protocol::checksum_fields::fill_checksums;
 use crate::s3::protocol::condition::{commit_error, creation_condition};
 use crate::s3::protocol::encryption::{Method, is_named};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::response::{Response, WithHeaders, xml};
 use crate::s3::protocol::storage_class;

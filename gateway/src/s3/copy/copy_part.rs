@@ -11,11 +11,12 @@ use super::copy_source::{
 use crate::auth::action::PUT_OBJECT;
 use crate::checksum;
 use crate::checksum::multipart::DEFAULT_CHOICE;
+use crate::error_details::invalid_argument;
 use crate::s3::call::{Call, MAX_ATTEMPTS, take_turn};
 use crate::s3::gate::{Access, Change, OpenUpload, Permit};
 use crate::s3::object::new_encryption::NewEncryption;
 use crate::s3::protocol::checksum_fields::fill_checksums;
-use crate::s3::protocol::error::{self, ToS3, invalid_argument};
+use crate::s3::protocol::error::{self, ToS3};
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::part_number::requested_part;
 use crate::s3::protocol::response::{Response, WithHeaders, xml};

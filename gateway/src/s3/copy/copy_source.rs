@@ -5,12 +5,13 @@
 use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, versioned};
 use crate::checksum::background::BackgroundHasher;
 use crate::checksum::digest::{BodyDigests, BodyHasher, Md5Use};
+use crate::error_details::invalid_argument;
 use crate::fair::Meter;
 use crate::s3::call::{Call, MAX_BODY_LENGTH};
 use crate::s3::gate::{Access, Object, Permit};
 use crate::s3::protocol::condition::ReadConditions;
 use crate::s3::protocol::customer_key::{CustomerKey, SOURCE_KEY};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::request::{Request, bucket_name, malformed, object_key};
 use crate::s3::protocol::version::parse_version;

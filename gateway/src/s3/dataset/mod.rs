@@ -21,9 +21,10 @@ pub(crate) mod staging;
 use crate::auth::action::{
     Action, DELETE_BUCKET, LIST_BUCKET, LIST_BUCKET_VERSIONS, PUT_BUCKET_VERSIONING,
 };
+use crate::error_details::invalid_argument;
 use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Listing, Permit, SeenBucket, Whole};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::request::{Request, bucket_name, object_key};
 use crate::s3::protocol::response::{self, Response, no_content, typed};

@@ -4,11 +4,12 @@ use crate::auth::action::{ABORT_MULTIPART_UPLOAD, LIST_BUCKET_MULTIPART_UPLOADS}
 use crate::auth::caller::Requester;
 use crate::checksum;
 use crate::checksum::multipart::{self, ChecksumChoice};
+use crate::error_details::invalid_argument;
 use crate::s3::call::Call;
 use crate::s3::gate::{Access, Permit, Target};
 use crate::s3::object::expiration;
 use crate::s3::object::new_object::{NewObject, RequestedObject};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::{KeyEncoding, page_limit};
 use crate::s3::protocol::response::{self, Response, WithHeaders, no_content};

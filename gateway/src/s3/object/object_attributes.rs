@@ -4,11 +4,12 @@ use crate::auth::action::{
     GET_OBJECT, GET_OBJECT_ATTRIBUTES, GET_OBJECT_VERSION, GET_OBJECT_VERSION_ATTRIBUTES, versioned,
 };
 use crate::checksum;
+use crate::error_details::invalid_argument;
 use crate::s3::call::{Call, MAX_ATTEMPTS};
 use crate::s3::gate::{Access, Change, Need};
 use crate::s3::protocol::checksum_fields::fill_checksums;
 use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
-use crate::s3::protocol::error::{ToS3, invalid_argument};
+use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::page_limit;
 use crate::s3::protocol::part_number::parse_part_marker;

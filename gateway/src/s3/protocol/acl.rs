@@ -1,7 +1,7 @@
 //! The access control list that a request asks for: a canned one, grants in headers, or a document.
 
 use super::request::joined_header;
-use crate::s3::protocol::error::invalid_argument;
+use crate::error_details::invalid_argument;
 use http::HeaderMap;
 use s3s::dto::{AccessControlPolicy, Grant, Permission, Type};
 use s3s::{S3ErrorCode, S3Result, s3_error};

@@ -1,7 +1,7 @@
 //! What an importer declares about an object, in headers of our own. The gateway keeps it, and cannot verify it.
 
-use super::error::invalid_argument;
 use super::request::Request;
+use crate::error_details::invalid_argument;
 use s3s::S3Result;
 use s3s::dto::TimestampFormat;
 use time::OffsetDateTime;

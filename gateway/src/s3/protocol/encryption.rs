@@ -10,7 +10,8 @@
 //! in the data path (`seal::binding`); here it is only read, checked and passed on.
 
 use super::customer_key::{CustomerKey, OBJECT_KEY};
-use super::error::{invalid_argument, refused_read};
+use super::error::refused_read;
+use crate::error_details::invalid_argument;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, HeaderValue};

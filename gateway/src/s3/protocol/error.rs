@@ -42,10 +42,10 @@
 
 use super::storage_class;
 use super::version_headers::{deleted_error, marker_error};
-use crate::error_details::ErrorDetail;
+use crate::error_details::with_header;
 use crate::http::body_error::BodyError;
 use client::{BucketError, DeleteError, GetError, KeyRefusal, ListError, PutError};
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use http::{HeaderValue, StatusCode, header};
 use s3s::{S3Error, S3ErrorCode, StdError, s3_error};
 use std::borrow::Cow;
 use std::error::Error;
@@ -222,21 +222,6 @@ fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
         ),
         _ => log_and_hide(S3ErrorCode::InternalError, error),
     }
-}
-
-/// The error for a header, a query parameter or an element with this name. The response contains its value.
-pub(crate) fn invalid_argument(
-    name: &'static str,
-    message: impl Into<Cow<'static, str>>,
-) -> S3Error {
-    let error = S3Error::with_message(S3ErrorCode::InvalidArgument, message);
-    ErrorDetail::Argument(name).on(error)
-}
-
-/// An error whose response has a header.
-pub(crate) fn with_header(mut error: S3Error, name: HeaderName, value: HeaderValue) -> S3Error {
-    error.set_headers(HeaderMap::from_iter([(name, value)]));
-    error
 }
 
 /// An error with a code that s3s does not know.

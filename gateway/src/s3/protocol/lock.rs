@@ -1,8 +1,8 @@
 //! Retention and legal hold in headers and documents.
 
-use super::error::invalid_argument;
 use super::headers::exact_wall_time;
 use super::request::Request;
+use crate::error_details::invalid_argument;
 use s3s::dto::{ObjectLockRetention, Timestamp, TimestampFormat};
 use s3s::{S3ErrorCode, S3Result};
 use std::time::SystemTime;

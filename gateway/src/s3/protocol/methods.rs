@@ -1,6 +1,6 @@
 //! The answer to a method that S3 does not have for a bucket, an object or one of their settings.
 
-use crate::s3::protocol::error::with_header;
+use crate::error_details::with_header;
 use http::{HeaderValue, header};
 use s3s::{S3Error, S3ErrorCode};
 

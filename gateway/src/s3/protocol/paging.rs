@@ -1,7 +1,7 @@
 //! Pages of listings: their size, and how keys are written in them.
 
+use crate::error_details::invalid_argument;
 use crate::query::percent_encode_path;
-use crate::s3::protocol::error::invalid_argument;
 use crate::xml;
 use s3s::S3Result;
 use s3s::dto::EncodingType;

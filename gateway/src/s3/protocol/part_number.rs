@@ -1,7 +1,7 @@
 //! Numbers of parts.
 
 use super::request::Request;
-use crate::s3::protocol::error::invalid_argument;
+use crate::error_details::invalid_argument;
 use s3s::S3Result;
 
 /// The highest number of a part, as on S3. The lowest is 1.

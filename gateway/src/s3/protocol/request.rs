@@ -2,9 +2,9 @@
 //!
 //! An empty header counts as missing. A header or parameter with one value is refused if it is repeated.
 
-use super::error::invalid_argument;
 use super::supported_headers::{EMPTY_BODY_CHECKSUMS, IGNORED_PARAMETERS, SIGNATURE_PARAMETERS};
 use super::virtual_host::{Domains, Target};
+use crate::error_details::invalid_argument;
 use crate::http::listener::ClientConnection;
 use crate::query::Query;
 use http::request::Parts;

@@ -7,7 +7,6 @@
 //! The guard runs after the signature was checked, which covers all `x-amz-*` headers, and before the body is read.
 
 use super::acl::{ACL_HEADER, CannedAcl, GRANT_PREFIX};
-use super::error::invalid_argument;
 use super::request::Request;
 use super::supported_headers::{
     ACL_OPERATIONS, ALLOWED_HEADERS, ALLOWED_PREFIXES, ALLOWED_VALUES, BUCKET_SUBRESOURCES,
@@ -15,6 +14,7 @@ use super::supported_headers::{
     WHOLE_OPERATIONS,
 };
 use super::{methods, storage_class};
+use crate::error_details::invalid_argument;
 use crate::query::Query;
 use http::HeaderMap;
 use s3s::{S3Result, s3_error};

@@ -3,7 +3,7 @@
 //! A set of tags is checked when it arrives, in a header or a document, and stored in the order of the names. So it is
 //! always shown in the same order.
 
-use super::error::invalid_argument;
+use crate::error_details::invalid_argument;
 use crate::query::{percent_decode_bytes, percent_encode};
 use s3s::dto::{Tag, Tagging};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};

@@ -4,9 +4,9 @@
 //! current version and there is no other. So a request that names `null` there costs no more than one without a
 //! version.
 
-use super::error::invalid_argument;
 use super::request::Request;
 use super::version_headers::NULL_VERSION;
+use crate::error_details::invalid_argument;
 use s3s::{S3ErrorCode, S3Result};
 use types::VersionId;
 use types::wire::metadata::{Bucket, ObjectVersion, Versioning};

@@ -29,10 +29,11 @@ pub(crate) use send::{get_pack, plan_pack, proof};
 
 use crate::auth::action::{LIST_BUCKET_VERSIONS, PUT_BUCKET_VERSIONING};
 use crate::checksum::DeclaredChecksum;
+use crate::error_details::invalid_argument;
 use crate::s3::call::{Call, Payload};
 use crate::s3::dataset::{parse_number, to_json};
 use crate::s3::gate::{Access, Permit, Whole};
-use crate::s3::protocol::error::{invalid_argument, transfer_refused};
+use crate::s3::protocol::error::transfer_refused;
 use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::response::{self, Response};
 use s3s::{S3Error, S3Result, s3_error};
