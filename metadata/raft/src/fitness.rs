@@ -8,6 +8,8 @@
 //! clock is wrong. So the leader compares clocks, and the majority is right. A voter that does not answer counts against
 //! the majority.
 
+pub(crate) mod own_standing;
+
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,11 +20,11 @@ use types::wire::trouble::{Complaint, Symptom, Vitals};
 /// Wall clocks that differ by at most this much count as equal.
 const MAX_CLOCK_SKEW_MS: u64 = 10_000;
 /// A write that takes this long hangs.
-pub(super) const HANGS_AFTER: Duration = Duration::from_secs(2);
+pub(crate) const HANGS_AFTER: Duration = Duration::from_secs(2);
 /// After this long, any voter that does not hang itself is better.
 const ANYBODY_AFTER: Duration = Duration::from_secs(5);
 /// A volume is slow beside one that takes this fraction of its time.
-pub(super) const SLOW_FACTOR: u32 = 5;
+pub(crate) const SLOW_FACTOR: u32 = 5;
 
 /// What a server says about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,29 +59,29 @@ pub(crate) enum UnfitReason {
 }
 
 /// What is known about the voters.
-pub(super) struct VoterHealth<'a> {
-    pub(super) voters: &'a BTreeSet<u64>,
-    pub(super) known: &'a BTreeMap<u64, PeerHealth>,
+pub(crate) struct VoterHealth<'a> {
+    pub(crate) voters: &'a BTreeSet<u64>,
+    pub(crate) known: &'a BTreeMap<u64, PeerHealth>,
 }
 
 /// Whether two wall clocks count as equal.
-pub(super) fn close(one: i64, other: i64) -> bool {
+pub(crate) fn close(one: i64, other: i64) -> bool {
     one.abs_diff(other) <= MAX_CLOCK_SKEW_MS
 }
 
 impl PeerHealth {
-    pub(super) const WELL: Self = Self {
+    pub(crate) const WELL: Self = Self {
         room: true,
         wall_ms: 0,
         row_cache: None,
         standing: None,
     };
 
-    pub(super) fn volume_time(&self) -> Option<Duration> {
+    pub(crate) fn volume_time(&self) -> Option<Duration> {
         self.standing.as_ref()?.volume_ms.map(Duration::from_millis)
     }
 
-    pub(super) fn is_resting(&self) -> bool {
+    pub(crate) fn is_resting(&self) -> bool {
         self.standing.as_ref().is_some_and(|it| it.resting)
     }
 
@@ -90,7 +92,7 @@ impl PeerHealth {
 
 impl VoterHealth<'_> {
     /// Why a leader should give way, and to whom it could. `None`: it stays. A write takes it `volume_time` now.
-    pub(super) fn successors(
+    pub(crate) fn successors(
         &self,
         leader: u64,
         volume_time: Duration,
@@ -123,7 +125,7 @@ impl VoterHealth<'_> {
     }
 
     /// What makes a server unsound, once it is more than a hiccup.
-    pub(super) fn lasting_symptom(&self, id: u64) -> Option<Symptom> {
+    pub(crate) fn lasting_symptom(&self, id: u64) -> Option<Symptom> {
         self.symptom(id, |complaint| match complaint.symptom {
             Symptom::VolumeHangs => true,
             Symptom::VolumeSlow | Symptom::LargeFramesLost | Symptom::PacketsLost => {
@@ -136,7 +138,7 @@ impl VoterHealth<'_> {
     }
 
     /// Whether most disks are almost full.
-    pub(super) fn most_are_full(&self) -> bool {
+    pub(crate) fn most_are_full(&self) -> bool {
         let full = self.of().filter(|(_, one)| !one.room).count();
         self.voters.len() - full <= self.voters.len() / 2
     }

@@ -1,10 +1,11 @@
 //! Raft: one order of proposals on every metadata server.
 //!
 //! ```text
-//! node.rs              a running server: propose, read, status, shutdown
+//! node.rs, node/       a running server: propose, read, membership, status, shutdown
 //! replicated_log.rs    the same as a trait: what the service needs of a log
-//! peers/               membership, health of the other servers and of this one, audits, linearizable reads
+//! peers/               health of the other servers, audits, linearizable reads
 //! network/             calls between servers: in one process, or over mutual TLS
+//! fitness/             whether this server is fit to lead, and who could take over
 //! state_machine/       entries as transactions of the store; builds snapshots        a cache
 //! storage/             write-ahead log and snapshot files, made of sealed frames      the truth
 //! rebuild.rs           at the start: uses the stored rows, or rebuilds them
@@ -19,6 +20,7 @@
 
 mod backup;
 mod config;
+mod fitness;
 #[cfg(test)]
 mod golden;
 mod network;
@@ -45,8 +47,8 @@ pub use backup::{
 };
 pub use config::NodeConfig;
 pub use network::{MessageFaults, Network, PeerChannel, RaftCallHandler};
+pub use node::membership::MembershipError;
 pub use node::{InitializeError, NodeStatus, RaftNode};
-pub use peers::membership::MembershipError;
 pub use start_error::{RebuildError, StartError};
 pub use storage::log::LogOpenError;
 #[cfg(debug_assertions)]

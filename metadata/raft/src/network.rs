@@ -17,10 +17,10 @@ mod pacing;
 mod wire_client;
 mod wire_server;
 
-use crate::peers::audit_records::{AuditDigest, AuditRecords};
-use crate::peers::own_standing::OwnStanding;
+use crate::fitness::own_standing::OwnStanding;
 use crate::reversion::Reversion;
-use crate::state_machine::{OpenraftSnapshot, StateMachine};
+use crate::state_machine::audit_records::{AuditDigest, AuditRecords};
+use crate::state_machine::{OpenraftSnapshot, RaftHandle};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::snapshot::{SnapshotFile, SnapshotStore};
 use crate::time::{WallClock, millis};
@@ -38,7 +38,7 @@ use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-use openraft::{OptionalSend, Raft, ReadPolicy};
+use openraft::{OptionalSend, ReadPolicy};
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -50,8 +50,6 @@ use wire_client::{WireLink, WireNetwork};
 pub use in_process::MessageFaults;
 pub(crate) use message::{LogRestart, LostData, ServerCondition};
 pub use wire_server::RaftCallHandler;
-
-pub(crate) type RaftHandle = Raft<TypeConfig, StateMachine>;
 
 /// Why a server cannot say which entry rows must have reached: it does not lead, or has no quorum.
 type ReadIndexError = RaftError<TypeConfig, LinearizableReadError<TypeConfig>>;

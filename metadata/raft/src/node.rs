@@ -1,10 +1,13 @@
 //! A running metadata server in Raft, as other crates see it.
 
+pub(crate) mod membership;
+mod replica_checks;
+mod snapshots;
+
 use crate::config::NodeConfig;
-use crate::network::{LocalRaft, Network, PeerChannel, RaftHandle};
+use crate::fitness::own_standing::OwnStanding;
+use crate::network::{LocalRaft, Network, PeerChannel};
 use crate::peers::audit::Auditor;
-use crate::peers::audit_records::AuditRecords;
-use crate::peers::own_standing::OwnStanding;
 use crate::peers::peer_health::PeerMonitor;
 use crate::peers::read_rounds::{ReadIndexSource, ReadRounds};
 use crate::proposer::{Proposer, no_quorum};
@@ -12,8 +15,9 @@ use crate::rebuild;
 use crate::replicated_log::{LogError, ReplicatedLog, RowRead};
 use crate::reversion::{self, REVERTED, Reversion};
 use crate::start_error::{RebuildError, StartError};
+use crate::state_machine::audit_records::AuditRecords;
 use crate::state_machine::snapshot_schedule::{SnapshotScheduler, take_snapshot};
-use crate::state_machine::{ApplyLock, StateMachine};
+use crate::state_machine::{ApplyLock, RaftHandle, StateMachine};
 use crate::storage::blocking::BlockingMode;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::frame_file::FrameSealer;

@@ -1,6 +1,6 @@
 //! Runs openraft's own tests for logs and state machines on ours.
 
-use crate::peers::audit_records::AuditRecords;
+use crate::state_machine::audit_records::AuditRecords;
 use crate::state_machine::{ApplyLock, StateMachine};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::frame_file::FrameSealer;

@@ -8,8 +8,8 @@
 //! Raft's work is the same for each entry, however many commands it has. No timer is involved, so a proposal never waits
 //! on a quiet server. At most one batch that is not full waits.
 
-use crate::network::RaftHandle;
 use crate::replicated_log::LogError;
+use crate::state_machine::RaftHandle;
 use crate::type_config::{EncodedProposal, TypeConfig};
 use metadata_state::command::{BatchedCommand, Command, NamespaceCommand, Proposal};
 use metadata_state::feature_level;

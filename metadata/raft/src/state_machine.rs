@@ -10,6 +10,7 @@
 //! An error from here stops Raft on this server for good, because the store is broken. The next start rebuilds the
 //! store. A snapshot that finds no room is no such error.
 
+pub(crate) mod audit_records;
 mod changed_rows;
 mod layer_builder;
 mod persisting_builder;
@@ -20,7 +21,7 @@ pub(crate) mod snapshot_upkeep;
 
 pub(crate) use snapshot_builder::RowSnapshotBuilder;
 
-use crate::peers::audit_records::AuditRecords;
+use crate::state_machine::audit_records::AuditRecords;
 use crate::storage::blocking::BlockingMode;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log::LogProgress;
@@ -49,6 +50,7 @@ use tokio::sync::{Mutex, OwnedRwLockWriteGuard, RwLock, RwLockReadGuard, mpsc, w
 /// A transaction ends once it has so many commands.
 const BATCH: usize = 256;
 
+pub(crate) type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) type OpenraftSnapshot =
     openraft::Snapshot<crate::type_config::LeaderId, Membership, Arc<SnapshotFile>>;
 

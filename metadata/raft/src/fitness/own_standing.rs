@@ -7,7 +7,7 @@
 //!
 //! A server that is unsound or resting is not chosen as a successor, and stands for election only if nobody else does.
 
-use crate::peers::fitness::{HANGS_AFTER, SLOW_FACTOR, Standing};
+use crate::fitness::{HANGS_AFTER, SLOW_FACTOR, Standing};
 use crate::time::millis;
 use disk::WriteTimer;
 use parking_lot::{Mutex, MutexGuard};

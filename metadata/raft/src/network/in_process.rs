@@ -6,8 +6,8 @@
 
 use super::message::{AuditVerdict, DigestQuery};
 use super::{AppendOutcome, LocalRaft, PeerQueries, ServerCondition, read_index};
-use crate::peers::audit_records::AuditDigest;
 use crate::state_machine::OpenraftSnapshot;
+use crate::state_machine::audit_records::AuditDigest;
 use crate::storage::snapshot::SnapshotStore;
 use crate::type_config::{LogPosition, TypeConfig, Vote};
 use futures::future::BoxFuture;

@@ -24,7 +24,7 @@
 //! not make servers of two builds misunderstand each other.
 
 use super::AppendOutcome;
-use crate::peers::fitness::Standing;
+use crate::fitness::Standing;
 use crate::type_config::{Entry, LogId, LogPosition, StoredEntry, StoredVote, TypeConfig, Vote};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest,
@@ -351,7 +351,7 @@ pub(crate) struct LogRestart {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peers::audit_records::AuditDigest;
+    use crate::state_machine::audit_records::AuditDigest;
     use crate::type_config::{EncodedProposal, Membership, Payload};
     use openraft::BasicNode;
     use serde::de::DeserializeOwned;

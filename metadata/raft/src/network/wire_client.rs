@@ -9,9 +9,9 @@ use super::message::{
 };
 use super::pacing::{Pacing, Traffic, is_full};
 use super::{AppendAnswers, AppendOutcome, LocalRaft, PeerQueries, RaftCallHandler};
-use crate::peers::audit_records::AuditDigest;
 use crate::reversion::Acknowledgements;
 use crate::state_machine::OpenraftSnapshot;
+use crate::state_machine::audit_records::AuditDigest;
 use crate::storage::snapshot::SnapshotFile;
 use crate::type_config::{LogPosition, TypeConfig, Vote};
 use bytes::Bytes;

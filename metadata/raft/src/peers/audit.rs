@@ -11,11 +11,11 @@
 //! So together they check the stored rows, though the digest at an audit is not computed from the stored rows of that
 //! moment. If no digest is that of most voters, no server is condemned, and an alarm goes to the operator.
 
-use crate::network::{PeerLink, PeerLinks, RaftHandle};
-use crate::peers::audit_records::{AuditRecords, RowDigest};
+use crate::network::{PeerLink, PeerLinks};
 use crate::peers::members::current_members;
 use crate::replicated_log::LogError;
-use crate::state_machine::ApplyLock;
+use crate::state_machine::audit_records::{AuditRecords, RowDigest};
+use crate::state_machine::{ApplyLock, RaftHandle};
 use crate::storage::snapshot::SnapshotStore;
 use crate::storage::throttle::Throttle;
 use crate::time::{millis, wall_now};

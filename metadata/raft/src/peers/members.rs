@@ -1,13 +1,13 @@
 //! Who the members are, and how far each is behind its leader.
 
-use crate::network::RaftHandle;
+use crate::state_machine::RaftHandle;
 use crate::type_config::{Membership, TypeConfig};
 use openraft::RaftMetrics;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A learner votes once it lacks at most this many entries: a second of a busy cluster.
-pub(super) const MAX_LAG_TO_VOTE: u64 = 1000;
+pub(crate) const MAX_LAG_TO_VOTE: u64 = 1000;
 
 /// The members as a server knows them, committed or not: their addresses, and which of them vote.
 pub(crate) fn current_members(raft: &RaftHandle) -> (BTreeMap<u64, String>, BTreeSet<u64>) {
@@ -17,7 +17,7 @@ pub(crate) fn current_members(raft: &RaftHandle) -> (BTreeMap<u64, String>, BTre
     (addresses(membership), membership.voter_ids().collect())
 }
 
-pub(super) fn addresses(membership: &Membership) -> BTreeMap<u64, String> {
+pub(crate) fn addresses(membership: &Membership) -> BTreeMap<u64, String> {
     let nodes = membership.nodes();
     nodes.map(|(id, node)| (*id, node.addr.clone())).collect()
 }

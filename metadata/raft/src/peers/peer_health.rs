@@ -3,7 +3,7 @@
 //! ```text
 //! every second   the leader asks each server for its condition; the others ask the voters, while somebody leads
 //! unfit          the leader hands over to a voter that is fit (`fitness.rs`)
-//! resting        this server stands for election only if its log stands still (`own_standing.rs`)
+//! resting        this server stands for election only if its log stands still (`fitness/own_standing.rs`)
 //! no room        on most voters' disks --> this server refuses proposals, before logs grow that nobody can commit
 //! lost state     --> the leader sends its snapshot
 //! lost log       --> the leader makes a new snapshot, and sends it with its vote
@@ -12,12 +12,11 @@
 //!
 //! The way to a handover never waits for this server's disk.
 
-use crate::network::{
-    LogRestart, LostData, PeerLink, PeerLinks, RaftHandle, ServerCondition, read_index,
-};
-use crate::peers::fitness::{PeerHealth, UnfitReason, VoterHealth, close};
+use crate::fitness::own_standing::OwnStanding;
+use crate::fitness::{PeerHealth, UnfitReason, VoterHealth, close};
+use crate::network::{LogRestart, LostData, PeerLink, PeerLinks, ServerCondition, read_index};
 use crate::peers::members::{best_successor, current_members};
-use crate::peers::own_standing::OwnStanding;
+use crate::state_machine::RaftHandle;
 use crate::state_machine::snapshot_schedule::take_snapshot;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::snapshot::SnapshotStore;
@@ -95,7 +94,7 @@ impl PeerMonitor {
     }
 
     /// Of each server that has answered the last question, and when that was asked.
-    pub(super) fn vitals(&self) -> (Vec<(NodeId, Vitals)>, Instant) {
+    pub(crate) fn vitals(&self) -> (Vec<(NodeId, Vitals)>, Instant) {
         let (known, asked) = &*self.held();
         let vitals = |one: &PeerHealth| one.standing.clone().unwrap_or_default().vitals;
         let all = known
@@ -109,11 +108,11 @@ impl PeerMonitor {
         self.most_are_full.load(Ordering::Relaxed)
     }
 
-    pub(super) fn link_to(&self, id: u64, address: &str) -> PeerLink {
+    pub(crate) fn link_to(&self, id: u64, address: &str) -> PeerLink {
         self.links.to(id, address)
     }
 
-    pub(super) fn take_restored(&self) -> BTreeSet<u64> {
+    pub(crate) fn take_restored(&self) -> BTreeSet<u64> {
         std::mem::take(&mut self.restored.lock())
     }
 

@@ -10,8 +10,9 @@
 //! Every later leader has all of these entries. Reads that arrive during a round wait for the next one, and share it.
 //! The running round may have been confirmed before a write that the read has to see.
 
-use crate::network::{PeerLinks, RaftHandle};
+use crate::network::PeerLinks;
 use crate::replicated_log::LogError;
+use crate::state_machine::RaftHandle;
 use crate::storage::log::LogProgress;
 use crate::type_config::TypeConfig;
 use openraft::RaftMetrics;

@@ -21,7 +21,7 @@ pub(crate) struct AuditDigest {
 /// How many audits' digests are kept, so that a server that is asked late still has them.
 const KEPT: usize = 16;
 
-pub(super) type RowDigest = [u8; 32];
+pub(crate) type RowDigest = [u8; 32];
 
 /// A server's digests at audits, and when it last verified its rows.
 pub(crate) struct AuditRecords {
@@ -71,7 +71,7 @@ impl AuditRecords {
         })
     }
 
-    pub(super) fn examined_at(&self) -> MutexGuard<'_, Option<Instant>> {
+    pub(crate) fn examined_at(&self) -> MutexGuard<'_, Option<Instant>> {
         self.examined.lock()
     }
 
@@ -86,7 +86,7 @@ impl AuditRecords {
         }
     }
 
-    pub(super) fn condemn(&self, why: &str) {
+    pub(crate) fn condemn(&self, why: &str) {
         tracing::error!(
             why,
             "ALARM: this metadata server's rows are not right: it stops, and makes them anew"

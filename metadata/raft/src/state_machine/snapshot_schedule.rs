@@ -6,8 +6,8 @@
 //! so a log that has filled the disk would stay for ever. In this case the tail that is kept for other servers is
 //! purged as well.
 
-use crate::network::RaftHandle;
 use crate::replicated_log::LogError;
+use crate::state_machine::RaftHandle;
 use crate::state_machine::snapshot_upkeep::SnapshotUpkeep;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log::LogView;

@@ -8,13 +8,10 @@
 //! ```
 
 use super::snapshot_builder::OnFull;
-use super::{RowSnapshotBuilder, StateMachine};
-use crate::network::RaftHandle;
-use crate::node::RaftNode;
+use super::{RaftHandle, RowSnapshotBuilder, StateMachine};
 use crate::storage::log::LogView;
 use crate::storage::snapshot::{Layer, LayerMerger, RowCheck, SnapshotError, SnapshotFile};
 use crate::storage::throttle::Throttle;
-use futures::future::BoxFuture;
 use metadata_state::store::describe;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::io;
@@ -29,8 +26,6 @@ const PAUSE: Duration = Duration::from_secs(10);
 const VERIFY_EVERY: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How long a stopping server may take to write its last changes.
 const SAVE_WITHIN: Duration = Duration::from_secs(10);
-/// Between two looks whether deleted rows are forgotten.
-const FORGET_POLL: Duration = Duration::from_millis(50);
 
 pub(crate) struct SnapshotUpkeep {
     builder: RowSnapshotBuilder,
@@ -54,37 +49,6 @@ impl StateMachine {
             builder: self.builder(OnFull::Fail),
             log: log.clone(),
             forgetting: Mutex::default(),
-        })
-    }
-}
-
-impl RaftNode {
-    /// About how many bytes the rows have. `None` before the first snapshot.
-    pub fn likely_row_bytes(&self) -> BoxFuture<'_, Option<ByteCount>> {
-        Box::pin(self.snapshots.likely_row_bytes())
-    }
-
-    /// Works towards files of snapshot and log that have no row which is deleted or replaced by now. Returns whether they
-    /// are reached within `limit`. The work goes on in the background, and calls for the same destruction share it.
-    /// Below feature level 8 this does nothing.
-    ///
-    /// The destruction must have raised the oldest ring key in this server's rows.
-    ///
-    /// # Errors
-    /// When the disk or the store fails, or this server has stopped.
-    pub fn forget_deleted_rows(
-        &self,
-        destruction: u64,
-        limit: Duration,
-    ) -> BoxFuture<'_, io::Result<bool>> {
-        Box::pin(async move {
-            let forgotten = async {
-                while !self.upkeep.forget(&self.raft, destruction).await? {
-                    sleep(FORGET_POLL).await;
-                }
-                Ok(true)
-            };
-            timeout(limit, forgotten).await.unwrap_or(Ok(false))
         })
     }
 }
@@ -198,7 +162,7 @@ impl SnapshotUpkeep {
     }
 
     /// Takes the next step of [`RaftNode::forget_deleted_rows`]. Returns whether none is left.
-    async fn forget(&self, raft: &RaftHandle, destruction: u64) -> io::Result<bool> {
+    pub(crate) async fn forget(&self, raft: &RaftHandle, destruction: u64) -> io::Result<bool> {
         if !self.builder.writes_layers().await? {
             return Ok(true);
         }
