@@ -3,7 +3,7 @@
 
 use super::recovery::RecoveryWarning;
 use super::status::ClusterStatus;
-use super::verdict::Level;
+use serde::Serialize;
 use std::collections::BTreeMap;
 use types::NodeId;
 use types::wire::checkup::{
@@ -13,6 +13,15 @@ use types::wire::checkup::{
 use types::wire::healing::Seconds;
 use types::wire::jobs::FailingJob;
 use types::wire::trouble::Trouble;
+
+/// How well a cluster is. The numbers are the values of the metric `strongroom_health`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Level {
+    Good = 0,
+    Warn = 1,
+    Bad = 2,
+}
 
 /// Something that the checkup has found.
 #[derive(Debug)]

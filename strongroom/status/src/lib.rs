@@ -4,6 +4,7 @@
 //! status.rs            the status, as the admin API sends it
 //! verdict.rs           judges the health
 //! status_text.rs       the status for people
+//! status_json.rs       the status for programs
 //! cluster_metrics.rs   the status for Prometheus
 //! disk_check.rs        runs the check of a server's disks, and keeps its outcome
 //! ```
@@ -27,6 +28,7 @@ pub mod recovery;
 mod row_caches;
 pub mod sites;
 pub mod status;
+mod status_json;
 mod status_text;
 pub mod verdict;
 pub mod withheld_events;

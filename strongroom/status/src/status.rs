@@ -1,12 +1,9 @@
-//! The status of a cluster, as servers send it and as programs get it. `status_text.rs` has it for people.
+//! The status of a cluster, as servers send it. `status_text.rs` has it for people, and `status_json.rs` for programs.
 
 use super::capacity::Capacity;
 use super::classes::ClassStatus;
-use super::verdict::Verdict;
 use super::withheld_events::WithheldAt;
-use super::{checkup, recovery};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use storage_node::upkeep::UpkeepTotals;
 use types::profile::DiskClass;
 use types::server_names::ServerNames;
@@ -206,45 +203,6 @@ impl ClusterStatus {
             .or(only_flash.then_some(DiskClass::Flash))
     }
 
-    /// The disks for programs, with the texts of the table.
-    pub fn disks_json(&self) -> Value {
-        let disks = self.disks.iter().map(|disk| {
-            let (state, why) = disk_state_text(disk);
-            let mut value = json!(disk);
-            value["state_text"] = state.into();
-            value["why"] = why.into();
-            value["class"] = json!(self.class_of(disk.disk));
-            value
-        });
-        disks.collect()
-    }
-
-    /// The status for programs.
-    pub fn json(&self) -> Value {
-        let mut value = json!(self);
-        if let Some(fields) = value.as_object_mut() {
-            fields.remove("all_disks");
-        }
-        value["disks"] = self.disks_json();
-        let healing = self.health.iter().flat_map(|health| &health.healing);
-        for (at, disk) in healing.flat_map(|it| &it.away).enumerate() {
-            let text = self.server_names.in_text(&disk.state.to_string());
-            value["health"]["healing"]["away"][at]["state_text"] = text.into();
-        }
-        value["whole"] = self.is_whole().into();
-        value["verdict"] = json!(Verdict::of(self));
-        let mut warnings = Vec::from_iter(checkup::warnings(self));
-        warnings.extend(self.recovery().iter().flat_map(recovery::warnings));
-        warnings.extend(self.row_cache_warnings());
-        warnings.extend(
-            self.health
-                .iter()
-                .flat_map(|health| super::sites::warnings(&health.sites)),
-        );
-        value["warnings"] = json!(warnings);
-        value
-    }
-
     /// A trial is thrown away with its folder, so nobody keeps copies of its key files.
     pub(crate) fn recovery(&self) -> Option<RecoveryStatus> {
         let mut recovery = self.health.as_ref()?.recovery.clone()?;
@@ -252,20 +210,6 @@ impl ClusterStatus {
             recovery.keys.key_files = KeyFilesState::NotNeeded;
         }
         Some(recovery)
-    }
-
-    /// Whether nothing is missing: every listed disk and metadata server serves, all data can be read, uploads
-    /// are accepted, and the checkup has found no fault.
-    pub fn is_whole(&self) -> bool {
-        let serve = self.metadata.iter().all(|server| server.stopped.is_none());
-        let works = checkup::findings(self)
-            .iter()
-            .all(|finding| !finding.is_fault);
-        self.is_readable()
-            && serve
-            && works
-            && self.refused.is_none()
-            && self.serving() == self.disks.len()
     }
 
     /// Whether all data can be read.
@@ -354,6 +298,7 @@ pub mod samples {
 mod tests {
     use super::samples::sound;
     use super::*;
+    use serde_json::json;
 
     /// A cluster is whole if nothing is missing. A slow disk, or one that is still being compared, is not missing.
     /// Method: take away one thing at a time.

@@ -1,9 +1,10 @@
 //! The status of a cluster as lines for people.
 
 use super::capacity::Capacity;
+use super::checkup::{self, Level};
+use super::recovery;
 use super::status::{ClusterStatus, MetadataStatus, disk_state_text};
-use super::verdict::{AwayServer, Level, Verdict, plural};
-use super::{checkup, recovery};
+use super::verdict::{AwayServer, Verdict, plural};
 use host::size::size;
 use std::fmt;
 use types::NodeId;

@@ -8,22 +8,13 @@
 //!
 //! The data is judged here. `checkup.rs` has all other findings, and the worst of both decides.
 
-use super::checkup;
+use super::checkup::{self, Level};
 use super::status::ClusterStatus;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use types::wire::redundancy::{DiskContent, Redundancy};
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, NodeId};
-
-/// How well a cluster is. The numbers are the values of the metric `strongroom_health`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Level {
-    Good = 0,
-    Warn = 1,
-    Bad = 2,
-}
 
 /// The answer to "Is my data safe?".
 #[derive(Debug, Serialize)]
@@ -46,6 +37,22 @@ pub struct AwayServer {
     pub(crate) trouble: &'static str,
     pub disks: Vec<DiskId>,
     pub(crate) out_of_reach: Option<DiskContent>,
+}
+
+impl ClusterStatus {
+    /// Whether nothing is missing: every listed disk and metadata server serves, all data can be read, uploads
+    /// are accepted, and the checkup has found no fault.
+    pub fn is_whole(&self) -> bool {
+        let serve = self.metadata.iter().all(|server| server.stopped.is_none());
+        let works = checkup::findings(self)
+            .iter()
+            .all(|finding| !finding.is_fault);
+        self.is_readable()
+            && serve
+            && works
+            && self.refused.is_none()
+            && self.serving() == self.disks.len()
+    }
 }
 
 impl Verdict {

@@ -1,0 +1,47 @@
+//! The status of a cluster for programs.
+
+use super::status::{ClusterStatus, disk_state_text};
+use super::verdict::Verdict;
+use super::{checkup, recovery};
+use serde_json::{Value, json};
+
+impl ClusterStatus {
+    /// The disks for programs, with the texts of the table.
+    pub fn disks_json(&self) -> Value {
+        let disks = self.disks.iter().map(|disk| {
+            let (state, why) = disk_state_text(disk);
+            let mut value = json!(disk);
+            value["state_text"] = state.into();
+            value["why"] = why.into();
+            value["class"] = json!(self.class_of(disk.disk));
+            value
+        });
+        disks.collect()
+    }
+
+    /// The status for programs.
+    pub fn json(&self) -> Value {
+        let mut value = json!(self);
+        if let Some(fields) = value.as_object_mut() {
+            fields.remove("all_disks");
+        }
+        value["disks"] = self.disks_json();
+        let healing = self.health.iter().flat_map(|health| &health.healing);
+        for (at, disk) in healing.flat_map(|it| &it.away).enumerate() {
+            let text = self.server_names.in_text(&disk.state.to_string());
+            value["health"]["healing"]["away"][at]["state_text"] = text.into();
+        }
+        value["whole"] = self.is_whole().into();
+        value["verdict"] = json!(Verdict::of(self));
+        let mut warnings = Vec::from_iter(checkup::warnings(self));
+        warnings.extend(self.recovery().iter().flat_map(recovery::warnings));
+        warnings.extend(self.row_cache_warnings());
+        warnings.extend(
+            self.health
+                .iter()
+                .flat_map(|health| super::sites::warnings(&health.sites)),
+        );
+        value["warnings"] = json!(warnings);
+        value
+    }
+}
