@@ -1,7 +1,7 @@
 //! `strongroom dataset verify --against`: reads every byte of a folder or a bucket, and compares it with a manifest.
 
-use super::checksum_list::ListedSum;
 use super::findings::{Findings, Kind};
+use super::listed_sum::ListedSum;
 use super::manifest;
 use super::matching::{ListedSums, MatchedFile, Spelling};
 use super::source::Source;

@@ -6,18 +6,17 @@
 //! Both sides are sorted by a *folded* name without these differences. Among equal
 //! folded names, the closest spelling wins. A loose match proves nothing by itself: the checksum is still compared.
 
-use super::checksum_list::ListedSum;
 use super::findings::{Findings, Kind};
+use super::folded_name::{SEPARATORS, fold, nfc, unpadded};
+use super::listed_sum::ListedSum;
 use super::source::SourceFile;
 use super::spool::{Sorted, Spool};
 use anyhow::Result;
-use cli::client::label_names::composed;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
 /// How many names of a list are looked for in the source, to find the folder at which the two meet.
 const SAMPLE: usize = 500;
-const SEPARATORS: [char; 2] = ['/', '\\'];
 
 /// How closely names have to agree.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -136,27 +135,6 @@ impl ListedSums {
             .rev()
             .max_by_key(|depth| found[*depth])
             .unwrap_or(0))
-    }
-}
-
-/// A name without what lists write differently.
-pub(super) fn fold(name: &str) -> String {
-    let parts = unpadded(name)
-        .split(SEPARATORS)
-        .filter(|part| !matches!(*part, "" | "."));
-    let parts: Vec<String> = parts.map(|part| nfc(&part.to_lowercase())).collect();
-    parts.join("/")
-}
-
-/// A name without the spaces that an editor or a table has left at the end of its line.
-pub(super) fn unpadded(name: &str) -> &str {
-    name.trim_end_matches([' ', '\t'])
-}
-
-fn nfc(text: &str) -> String {
-    match text.is_ascii() {
-        true => text.to_owned(),
-        false => composed(text),
     }
 }
 

@@ -5,9 +5,10 @@
 
 use super::algorithm::{ALGORITHMS, NAMES};
 use super::lines::Dialect;
-use super::{ListedSum, Reading, describe, read_file};
+use super::{Reading, describe, read_file};
 use crate::findings::{Findings, Kind};
-use crate::matching::unpadded;
+use crate::folded_name::unpadded;
+use crate::listed_sum::ListedSum;
 use crate::source::{Source, SourceFile};
 use crate::spool::{Sorted, Spool};
 use anyhow::{Context, Result, bail, ensure};

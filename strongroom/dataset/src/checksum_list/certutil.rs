@@ -9,8 +9,9 @@
 //! The last line is often in a code page of DOS. Only headings have to be UTF-8, since they have the names.
 
 use super::algorithm::parse_sum;
+use super::excerpt;
 use super::lines::{byte_lines, is_remark};
-use super::{ListedSum, excerpt};
+use crate::listed_sum::ListedSum;
 use anyhow::{Context, Result, bail, ensure};
 use std::io::BufRead;
 

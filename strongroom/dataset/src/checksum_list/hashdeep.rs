@@ -11,7 +11,8 @@
 
 use super::algorithm::{ALGORITHMS, NAMES, parse_sum};
 use super::lines::{is_remark, lines};
-use super::{ListedSum, excerpt, plain_word};
+use super::{excerpt, plain_word};
+use crate::listed_sum::ListedSum;
 use anyhow::{Context, Result, ensure};
 use std::io::BufRead;
 

@@ -6,7 +6,8 @@
 //! SHA256    9F86…    C:\data\name                                   Get-FileHash
 //! ```
 
-use super::{ListedSum, excerpt, parse_sum};
+use super::{excerpt, parse_sum};
+use crate::listed_sum::ListedSum;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use gateway::TextError;
 use std::io::BufRead;

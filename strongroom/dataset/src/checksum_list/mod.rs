@@ -21,6 +21,7 @@ mod table;
 mod tests;
 
 use super::findings::{Findings, Kind};
+use super::listed_sum::ListedSum;
 use super::source::Source;
 use super::spool::{Sorted, Spool};
 use algorithm::{ALGORITHMS, parse_sum};
@@ -29,25 +30,13 @@ use bag::Bag;
 use gateway::{BodyHasher, TextReader};
 use lines::Dialect;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Seek};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use types::attributes::ChecksumAlgorithm::Sha256;
 
-pub(super) use algorithm::{Algorithm, ListHasher};
-
 const NO_CHECKSUMS: &str = "it has no checksums";
-
-/// What a list says about one file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct ListedSum {
-    pub(super) name: String,
-    /// `None`: the list has no checksum that can be compared.
-    pub(super) sum: Option<(Algorithm, Vec<u8>)>,
-    pub(super) line: u64,
-}
 
 /// One list, or the manifests of a bag.
 pub(super) struct ChecksumList {

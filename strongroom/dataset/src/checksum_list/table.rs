@@ -1,7 +1,8 @@
 //! Lists as CSV: from `Export-Csv`, or from a spreadsheet with titles, other separators and further columns.
 
 use super::lines::MAX_LINE_BYTES;
-use super::{ALGORITHMS, ListedSum, parse_sum, plain_word};
+use super::{ALGORITHMS, parse_sum, plain_word};
+use crate::listed_sum::ListedSum;
 use anyhow::{Context, Result, bail, ensure};
 use csv::{ByteRecord, Reader, ReaderBuilder};
 use gateway::TextError;

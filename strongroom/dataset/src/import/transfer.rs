@@ -6,8 +6,8 @@
 use super::erased::{ErasedKey, Verdict, erased_keys};
 use super::parts::{PART_BYTES, PartUpload};
 use super::target::{NewObject, SOURCE_STAMP, StoredObject, Target, of_object, stamp_of};
-use crate::checksum_list::ListedSum;
 use crate::findings::{Findings, Kind};
+use crate::listed_sum::ListedSum;
 use crate::source::{FileReader, Piece, Source, SourceFile};
 use crate::spool::{Sorted, Spool};
 use crate::tags;

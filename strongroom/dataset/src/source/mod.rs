@@ -8,9 +8,9 @@ pub(super) mod failures;
 mod folder;
 pub(super) mod left_behind;
 
-use super::checksum_list::{ListHasher, ListedSum};
 use super::findings::{Findings, Kind};
-use super::matching::fold;
+use super::folded_name::fold;
+use super::listed_sum::{ListHasher, ListedSum};
 use super::spool::{Sorted, Spool};
 use anyhow::{Result, ensure};
 use bucket::SourceBucket;

@@ -1,0 +1,26 @@
+//! Names of files without the differences between machines: separators, capitals, normal forms and padding.
+
+use cli::client::label_names::composed;
+
+pub(super) const SEPARATORS: [char; 2] = ['/', '\\'];
+
+/// A name without what lists write differently.
+pub(super) fn fold(name: &str) -> String {
+    let parts = unpadded(name)
+        .split(SEPARATORS)
+        .filter(|part| !matches!(*part, "" | "."));
+    let parts: Vec<String> = parts.map(|part| nfc(&part.to_lowercase())).collect();
+    parts.join("/")
+}
+
+/// A name without the spaces that an editor or a table has left at the end of its line.
+pub(super) fn unpadded(name: &str) -> &str {
+    name.trim_end_matches([' ', '\t'])
+}
+
+pub(super) fn nfc(text: &str) -> String {
+    match text.is_ascii() {
+        true => text.to_owned(),
+        false => composed(text),
+    }
+}
