@@ -2,10 +2,12 @@
 //!
 //! Reading it needs neither the cluster nor the network, and finds every mistake at once.
 
+pub(crate) mod replication;
+
 use super::disk_folders;
-use super::replication::{self, Replication};
 use super::steps::quoted;
 use super::toml_reader::{Lined, Mistake, TomlReader};
+use replication::Replication;
 use server::certificates::s3_certificate::CertificateFiles;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -246,8 +248,7 @@ impl ClusterDescription {
                 "every metadata server has metadata_reader; at least one has to vote",
             );
         }
-        let replications =
-            replication::section::read(&mut reader, root, (&machines, &commands), folder);
+        let replications = replication::read(&mut reader, root, (&machines, &commands), folder);
         let mistakes = reader.into_mistakes();
         match profile {
             Some(profile) if mistakes.is_empty() => Ok(Self {

@@ -14,6 +14,7 @@
 #[macro_use]
 extern crate host;
 
+mod access_keys;
 mod classes;
 mod data_disks;
 mod description;
@@ -38,8 +39,8 @@ use cli::client::cluster::Cluster;
 use cli::output::json_text::write_json;
 use cluster_commands::state::health;
 use description::ClusterDescription;
+use description::replication::Replication;
 use host::stdout::write_line;
-use replication::Replication;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Does the steps of a plan, by the same commands as an operator does them by hand.
 
-use super::replication::keys;
+use super::access_keys;
 use super::steps::{Action, Input, NUMBER, Step};
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::cluster::Cluster;
@@ -105,7 +105,7 @@ pub(super) fn run_with_input(
             Zeroizing::new(read.with_context(|| format!("reading {}", file.display()))?)
         }
         Input::Text(file) => Zeroizing::new(files::read_text(file)?.into_bytes()),
-        Input::Keys { key, target_key } => keys::credentials(key, target_key)?,
+        Input::Keys { key, target_key } => access_keys::credentials(key, target_key)?,
         Input::Token(_) => bail!("only the cluster makes a token"),
     };
     run_there(shell, command, &input)

@@ -1,6 +1,6 @@
 //! One step of a plan, and how it is printed for an operator who does it by hand.
 
-use super::replication::keys::{SOURCE_PROFILE, TARGET_PROFILE};
+use super::access_keys::{SOURCE_PROFILE, TARGET_PROFILE};
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -2,7 +2,6 @@
 //!
 //! The files that they name are not opened here: an upgrade or a restore must work without the access keys at hand.
 
-use super::{Replication, Trust};
 use crate::description::{CommandTemplates, Machine, ports};
 use crate::toml_reader::{Lined, TomlReader};
 use cli::arguments::names::bucket_name;
@@ -31,6 +30,33 @@ const KEYS: [&str; 11] = [
 /// As `dataset replicate` has them.
 const MIN_BANDWIDTH: u64 = 64 * KIB;
 const MAX_INTERVAL_SECONDS: u64 = 86_400;
+
+/// One table of the file.
+#[derive(Debug)]
+pub(crate) struct Replication {
+    pub(crate) site: String,
+    /// The name of the machine that runs it. `None`: it is leaving.
+    pub(crate) server: Option<String>,
+    /// Empty: all that are approved for the site.
+    pub(crate) buckets: Vec<String>,
+    pub(crate) endpoint: String,
+    pub(crate) ca: Trust,
+    pub(crate) key: Lined<PathBuf>,
+    pub(crate) target_endpoint: String,
+    pub(crate) target_ca: Option<Lined<PathBuf>>,
+    pub(crate) target_key: Lined<PathBuf>,
+    /// In bytes a second.
+    pub(crate) bandwidth: Option<u64>,
+    pub(crate) interval_seconds: Option<u64>,
+}
+
+/// Who has signed the certificate of this site's gateway.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Trust {
+    Cluster,
+    System,
+    File(Lined<PathBuf>),
+}
 
 /// One table, while it is read.
 struct Section<'r, 'a> {

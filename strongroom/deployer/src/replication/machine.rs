@@ -1,6 +1,7 @@
 //! The service on a machine: its command lines, and what the machine has of it.
 
-use super::{FILES, Replication};
+use super::FILES;
+use crate::description::replication::Replication;
 use crate::description::{ClusterDescription, CommandTemplates, Machine, fill_named};
 use crate::perform::run_there;
 use crate::remote::AT_ONCE;

@@ -1,10 +1,9 @@
 //! Replication to other sites: a service for each table `[replication.SITE]` of the file.
 //!
 //! ```text
-//! section.rs   reads the tables
-//! keys.rs      the two access keys, from files beside the description
-//! machine.rs   asks the machines what they have, and restarts a service for an upgrade
-//! plan.rs      the steps from there to the file
+//! named_files.rs   checks the access keys and certificates that a table names
+//! machine.rs       asks the machines what they have, and restarts a service for an upgrade
+//! plan.rs          the steps from there to the file
 //! ```
 //!
 //! The service is a client, and no server: the cluster does not know it. Its machine has a folder, with the options in
@@ -13,15 +12,14 @@
 //!
 //! A secret travels only on standard input, into a file that nobody else may read.
 
-pub(super) mod keys;
 pub(crate) mod machine;
+mod named_files;
 pub(super) mod plan;
-pub(super) mod section;
 #[cfg(test)]
 mod tests;
 
-use super::toml_reader::Lined;
-use std::path::PathBuf;
+use crate::access_keys;
+use crate::description::replication::{Replication, Trust};
 
 /// The files in the folder of a service.
 const ENVIRONMENT: &str = "environment";
@@ -29,33 +27,6 @@ const CREDENTIALS: &str = "credentials";
 const CA: &str = "ca.pem";
 const TARGET_CA: &str = "target-ca.pem";
 const FILES: [&str; 4] = [ENVIRONMENT, CREDENTIALS, CA, TARGET_CA];
-
-/// One table of the file.
-#[derive(Debug)]
-pub(crate) struct Replication {
-    pub(crate) site: String,
-    /// The name of the machine that runs it. `None`: it is leaving.
-    server: Option<String>,
-    /// Empty: all that are approved for the site.
-    buckets: Vec<String>,
-    endpoint: String,
-    ca: Trust,
-    key: Lined<PathBuf>,
-    target_endpoint: String,
-    target_ca: Option<Lined<PathBuf>>,
-    target_key: Lined<PathBuf>,
-    /// In bytes a second.
-    bandwidth: Option<u64>,
-    interval_seconds: Option<u64>,
-}
-
-/// Who has signed the certificate of this site's gateway.
-#[derive(Debug, PartialEq, Eq)]
-enum Trust {
-    Cluster,
-    System,
-    File(Lined<PathBuf>),
-}
 
 impl Replication {
     /// What `{role}` stands for.
@@ -70,7 +41,7 @@ impl Replication {
             options.push("--all".to_owned());
         }
         options.push(format!("--target-endpoint {}", self.target_endpoint));
-        options.push(format!("--target-profile {}", keys::TARGET_PROFILE));
+        options.push(format!("--target-profile {}", access_keys::TARGET_PROFILE));
         options.extend(
             self.target_ca
                 .as_ref()
@@ -81,7 +52,7 @@ impl Replication {
         let mut lines = vec![
             format!("AWS_ENDPOINT_URL={}", self.endpoint),
             format!("AWS_SHARED_CREDENTIALS_FILE={CREDENTIALS}"),
-            format!("AWS_PROFILE={}", keys::SOURCE_PROFILE),
+            format!("AWS_PROFILE={}", access_keys::SOURCE_PROFILE),
         ];
         lines.extend((self.ca != Trust::System).then(|| format!("AWS_CA_BUNDLE={CA}")));
         lines.push(format!("REPLICATION_OPTIONS=\"{}\"", options.join(" ")));

@@ -4,8 +4,10 @@
 //! stopped service, which the next plan starts.
 
 use super::machine::{Installation, Service, look_at_all, on_every_machine};
-use super::{CA, CREDENTIALS, ENVIRONMENT, FILES, Replication, TARGET_CA, Trust, keys};
+use super::{CA, CREDENTIALS, ENVIRONMENT, FILES, TARGET_CA};
+use crate::access_keys;
 use crate::description::ClusterDescription;
+use crate::description::replication::{Replication, Trust};
 use crate::plan::Plan;
 use crate::steps::{Action, Input, Step, quoted};
 use anyhow::{Context, Result};
@@ -109,7 +111,7 @@ pub(super) fn wanted_files(
         replication.key.value.clone(),
         replication.target_key.value.clone(),
     );
-    let credentials = keys::credentials(&key, &target_key)?;
+    let credentials = access_keys::credentials(&key, &target_key)?;
     let mut files = vec![sent(
         CREDENTIALS,
         &credentials,
