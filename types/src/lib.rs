@@ -20,6 +20,7 @@
 //! | [`cluster_settings`] | what is equal on all metadata servers |
 //! | [`wire`] | messages between servers, and the services that answer them |
 //! | [`codec`] | how all of that is encoded |
+//! | [`wording`] | counts and lists in messages for people |
 //! | [`background`] | the mark of tasks and threads that a server cannot do without |
 //!
 //! This crate does no I/O, and uses neither clocks nor random numbers. It defines what is stored and sent. So the
@@ -49,6 +50,7 @@ pub mod size;
 pub mod storage_class;
 mod wall_time;
 pub mod wire;
+pub mod wording;
 
 pub use attributes::Attributes;
 pub use host_address::HostAddress;

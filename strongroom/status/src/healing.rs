@@ -2,6 +2,7 @@
 
 use types::size::{GIB, MIB};
 use types::wire::healing::{AwayDisk, HealingState, HealingStatus, Progress, Seconds};
+use types::wording::plural;
 
 /// Disks that one line names. The rest are counted.
 const NAMED_DISKS: usize = 6;
@@ -9,9 +10,9 @@ const NAMED_DISKS: usize = 6;
 pub fn lines(status: &HealingStatus) -> Vec<String> {
     let mut lines = away_lines(&status.away);
     for (name, unit, progress) in [
-        ("healing", "slots", status.healing),
-        ("moves", "slots", status.moves),
-        ("repair", "shards", status.repairs),
+        ("healing", "slot", status.healing),
+        ("moves", "slot", status.moves),
+        ("repair", "shard", status.repairs),
     ] {
         if progress.left > 0 {
             lines.push(format!("{name:<8} {}", progress_text(progress, unit)));
@@ -31,7 +32,7 @@ pub fn lines(status: &HealingStatus) -> Vec<String> {
     lines
 }
 
-/// "12 slots, 1.5 GiB to write: 200.0 MiB/s, 8 s left"
+/// "12 slots, 1.5 GiB to write: 200.0 MiB/s, 8 s left", for the unit "slot".
 pub fn progress_text(progress: Progress, unit: &str) -> String {
     let speed = match progress.seconds_left {
         Some(left) => format!(
@@ -42,7 +43,8 @@ pub fn progress_text(progress: Progress, unit: &str) -> String {
         None => "nothing is written now".to_owned(),
     };
     let bytes = size(progress.bytes_left.get());
-    format!("{} {unit}, {bytes} to write: {speed}", progress.left)
+    let left = plural(progress.left, unit, &format!("{unit}s"));
+    format!("{left}, {bytes} to write: {speed}")
 }
 
 /// One line for all disks to which the same happens.
@@ -93,14 +95,14 @@ mod tests {
         let status = HealingStatus {
             away: (1..=9).map(disk).collect(),
             healing: Progress::new(800, ByteCount::new(3000 * GIB), GIB / 2),
-            repairs: Progress::new(3, ByteCount::new(3 * MIB), 0),
+            repairs: Progress::new(1, ByteCount::new(3 * MIB), 0),
             ..HealingStatus::default()
         };
         let expected = [
             "away     disk1, disk2, disk3, disk4, disk5, disk6 and 2 more: being rebuilt on the other disks",
             "away     disk9: healing starts in 14 min 0 s",
             "healing  800 slots, 3000.0 GiB to write: 512.0 MiB/s, 1 h 40 min left",
-            "repair   3 shards, 3.0 MiB to write: nothing is written now",
+            "repair   1 shard, 3.0 MiB to write: nothing is written now",
         ];
         assert_eq!(lines(&status), expected);
     }

@@ -4,7 +4,7 @@ use super::capacity::Capacity;
 use super::checkup::{self, Level};
 use super::recovery;
 use super::status::{ClusterStatus, MetadataStatus, disk_state_text};
-use super::verdict::{AwayServer, Verdict, plural};
+use super::verdict::{AwayServer, Verdict};
 use host::size::size;
 use std::fmt;
 use types::NodeId;
@@ -12,6 +12,7 @@ use types::wire::checkup::GatewayState;
 use types::wire::redundancy::DiskContent;
 use types::wire::shard_store::DiskReport;
 use types::wire::upkeep::RepairBacklog;
+use types::wording::plural;
 
 impl ClusterStatus {
     fn write_safety(&self, f: &mut fmt::Formatter<'_>, verdict: &Verdict) -> fmt::Result {
@@ -28,22 +29,27 @@ impl ClusterStatus {
             )?,
             None => writeln!(f, "data     none stored")?,
             Some(0) => writeln!(f, "data     whole, but no further disk may fail")?,
-            Some(n @ 1..) => writeln!(f, "data     whole; {n} more disks may fail")?,
+            Some(n @ 1..) => writeln!(
+                f,
+                "data     whole; {} may fail",
+                plural(n.unsigned_abs().into(), "more disk", "more disks")
+            )?,
             Some(_) if self.away().is_empty() => writeln!(
                 f,
                 "data     NOT WHOLE: the shards of some objects are lost; see `strongroom unreadable ls`"
             )?,
             Some(n) => writeln!(
                 f,
-                "data     NOT WHOLE: {} disks too few for some objects; bring disks back",
-                -n
+                "data     NOT WHOLE: {} too few for some objects; bring disks back",
+                plural(n.unsigned_abs().into(), "disk", "disks")
             )?,
         }
         let uncompared = self.disks.iter().filter(|disk| disk.uncompared).count();
         if uncompared > 0 {
             writeln!(
                 f,
-                "         provisional: {uncompared} disks are still being compared with the metadata"
+                "         provisional: {} still being compared with the metadata",
+                plural(uncompared as u64, "disk is", "disks are")
             )?;
         }
         let needed = self.away().into_iter().filter(|disk| health.needs(*disk));
@@ -66,7 +72,9 @@ impl ClusterStatus {
             } else {
                 "waiting for disks".to_owned()
             };
-            writeln!(f, "repair   up to {shards} shards in {runs} runs: {left}")?;
+            let shards = plural(shards, "shard", "shards");
+            let runs = plural(runs, "run", "runs");
+            writeln!(f, "repair   up to {shards} in {runs}: {left}")?;
             for RepairBacklog { disk, shards, .. } in &health.repairs {
                 writeln!(f, "         {shards} on {disk}")?;
             }
@@ -77,8 +85,9 @@ impl ClusterStatus {
         if health.deletes + health.waiting > 0 {
             writeln!(
                 f,
-                "deleted  {} objects wait for the reclaim delay, {} slots for their disks",
-                health.waiting, health.deletes
+                "deleted  {} for the reclaim delay, {}",
+                plural(health.waiting, "object waits", "objects wait"),
+                plural(health.deletes, "slot for its disk", "slots for their disks")
             )?;
             if let Some(progress) = health.reclaiming {
                 writeln!(f, "         reclaiming is catching up: {progress}")?;
@@ -312,5 +321,19 @@ mod tests {
             !text.contains("server4") && !text.contains("disk1"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn one_of_a_kind_is_singular() {
+        let mut status = sound();
+        let health = status.health.as_mut().unwrap();
+        (health.tolerates, health.waiting, health.deletes) = (Some(1), 1, 1);
+        let text = status.to_string();
+        for line in [
+            "data     whole; 1 more disk may fail\n",
+            "deleted  1 object waits for the reclaim delay, 1 slot for its disk\n",
+        ] {
+            assert!(text.contains(line), "{line}{text}");
+        }
     }
 }

@@ -14,6 +14,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use types::wire::redundancy::{DiskContent, Redundancy};
 use types::wire::shard_store::{DiskReport, DiskState};
+use types::wording::plural;
 use types::{DiskId, NodeId};
 
 /// The answer to "Is my data safe?".
@@ -193,10 +194,6 @@ fn common_trouble(node: NodeId, disks: &[&DiskReport]) -> Option<&'static str> {
     reasons
         .find(explains)
         .or(hangs.then_some("hangs: all its disks are stalled"))
-}
-
-pub(crate) fn plural(count: u64, one: &str, many: &str) -> String {
-    format!("{count} {}", if count == 1 { one } else { many })
 }
 
 #[cfg(test)]

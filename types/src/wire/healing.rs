@@ -13,6 +13,7 @@
 use crate::id::{DiskId, GroupId, NodeId};
 use crate::placement::Slot;
 use crate::size::{ByteCount, MIB};
+use crate::wording::plural;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -243,12 +244,14 @@ impl fmt::Display for HealingState {
             ),
             Self::Unreadable { slots } => write!(
                 f,
-                "healing waits: {slots} slots have data that cannot be read without the disks that are away. Bring \
-                 disks back, or run `strongroom disk replace --lost`"
+                "healing waits: {} data that cannot be read without the disks that are away. Bring \
+                 disks back, or run `strongroom disk replace --lost`",
+                plural(*slots, "slot has", "slots have")
             ),
             Self::NoTarget { slots } => write!(
                 f,
-                "healing waits: no other disk can take {slots} slots. Add a disk on another server, or replace the disk"
+                "healing waits: no other disk can take {}. Add a disk on another server, or replace the disk",
+                plural(*slots, "slot", "slots")
             ),
         }
     }

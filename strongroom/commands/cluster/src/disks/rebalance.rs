@@ -12,6 +12,7 @@ use types::wire::AdminService;
 use types::wire::admin::{DiskSlots, SlotDistribution, SlotMoveBlocker};
 use types::wire::healing::Progress;
 use types::wire::metadata::MetadataError;
+use types::wording::plural;
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -59,7 +60,7 @@ pub fn run(options: Options) -> Result<()> {
     write_line(&slots_text(&slots))?;
     match moves.left {
         0 => Ok(()),
-        _ => write_line(&format!("left: {}", progress_text(moves, "slots"))),
+        _ => write_line(&format!("left: {}", progress_text(moves, "slot"))),
     }
 }
 
@@ -95,8 +96,8 @@ fn slots_text(slots: &SlotDistribution) -> String {
         false if slots.stopped => "; rebalancing is stopped until: strongroom rebalance start",
         false => "",
     };
-    let moving = slots.moving;
-    let mut text = format!("{}\n{moving} slots are moving{aim}", display::table(&rows));
+    let moving = plural(slots.moving, "slot is", "slots are");
+    let mut text = format!("{}\n{moving} moving{aim}", display::table(&rows));
     for SlotMoveBlocker { disk, why } in &slots.waiting {
         text += &format!("\n{disk}: {why}");
     }

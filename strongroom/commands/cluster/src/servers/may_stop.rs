@@ -16,6 +16,7 @@ use types::wire::AdminService;
 use types::wire::metadata::MetadataError;
 use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::stopping::{StopAnswer, StopQuestion};
+use types::wording::plural;
 
 /// Between two questions of a command that waits.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -60,8 +61,9 @@ pub(crate) fn run(cluster: &Cluster, asked: &Servers) -> Result<Exit> {
     } else {
         write_line(&named(&match (may_stop, answer.tolerates) {
             (true, Some(spare @ 0..)) => format!(
-                "yes: {} may stop now; afterwards {spare} more disks may fail",
-                list(&servers)
+                "yes: {} may stop now; afterwards {} may fail",
+                list(&servers),
+                plural(spare.unsigned_abs().into(), "more disk", "more disks")
             ),
             (true, _) => format!("yes: {} may stop now", list(&servers)),
             (false, _) => format!("NO: {}", harms(&servers, &answer)),
