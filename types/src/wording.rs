@@ -4,3 +4,23 @@
 pub fn plural(count: u64, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
+
+/// The first `named` items, and a count of the others. A single other item is named too, since its count is no shorter.
+pub fn short_list(items: impl ExactSizeIterator<Item: ToString>, named: usize) -> String {
+    let (named, rest) = match items.len().saturating_sub(named) {
+        0 | 1 => (items.len(), String::new()),
+        more => (named, format!(" and {more} more")),
+    };
+    Vec::from_iter(items.take(named).map(|item| item.to_string())).join(", ") + &rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_list_never_hides_a_single_item() {
+        let lists = [0, 1, 2, 3, 4].map(|count: u8| short_list(0..count, 2));
+        assert_eq!(lists, ["", "0", "0, 1", "0, 1, 2", "0, 1 and 2 more"]);
+    }
+}

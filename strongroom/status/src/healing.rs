@@ -2,7 +2,7 @@
 
 use types::size::{GIB, MIB};
 use types::wire::healing::{AwayDisk, HealingState, HealingStatus, Progress, Seconds};
-use types::wording::plural;
+use types::wording::{plural, short_list};
 
 /// Disks that one line names. The rest are counted.
 const NAMED_DISKS: usize = 6;
@@ -57,11 +57,7 @@ fn away_lines(away: &[AwayDisk]) -> Vec<String> {
         }
     }
     let line = |(state, disks): (&HealingState, Vec<&AwayDisk>)| {
-        let names = disks.iter().take(NAMED_DISKS).map(|it| it.disk.to_string());
-        let mut names = names.collect::<Vec<_>>().join(", ");
-        if disks.len() > NAMED_DISKS {
-            names += &format!(" and {} more", disks.len() - NAMED_DISKS);
-        }
+        let names = short_list(disks.iter().map(|it| it.disk), NAMED_DISKS);
         format!("away     {names}: {state}")
     };
     alike.into_iter().map(line).collect()

@@ -8,6 +8,7 @@
 use super::healing::Seconds;
 use super::jobs::JobRecord;
 use crate::id::{DiskId, NodeId};
+use crate::wording::short_list;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -165,21 +166,13 @@ impl Trouble {
     pub fn points_at(&self, node: NodeId) -> bool {
         self.server == node || self.symptom.part() == "link" && self.peers == [node]
     }
-
-    fn peer_names(&self) -> String {
-        let named = self.peers.iter().take(NAMED_PEERS).map(NodeId::to_string);
-        let named = named.collect::<Vec<_>>().join(", ");
-        match self.peers.len().saturating_sub(NAMED_PEERS) {
-            0 => named,
-            more => format!("{named} and {more} more"),
-        }
-    }
 }
 
 /// The culprit, since when, and the likely cause.
 impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (server, peers, time) = (self.server, self.peer_names(), Seconds(self.seconds));
+        let peers = short_list(self.peers.iter(), NAMED_PEERS);
+        let (server, time) = (self.server, Seconds(self.seconds));
         let (links, have, place) = match self.peers.len() {
             1 => (
                 format!("the link between {server} and {peers}"),

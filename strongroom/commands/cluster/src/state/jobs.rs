@@ -16,6 +16,7 @@ use types::wire::JobList;
 use types::wire::healing::Seconds;
 use types::wire::jobs::{JobRecord, JobState, ServerJobs};
 use types::wire::metadata::MetadataError;
+use types::wording::short_list;
 
 /// A line names so many servers.
 const NAMED_SERVERS: usize = 2;
@@ -96,7 +97,7 @@ fn overview(servers: &[ServerJobs]) -> String {
         let time = (state != JobState::Idle).then(|| Seconds(seconds).to_string());
         rows.push(vec![
             name.clone(),
-            some_names(&servers),
+            named(&short_list(servers.iter(), NAMED_SERVERS)),
             state.name().to_owned(),
             time.unwrap_or_default(),
             detail.to_owned(),
@@ -133,15 +134,6 @@ fn error_text(job: &JobRecord) -> &str {
         .as_ref()
         .filter(|error| !error.text.is_empty());
     error.map_or("only operators see the error", |error| &error.text)
-}
-
-fn some_names(servers: &BTreeSet<NodeId>) -> String {
-    let first = servers.iter().take(NAMED_SERVERS).map(NodeId::to_string);
-    let first = named(&first.collect::<Vec<_>>().join(", "));
-    match servers.len().saturating_sub(NAMED_SERVERS) {
-        0 => first,
-        more => format!("{first} and {more} more"),
-    }
 }
 
 #[cfg(test)]
