@@ -94,6 +94,14 @@ impl ServerArg {
         Ok(self.all(&self.names(cluster)?, Among::All)?)
     }
 
+    /// The error for an id that the cluster does not have. Resolving checks only names.
+    pub fn unknown(&self) -> UnknownServer {
+        UnknownServer(format!(
+            "the cluster has no server {:?}. List names and numbers with `strongroom server ls`",
+            self.0
+        ))
+    }
+
     /// A number is always an id, so it needs no names.
     fn is_number(&self) -> bool {
         self.0.starts_with(|first: char| first.is_ascii_digit()) && self.0.parse::<NodeId>().is_ok()

@@ -44,10 +44,7 @@ pub fn run(Options { node, cluster }: &Options) -> Result<()> {
     if let Some(node) = node {
         let chosen = node.resolve_all(cluster)?;
         servers.retain(|it| chosen.contains(&it.server));
-        ensure!(
-            !servers.is_empty(),
-            "the cluster has no such server: strongroom server ls"
-        );
+        ensure!(!servers.is_empty(), node.unknown());
     }
     if cluster.json {
         let each = |it: &ServerJobs| json!({ "node": it.server, "role": it.role, "jobs": it.jobs });
