@@ -10,7 +10,7 @@ use std::fmt;
 use types::NodeId;
 use types::wire::checkup::GatewayState;
 use types::wire::redundancy::DiskContent;
-use types::wire::shard_store::DiskReport;
+use types::wire::shard_store::{DiskReport, DiskState};
 use types::wire::upkeep::RepairBacklog;
 use types::wording::plural;
 
@@ -129,15 +129,16 @@ impl fmt::Display for ClusterStatus {
             )?;
             self.write_safety(f, &verdict)?;
             if let Some(space) = self.capacity {
-                writeln!(f, "space    {}", space_text(space))?;
+                writeln!(f, "space    {}", space_text(space, self.disks.iter()))?;
             }
             for of in &self.classes {
                 let (class, disks) = (of.class, plural(of.disks.len() as u64, "disk", "disks"));
+                let reports = self.disks.iter().filter(|it| of.disks.contains(&it.disk));
                 match of.profile {
                     Some(profile) => writeln!(
                         f,
                         "{class:<8} {disks} at {profile}: {}",
-                        space_text(of.capacity)
+                        space_text(of.capacity, reports)
                     ),
                     None => writeln!(
                         f,
@@ -236,7 +237,7 @@ impl ClusterStatus {
             |disk: &&DiskReport| away.iter().all(|server| disk.node != Some(server.node));
         for disk in self.disks.iter().filter(is_shown) {
             let (state, why) = disk_state_text(disk);
-            let (shards, used, free) = (disk.shards, mebibytes(disk.used), mebibytes(disk.free));
+            let [shards, used, free] = disk_figures(disk);
             let name = disk.node.and_then(|node| names.name(node));
             writeln!(
                 f,
@@ -250,7 +251,7 @@ impl ClusterStatus {
     }
 }
 
-fn space_text(space: Capacity) -> String {
+fn space_text<'a>(space: Capacity, disks: impl Iterator<Item = &'a DiskReport>) -> String {
     let [free, usable, used, raw] = [
         space.usable_free,
         space.usable,
@@ -258,7 +259,23 @@ fn space_text(space: Capacity) -> String {
         space.raw_used + space.raw_free,
     ]
     .map(size);
-    format!("{free} of {usable} free for objects; on the disks {used} of {raw} are used")
+    let (serving, others): (Vec<_>, Vec<_>) = disks.partition(|it| it.state == DiskState::Serving);
+    let lacks_only_disks =
+        space.usable_free == 0 && !others.is_empty() && serving.iter().all(|it| !it.full);
+    let room = match lacks_only_disks {
+        true => "too few disks serve to use the free space".to_owned(),
+        false => format!("{free} of {usable} free for objects"),
+    };
+    format!("{room}; on the disks {used} of {raw} are used")
+}
+
+/// Its shards, and the MiB that are used and free. A disk that cannot be asked reports zeros.
+fn disk_figures(disk: &DiskReport) -> [String; 3] {
+    let figures = [disk.shards, mebibytes(disk.used), mebibytes(disk.free)];
+    match disk.is_readable() || figures != [0; 3] {
+        true => figures.map(|figure| figure.to_string()),
+        false => ["-"; 3].map(str::to_owned),
+    }
 }
 
 fn content_text(content: Option<DiskContent>) -> String {
@@ -335,5 +352,23 @@ mod tests {
         ] {
             assert!(text.contains(line), "{line}{text}");
         }
+    }
+
+    #[test]
+    fn missing_disks_do_not_look_like_full_disks() {
+        let mut status = sound();
+        status.capacity = Some(Capacity {
+            raw_free: 4 << 30,
+            ..Capacity::default()
+        });
+        for at in [1, 4] {
+            lose(&mut status, at, "it is empty", 9);
+        }
+        let text = status.to_string();
+        let line = "too few disks serve to use the free space; on the disks 0 B of 4.0 GiB";
+        assert!(text.contains(line), "{text}");
+        assert_eq!(text.matches("- MiB free  absent").count(), 2, "{text}");
+        status.disks[0].full = true;
+        assert!(status.to_string().contains("space    0 B of"), "{status}");
     }
 }
