@@ -236,7 +236,14 @@ impl ClusterStatus {
         let is_shown =
             |disk: &&DiskReport| away.iter().all(|server| disk.node != Some(server.node));
         for disk in self.disks.iter().filter(is_shown) {
-            let (state, why) = disk_state_text(disk);
+            let (state, mut why) = disk_state_text(disk);
+            // The number in the name of a folder need not be the id of its disk.
+            if let Some(folder) = &disk.folder
+                && disk.state != DiskState::Serving
+                && !why.contains(folder)
+            {
+                why = format!("{folder}: {why}");
+            }
             let [shards, used, free] = disk_figures(disk);
             let name = disk.node.and_then(|node| names.name(node));
             writeln!(
@@ -370,5 +377,19 @@ mod tests {
         assert_eq!(text.matches("- MiB free  absent").count(), 2, "{text}");
         status.disks[0].full = true;
         assert!(status.to_string().contains("space    0 B of"), "{status}");
+    }
+
+    #[test]
+    fn a_disk_that_does_not_serve_names_its_folder_once() {
+        for why in ["it is gone", "/data/disk-1: it is gone"] {
+            let mut status = sound();
+            status.disks[1].folder = Some("/data/disk-1".to_owned());
+            status.disks[1].state = DiskState::Failed(why.to_owned());
+            let text = status.to_string();
+            assert!(
+                text.contains("failed   /data/disk-1: it is gone\n"),
+                "{text}"
+            );
+        }
     }
 }
