@@ -212,14 +212,16 @@ fn show_request(
     }
     let number = all(cluster)?.last().map(|last| last.number);
     let number = number.context("the destruction is gone")?;
+    let numbering =
+        "Destructions and requests for approval are numbered together, so their numbers have gaps.";
     match cluster.json {
         true => write_json(&json!({ "waiting": false, "number": number })),
         false if after_ms == 0 => write_line(&format!(
-            "{}destruction {number} begins now. Follow it with: strongroom destroy status",
+            "{}destruction {number} begins now. Follow it with: strongroom destroy status\n{numbering}",
             chosen.to_text()
         )),
         false => write_line(&format!(
-            "{}destruction {number} begins in {}. Until then: strongroom destroy cancel {number}",
+            "{}destruction {number} begins in {}. Until then: strongroom destroy cancel {number}\n{numbering}",
             chosen.to_text(),
             exact_duration(after_ms)
         )),
