@@ -6,9 +6,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What no search for copies finds, for people.
-pub const UNKNOWN_COPIES: &str = "copies that clients have downloaded or uploaded again, copies that were made below \
-    feature level 8, and the objects from which the data itself was copied";
+/// What no search for copies finds, for people. A cluster keeps records of copies from feature level 8 on.
+pub const UNKNOWN_COPIES: &str = "copies that clients have downloaded or uploaded again, any copies that were made \
+    before the cluster kept records of copies, and the objects from which the data itself was copied";
 
 /// A bucket that has a copy, in an object, a data set version or an unfinished upload.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
