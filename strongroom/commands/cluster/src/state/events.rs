@@ -7,6 +7,7 @@ use cli::output::display::table;
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::date::exact_date;
+use host::duration::exact_duration;
 use host::stdout::write_line;
 use serde_json::{Value, json};
 use types::wire::EventLog;
@@ -60,7 +61,7 @@ pub fn run(options: &Options) -> Result<()> {
         vec![
             exact_date(logged.time),
             kind_of(logged).1.to_owned(),
-            sentence(logged),
+            sentence(&for_people(logged.clone())),
         ]
     };
     rows.extend(events.iter().map(row));
@@ -100,6 +101,48 @@ fn sentence(logged: &LoggedEvent) -> String {
     named(&sentence)
 }
 
+/// The log has a change as the name and the arguments of its call. This puts switches and times into words.
+fn for_people(mut logged: LoggedEvent) -> LoggedEvent {
+    let event = &mut logged.event;
+    if event.kind == EventKind::Change {
+        (event.text, event.detail) = change_in_words(&event.text, &event.detail);
+    }
+    logged
+}
+
+fn change_in_words(call: &str, arguments: &str) -> (String, String) {
+    // What an operator has written stays as it is.
+    if arguments.contains('"') {
+        return (call.to_owned(), arguments.to_owned());
+    }
+    let (mut action, mut details) = (call, Vec::new());
+    for argument in arguments.split(", ") {
+        match (call, argument) {
+            ("pause repairs", "paused true") | ("drain disk", "drain true") => {}
+            ("pause repairs", "paused false") => action = "resume repairs",
+            ("drain disk", "drain false") => action = "stop draining",
+            ("balance", "on true") => action = "start rebalancing",
+            ("balance", "on false") => action = "stop rebalancing",
+            _ => details.push(time_in_words(argument).unwrap_or_else(|| argument.to_owned())),
+        }
+    }
+    (action.to_owned(), details.join(", "))
+}
+
+/// `after ms 259200000` as `after 3d`.
+fn time_in_words(argument: &str) -> Option<String> {
+    let (name, count) = argument.rsplit_once(' ')?;
+    let count: u64 = count.parse().ok()?;
+    let (name, ms) = match name {
+        "seconds" => ("for", count.checked_mul(1000)?),
+        name => (name.strip_suffix(" ms")?, count),
+    };
+    Some(match ms > 0 && ms.is_multiple_of(60_000) {
+        true => format!("{name} {}", exact_duration(ms)),
+        false => format!("{name} {}s", ms as f64 / 1000.0),
+    })
+}
+
 fn event_json(logged: &LoggedEvent) -> Value {
     json!({
         "number": logged.number,
@@ -110,4 +153,27 @@ fn event_json(logged: &LoggedEvent) -> Value {
         "operator": logged.event.operator,
         "text": sentence(logged),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn switches_and_times_are_put_into_words() {
+        let quoted = r#"rack "a, seconds 60, b""#;
+        for (call, arguments, action, detail) in [
+            ("destroy", "after ms 259200000", "destroy", "after 3d"),
+            ("destroy", "after ms 0", "destroy", "after 0s"),
+            ("create token", "seconds 90", "create token", "for 90s"),
+            ("pause repairs", "paused true", "pause repairs", ""),
+            ("pause repairs", "paused false", "resume repairs", ""),
+            ("drain disk", "disk7, drain false", "stop draining", "disk7"),
+            ("approve", "number 3", "approve", "number 3"),
+            ("set rack", quoted, "set rack", quoted),
+        ] {
+            let expected = (action.to_owned(), detail.to_owned());
+            assert_eq!(change_in_words(call, arguments), expected);
+        }
+    }
 }
