@@ -5,7 +5,7 @@ use cli::client::cluster::Cluster;
 use host::stdout::write_data;
 use std::collections::BTreeMap;
 use std::thread;
-use types::HostAddress;
+use types::{HostAddress, NodeId};
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -45,6 +45,10 @@ fn of_all(cluster: &Cluster, names: &[String]) -> Result<String> {
     let members = cluster
         .members()
         .inspect_err(|error| eprintln!("strongroom: {error:#}"));
+    let metadata = match members {
+        Ok(_) => cluster.metadata_addresses().unwrap_or_default(),
+        Err(_) => BTreeMap::new(),
+    };
     for member in members.unwrap_or_default() {
         let is_listed =
             |at: &HostAddress| questions.iter().any(|(place, _)| *place == at.to_string());
@@ -82,10 +86,24 @@ fn of_all(cluster: &Cluster, names: &[String]) -> Result<String> {
             }
         }
     }
+    for node in left_out(metadata.into_keys(), &servers) {
+        eprintln!(
+            "strongroom: no metrics of the metadata server {node}: it answers at no address under `admin` in {}",
+            cluster.file().display()
+        );
+    }
     let servers = servers
         .iter()
         .map(|(name, text)| format!("# {name}\n{text}"));
     Ok(servers.collect::<Vec<_>>().join("\n"))
+}
+
+/// The metadata servers that are not among the answers. Only the connection file can have their admin addresses.
+fn left_out(
+    metadata: impl Iterator<Item = NodeId>,
+    answers: &BTreeMap<String, String>,
+) -> impl Iterator<Item = NodeId> {
+    metadata.filter(|node| !answers.contains_key(&node.to_string()))
 }
 
 /// The server's name, as its metrics tell it.
@@ -123,5 +141,13 @@ mod tests {
         assert_eq!(chosen, "# HELP a_b Text\n# TYPE a_b gauge\na_b 1");
         assert_eq!(select(text, &[]), text.trim_end());
         assert_eq!(server_name(text), Some("server4"));
+    }
+
+    #[test]
+    fn metadata_servers_without_an_answer_are_noticed() {
+        let answers =
+            BTreeMap::from(["server2", "server4"].map(|it| (it.to_owned(), String::new())));
+        let missing = left_out((1..=3).map(NodeId::new), &answers);
+        assert_eq!(Vec::from_iter(missing), [1, 3].map(NodeId::new));
     }
 }
