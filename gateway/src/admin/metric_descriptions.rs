@@ -1,4 +1,4 @@
-//! The descriptions of all metrics, which Prometheus shows beside their names. `docs/operating/monitoring.md` has more
+//! The descriptions of all metrics, which Prometheus shows beside their names. `docs/reference/metrics.md` has more
 //! details.
 
 /// The metrics of all processes.
@@ -443,6 +443,8 @@ mod tests {
             "metadata/state",
             "jobs",
             "metadata/raft",
+            "metadata/core",
+            "metadata/audit",
             "metadata/service",
             "client",
             "rpc",

@@ -1,76 +1,60 @@
 //! The metadata service: names, placement and keys of a cluster.
 //!
 //! ```text
-//! gateway -> endpoint -> MetadataServer -> Raft -> apply -> rows
-//!                         | seals                            |
-//!                         +------ linearizable reads --------+
+//! gateway -> endpoint -> routes -> a part -> Core -> Raft -> apply -> rows
+//!                                             `-- linearizable reads --'
 //! ```
 //!
 //! The service seals and opens values. The log and the rows hold only sealed values and wrapped keys. A request becomes
 //! a [`Proposal`] that carries everything it needs: time, ids, sealed attributes, wrapped keys. The state machine alone
 //! decides what a request may do, in the same way on every server.
 //!
-//! | module | job |
-//! | --- | --- |
-//! | [`keyring`], [`server_secrets`] | bucket keys in memory; this server's key files |
-//! | `server` | proposes commands; what a server holds |
-//! | `reads` | linearizable reads beside commits; the cache of buckets and keys; whether the server is busy |
-//! | `upkeep` | what storage servers pull and report; which disk has which slots |
-//! | `objects`, `accounts`, `usage` | what gateways ask |
-//! | `transfers` | other sites, and what leaves for them or arrives from them |
-//! | `shares` | weights and ceilings, and how they are divided among gateways |
-//! | `named_keys` | keys to which clients bind objects |
-//! | `audit` | records who asks for what, before it is answered |
-//! | `events` | the log of events; what is lost with disks that are away |
-//! | `checkup` | whether gateways and replicas work now; whether servers may stop |
-//! | `cluster_settings` | the settings that this server runs with; how operators change them |
-//! | `leader` | what the leader does each second: clock, sweeps, key rotation |
-//! | [`disk_copy`] | the copy of the metadata on the data disks: how it is kept, and found again |
-//! | `registrar` | what operators ask; how servers join; certificates, ring keys, backups |
-//! | `endpoint` | the socket: routes by path and role, limits by label or node |
+//! Each part is a type with private state. It holds the [`Core`] and the parts that it calls, and starts its own jobs.
 //!
-//! Three crates lie below it: `metadata-state` (rows, commands and what a command does to rows), `metadata-raft` (one
-//! order of commands on every server) and `metadata-trail` (the files of the audit).
-//! This crate re-exports what others need of them.
+//! | part | job | calls |
+//! | --- | --- | --- |
+//! | [`Accounts`] | users, access keys, policies, roles, sessions | |
+//! | [`Keys`] | rotation of bucket keys, relabelling, named keys | |
+//! | [`Objects`] | buckets, objects, uploads, data set versions | keys |
+//! | [`Usage`] | quotas and fair shares | |
+//! | [`Recovery`] | the state of backups; the [copy on the data disks](disk_copy) | |
+//! | [`Fleet`] | disks, groups, repair tasks, moves, healing | |
+//! | [`Transfers`] | other sites | objects |
+//! | [`Recoder`] | recoding and storage classes | fleet |
+//! | [`Reclaimer`] | sweeps and lifecycle rules | recoder, recovery |
+//! | [`Destructions`] | destruction and erasure | keys, objects, transfers, audit |
+//! | [`Health`] | `status`, the checkup, the watch for events | fleet, recoder, recovery, transfers |
+//!
+//! [`MetadataServer`] puts them together. Above it, the [`Registrar`] keeps the membership (joining, certificates, ring
+//! keys, backups) and answers operators. `endpoint` is the socket: it routes by path and role, and limits by label or node.
+//!
+//! Below lie `metadata-audit`, `metadata-core`, `metadata-raft` (one order of commands on every server) and
+//! `metadata-state` (rows, and what a command does to them). This crate re-exports what others need of them.
 
 mod accounts;
-mod audit;
-mod base;
-mod cluster_keys;
-mod config;
 mod destruction;
 mod endpoint;
-mod errors;
 mod fleet;
 mod health;
-pub mod keyring;
 mod keys;
-mod known_settings;
 mod limits;
 mod objects;
-mod peer_calls;
 mod reclaim;
 mod recoder;
 mod recovery;
 mod registrar;
 mod routes;
-mod rows;
 mod server;
-pub mod server_secrets;
 mod transfers;
 mod usage;
 mod walker;
 
-pub use audit::{AuditSink, RecordSelection, TrailCheck, TrailReading};
 pub use endpoint::{replica, replica_supervisor, request_router};
-pub use keyring::sealed_values;
+pub use metadata_audit::{AuditSink, RecordSelection, TrailCheck, TrailReading};
+pub use metadata_core::keyring::sealed_values;
 pub use objects::write_condition;
 
 pub use accounts::Accounts;
-pub use audit::Audit;
-pub use base::Core;
-pub use cluster_keys::{ClusterKeys, OpenKeysError};
-pub use config::{Pace, ServerConfig};
 pub use destruction::Destructions;
 pub use endpoint::replica::{Replica, ReplicaConfig, ReplicaError};
 pub use endpoint::replica_supervisor::ReplicaSupervisor;
@@ -79,10 +63,14 @@ pub use fleet::Fleet;
 pub use fleet::bootstrap::BootstrapError;
 pub use fleet::shard_inventory::ShardInventory;
 pub use health::Health;
-pub use keyring::Keyring;
 pub use keys::Keys;
-pub use known_settings::KnownSettings;
 pub use limits::{MAX_ATTRIBUTES, MAX_LABEL_IDS, MAX_OWNER, MAX_SEALED};
+pub use metadata_audit::Audit;
+pub use metadata_core::Core;
+pub use metadata_core::KnownSettings;
+pub use metadata_core::keyring::Keyring;
+pub use metadata_core::{ClusterKeys, OpenKeysError};
+pub use metadata_core::{Pace, ServerConfig};
 pub use objects::Objects;
 pub use objects::tags::{MAX_BUCKET_TAG_BYTES, MAX_TAGS};
 pub use reclaim::Reclaimer;
@@ -97,6 +85,7 @@ pub use server::MetadataServer;
 pub use transfers::Transfers;
 pub use usage::Usage;
 
+pub use metadata_core::{keyring, server_secrets};
 pub use metadata_raft as raft;
 pub use metadata_raft::replicated_log::{self, LogError, ReplicatedLog, RowRead};
 pub use metadata_trail as trail;

@@ -1,8 +1,6 @@
 //! Which part answers each call of gateways and storage servers. A call that is missing here does not compile.
 
 use crate::accounts::Accounts;
-use crate::audit::Audit;
-use crate::base::Core;
 use crate::destruction::Destructions;
 use crate::fleet::Fleet;
 use crate::health::Health;
@@ -12,6 +10,8 @@ use crate::recoder::Recoder;
 use crate::server::MetadataServer;
 use crate::transfers::Transfers;
 use crate::usage::Usage;
+use metadata_audit::Audit;
+use metadata_core::Core;
 use types::attributes::WritePurpose;
 use types::wire::metadata::{CallRepetition, CommitObject, MetadataError, WallTime};
 

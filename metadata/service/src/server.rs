@@ -1,13 +1,9 @@
 //! Puts the parts of the service together. Each gets the parts that it calls, and no others.
 
 use crate::accounts::Accounts;
-use crate::audit::Audit;
-use crate::base::Core;
-use crate::config::ServerConfig;
 use crate::destruction::Destructions;
 use crate::fleet::Fleet;
 use crate::health::Health;
-use crate::keyring::Keyring;
 use crate::keys::Keys;
 use crate::objects::Objects;
 use crate::reclaim::Reclaimer;
@@ -16,6 +12,9 @@ use crate::recovery::Recovery;
 use crate::transfers::Transfers;
 use crate::usage::Usage;
 use jobs::Jobs;
+use metadata_audit::Audit;
+use metadata_core::keyring::Keyring;
+use metadata_core::{Core, ServerConfig};
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::store::{Store, StoreError};
 use std::sync::Arc;

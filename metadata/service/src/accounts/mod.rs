@@ -5,8 +5,8 @@ mod roles;
 pub(crate) mod temporary_keys;
 mod users;
 
-use crate::base::Core;
 use jobs::Schedule;
+use metadata_core::Core;
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;

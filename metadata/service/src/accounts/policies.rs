@@ -2,8 +2,8 @@
 
 use super::Accounts;
 use super::users::{cluster, random_user_id};
-use crate::keyring::accounts::description_of;
 use bytes::Bytes;
+use metadata_core::keyring::accounts::description_of;
 use metadata_state::command::{ClusterCommand, PolicyCommand, SealedPolicy};
 use metadata_state::queries::policies::{
     AppliedPolicy, attachments_of, policies_of, policy_holder,

@@ -2,8 +2,8 @@
 
 use super::Accounts;
 use super::users::{cluster, owned_by, random_user_id};
-use crate::keyring::accounts::{DESCRIPTION, TRUST};
 use bytes::Bytes;
+use metadata_core::keyring::accounts::{DESCRIPTION, TRUST};
 use metadata_state::command::{ClusterCommand, PolicyCommand, RoleCommand};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{ROLES, RoleRow};

@@ -8,10 +8,10 @@
 //! user.
 
 use super::Accounts;
-use crate::base::random;
-use crate::errors::{unavailable, unexpected_reply};
-use crate::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
 use bytes::Bytes;
+use metadata_core::errors::{unavailable, unexpected_reply};
+use metadata_core::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
+use metadata_core::random;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::policies::{AppliedPolicy, all_groups, policies_for_user};

@@ -7,12 +7,12 @@ mod rewrites;
 pub(crate) mod steps;
 pub(crate) mod targets;
 
-use crate::audit::Audit;
-use crate::base::Core;
 use crate::keys::Keys;
 use crate::objects::Objects;
 use crate::transfers::Transfers;
 use jobs::Schedule;
+use metadata_audit::Audit;
+use metadata_core::Core;
 use std::sync::Arc;
 use std::time::Duration;
 use steps::Destruction;

@@ -1,10 +1,10 @@
 //! Seals the rows that take the place of an object version with an erased record.
 
 use super::Destructions;
-use crate::base::random;
-use crate::errors::report_damaged;
-use crate::keyring::BucketKey;
 use bytes::Bytes;
+use metadata_core::errors::report_damaged;
+use metadata_core::keyring::BucketKey;
+use metadata_core::random;
 use metadata_state::command::{Commit, ReplaceVersion, TransferCommand};
 use metadata_state::queries::erasure::queue::{self, due_erasure};
 use metadata_state::queries::erasure::rows_of_version;

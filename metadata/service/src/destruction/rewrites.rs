@@ -1,7 +1,7 @@
 //! Tells gateways which version of a shard an erasure waits for, and takes their verdicts.
 
 use super::Destructions;
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;

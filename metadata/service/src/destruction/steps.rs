@@ -16,11 +16,11 @@
 
 use super::Destructions;
 use super::targets::{TargetSearch, UnsealedTarget, unsealed_targets};
-use crate::base::DELETIONS_HELD;
-use crate::peer_calls::RingErasure;
-use crate::rows::versions;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::DELETIONS_HELD;
+use metadata_core::peer_calls::RingErasure;
+use metadata_core::rows::versions;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::{
     ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep,

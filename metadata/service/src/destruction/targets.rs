@@ -6,10 +6,10 @@
 
 use super::Destructions;
 use super::erasure::KeyWalk;
-use crate::keyring::targets::DestroyedTarget;
 use crate::walker::Walker;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, dead_records};

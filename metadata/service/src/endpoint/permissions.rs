@@ -41,8 +41,8 @@ pub(super) fn is_allowed(role: Role, path: &str, call: Option<&CallSpec>) -> boo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::{audit_kind, audit_rule};
     use crate::request_router::ADMITTED_ROLES;
+    use metadata_audit::{audit_kind, audit_rule};
     use std::collections::BTreeSet;
     use types::wire::{all_calls, find_call};
 

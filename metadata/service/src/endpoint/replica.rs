@@ -1,13 +1,15 @@
 //! A metadata server: its log, the service on top of it, and the socket for both.
 
 use super::request_router::{ADMITTED_ROLES, RequestRouter};
-use crate::audit::state::CallAudit;
+use crate::MetadataServer;
 use crate::recovery::config::RegistrarConfig;
 use crate::registrar::Registrar;
-use crate::server_secrets::ServerSecrets;
-use crate::{Keyring, MetadataServer, ServerConfig};
 use ca::{Credentials, PeerCertificate};
 use disk::DiskIo;
+use metadata_audit::CallAudit;
+use metadata_core::ServerConfig;
+use metadata_core::keyring::Keyring;
+use metadata_core::server_secrets::ServerSecrets;
 use metadata_raft::{InitializeError, Network, NodeConfig, RaftNode, StartError};
 use metadata_state::store::{OpenOutcome, RowCacheConfig, Store, StoreError};
 use metadata_state::tables::RING_KEY;

@@ -24,16 +24,16 @@ use super::label_scoped::LabelScoped;
 use super::node_scoped::NodeScoped;
 use super::permissions::is_allowed;
 use crate::MetadataServer;
-use crate::audit::recording::PendingRecord;
-use crate::peer_calls::{
-    BACKUPS_PATH, ERASED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
-    RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
-};
 use crate::recovery::config::RegistrarConfig;
 use crate::registrar::{CallerEnrolment, CallingOperator, Registrar};
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use metadata_audit::PendingRecord;
+use metadata_core::peer_calls::{
+    BACKUPS_PATH, ERASED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
+    RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
+};
 use metadata_raft::{Network, RaftCallHandler};
 use metadata_state::feature_level;
 use parking_lot::Mutex;

@@ -2,7 +2,7 @@
 
 use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::apply::MAX_GROUPS;
 use metadata_state::command::{
     ClusterCommand, Command, GroupSummary, MAX_COMMAND_BYTES, NamespaceCommand,

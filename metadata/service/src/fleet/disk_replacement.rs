@@ -9,8 +9,8 @@
 //! gets its share as any new disk does (`following.rs`).
 
 use super::Fleet;
-use crate::base::run_to_completion;
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
+use metadata_core::run_to_completion;
 use metadata_state::apply::MAX_SWAPS;
 use metadata_state::command::{ClusterCommand, Command, MemberSwap, NamespaceCommand};
 use metadata_state::placement::replacement_planner::{self, ReplacementStep};

@@ -9,9 +9,9 @@ use super::unreadable_objects::{
 };
 use super::wanted_chunks::chunks_with;
 use super::{Fleet, unreadable_uploads};
-use crate::base::Core;
 use crate::recovery::disk_copy::disks::CopyDisks;
 use crate::recovery::disk_copy::placement::DiskMap;
+use metadata_core::Core;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::versions::VersionCursor;

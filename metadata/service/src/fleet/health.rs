@@ -9,7 +9,7 @@
 use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
 use super::repair_tally::{RepairTally, TallyBuilder};
-use crate::base::run_to_completion;
+use metadata_core::run_to_completion;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BLOBS;
 use std::collections::BTreeSet;

@@ -39,9 +39,9 @@ pub(crate) mod unreadable_objects;
 mod unreadable_uploads;
 mod wanted_chunks;
 
-use crate::base::Core;
 use disk_reports::DiskReports;
 use jobs::Schedule;
+use metadata_core::Core;
 use parking_lot::Mutex;
 use placement_index::PlacementIndex;
 use repair_tally::RepairTally;

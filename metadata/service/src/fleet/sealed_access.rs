@@ -1,7 +1,7 @@
 //! Seals the list of who has access. Storage servers keep it for a restore.
 
 use super::Fleet;
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::restore::access_list::{AccessHolders, AccessList};
 use metadata_state::restore::noted_buckets::{SettingDocuments, WantedSetting};
 use std::sync::Arc;

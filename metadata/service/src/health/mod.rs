@@ -3,7 +3,6 @@
 pub(crate) mod checkup;
 mod events;
 
-use crate::base::Core;
 use crate::fleet::Fleet;
 use crate::recoder::Recoder;
 use crate::recovery::Recovery;
@@ -12,6 +11,7 @@ use checkup::disk_times::DiskTimes;
 use checkup::gateways::GatewayRoll;
 use checkup::job_reports::JobReports;
 use checkup::troubles::ComplaintBoard;
+use metadata_core::Core;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::Notify;

@@ -8,8 +8,8 @@
 //! Only replacing the ring key protects against these copies.
 
 use super::Keys;
-use crate::base::DELETIONS_HELD;
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::DELETIONS_HELD;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::time::cluster_time_ms;

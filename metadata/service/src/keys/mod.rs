@@ -8,9 +8,9 @@ mod relabel;
 pub(crate) mod reseal_walk;
 pub(crate) mod rotation;
 
-use crate::base::Core;
 use jobs::Schedule;
 use leftovers::LeftoverKeys;
+use metadata_core::Core;
 use named::DueRemovals;
 use rotation::KeyRotation;
 use std::sync::Arc;

@@ -9,11 +9,11 @@ mod removal;
 pub(crate) use removal::DueRemovals;
 
 use super::Keys;
-use crate::base::DELETIONS_HELD;
-use crate::errors::report_damaged;
-use crate::keyring::named_keys::NamedKeyContext;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::DELETIONS_HELD;
+use metadata_core::errors::report_damaged;
+use metadata_core::keyring::named_keys::NamedKeyContext;
 use metadata_state::command::{ClusterCommand, Command, NamedKeyCommand};
 use metadata_state::queries::datasets::{KeptObject, kept_objects, storing_bucket};
 use metadata_state::queries::removals::removals_are_held;

@@ -2,8 +2,8 @@
 //! (`leader/key_rotation.rs`).
 
 use super::Keys;
-use crate::errors::unexpected_reply;
 use crate::limits::bounded_label;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, RelabelBucket};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;

@@ -3,11 +3,11 @@
 //! From feature level 8 on, its position is recorded after every round, and a new leader goes on from there. The pages
 //! after that position may have been sealed again already. The walk then finds nothing in them, which is true.
 
-use crate::base::Core;
-use crate::errors::report_damaged;
-use crate::keyring::{BucketKey, Resealer};
-use crate::rows::versions;
 use crate::walker::Page;
+use metadata_core::Core;
+use metadata_core::errors::report_damaged;
+use metadata_core::keyring::{BucketKey, Resealer};
+use metadata_core::rows::versions;
 use metadata_state::command::{Command, NamespaceCommand, ResealRows, ResealedRow};
 use metadata_state::feature_level;
 use metadata_state::queries::stale_rows::{self, ResealPosition};

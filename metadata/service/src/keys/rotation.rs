@@ -16,11 +16,10 @@
 
 use super::Keys;
 use super::reseal_walk::{ResealWalk, resealing_walks};
-use crate::base::DELETIONS_HELD;
-use crate::config::Pace;
-use crate::rows::versions;
 use crate::walker::{Page, Walker, Walks};
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::rows::versions;
+use metadata_core::{DELETIONS_HELD, Pace};
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;

@@ -11,7 +11,7 @@
 
 use super::Objects;
 use super::write_condition::{CurrentVersion, evaluate};
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, ExpectedVersion, NamespaceCommand};

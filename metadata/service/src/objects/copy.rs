@@ -10,11 +10,11 @@ use super::conditional_writes::WriteTarget;
 use super::tags::{self, MAX_TAGS};
 use super::uploads::bounded_part;
 use super::write::{algorithms, copied, received};
-use crate::errors::{report_damaged, unexpected_reply};
-use crate::keyring::BucketKey;
-use crate::keyring::sealed_values::PartFacts;
 use crate::limits::bounded_attributes;
 use bytes::Bytes;
+use metadata_core::errors::{report_damaged, unexpected_reply};
+use metadata_core::keyring::BucketKey;
+use metadata_core::keyring::sealed_values::PartFacts;
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{

@@ -1,7 +1,7 @@
 //! Versions of data sets: read-only buckets that show another bucket as it was.
 
 use super::Objects;
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::listing::RowPage;

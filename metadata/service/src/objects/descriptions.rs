@@ -1,7 +1,7 @@
 //! Descriptions of data set versions. They are sealed when the version is named, and never change.
 
 use super::Objects;
-use crate::errors::report_damaged;
+use metadata_core::errors::report_damaged;
 use metadata_state::command::{NameDescribedDataset, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_dataset;

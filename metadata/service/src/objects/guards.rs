@@ -1,7 +1,7 @@
 //! What guards an object: its tags, its owner and its access control list. No data key is opened for it.
 
 use super::Objects;
-use crate::errors::report_damaged;
+use metadata_core::errors::report_damaged;
 use metadata_state::queries::guards::find_guards;
 use types::Attributes;
 use types::id::BucketId;

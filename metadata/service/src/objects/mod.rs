@@ -22,9 +22,9 @@ mod versions;
 pub(crate) mod write;
 pub mod write_condition;
 
-use crate::base::Core;
 use crate::keys::Keys;
 use datasets::DatasetSearches;
+use metadata_core::Core;
 use object_lock::ConfirmedClock;
 use parking_lot::Mutex;
 use std::collections::HashMap;

@@ -11,7 +11,7 @@
 
 use super::Objects;
 use super::conditional_writes::WriteTarget;
-use crate::base::clock::ClockReading;
+use metadata_core::ClockReading;
 use metadata_raft::time::millis;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, Command, DeleteVersion, NamespaceCommand};

@@ -2,8 +2,8 @@
 
 use super::Objects;
 use super::fence::FenceCheck;
-use crate::errors::report_damaged;
-use crate::keyring::BucketKey;
+use metadata_core::errors::report_damaged;
+use metadata_core::keyring::BucketKey;
 use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::FoundManifestRow;

@@ -2,8 +2,8 @@
 
 use super::Objects;
 use super::conditional_writes::{WriteTarget, changed_version};
-use crate::errors::report_damaged;
-use crate::keyring::BucketKey;
+use metadata_core::errors::report_damaged;
+use metadata_core::keyring::BucketKey;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, Command, NamespaceCommand, SealedTags};
 use metadata_state::queries::datasets::{FoundDataset, find_kept_or_head, find_view};

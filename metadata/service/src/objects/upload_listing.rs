@@ -1,8 +1,8 @@
 //! Lists the parts of an upload, and the uploads of a bucket.
 
 use super::Objects;
-use crate::errors::report_damaged;
-use crate::keyring::BucketKey;
+use metadata_core::errors::report_damaged;
+use metadata_core::keyring::BucketKey;
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::ManifestError;

@@ -3,8 +3,8 @@
 use super::Objects;
 use super::conditional_writes::WriteTarget;
 use super::tags::{self, MAX_TAGS};
-use crate::errors::unexpected_reply;
 use crate::limits::{bounded_attributes, bounded_bucket, bounded_place};
+use metadata_core::errors::unexpected_reply;
 use metadata_raft::time::millis;
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;

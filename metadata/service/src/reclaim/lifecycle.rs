@@ -16,12 +16,12 @@
 mod due;
 
 use super::Reclaimer;
-use crate::base::{DELETIONS_HELD, random};
-use crate::keyring::BucketKey;
-use crate::rows::versions;
 use crate::walker::{Page, Walker, Walks};
 use due::{BucketWalk, due_buckets, due_walk};
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::keyring::BucketKey;
+use metadata_core::rows::versions;
+use metadata_core::{DELETIONS_HELD, random};
 use metadata_state::command::{Command, Expire, ExpiredVersion, NamespaceCommand};
 use metadata_state::queries::expiry::ExpiryRules;
 use metadata_state::queries::recoding::has_room;

@@ -3,11 +3,11 @@
 pub(crate) mod lifecycle;
 pub(crate) mod sweep;
 
-use crate::base::Core;
 use crate::recoder::Recoder;
 use crate::recovery::Recovery;
 use jobs::Schedule;
 use lifecycle::Lifecycles;
+use metadata_core::Core;
 use std::sync::Arc;
 use std::time::Duration;
 use sweep::Sweep;

@@ -4,9 +4,9 @@
 //! over. The rest waits for the next round. If a command fails, the effects of earlier ones stay.
 
 use super::Reclaimer;
-use crate::base::DELETIONS_HELD;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::DELETIONS_HELD;
 use metadata_raft::time::millis;
 use metadata_state::apply::{BLOBS_PER_COMMAND, MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};

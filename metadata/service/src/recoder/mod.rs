@@ -22,9 +22,9 @@ mod tasks;
 
 pub use retention::BackupCensus;
 
-use crate::base::Core;
 use crate::fleet::Fleet;
 use jobs::Schedule;
+use metadata_core::Core;
 use metadata_state::command::{Command, NamespaceCommand, RecodeCommand};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{Table, TableKey};

@@ -4,8 +4,8 @@
 //! are from then on.
 
 use super::{Recoder, rows_from};
-use crate::config::Pace;
 use crate::fleet::healing::MAX_FILL_PERCENT;
+use metadata_core::Pace;
 use metadata_raft::time::millis;
 use metadata_state::command::RecodeCommand;
 use metadata_state::feature_level;

@@ -1,10 +1,10 @@
 //! The cluster's authority and keys, which joining servers and backups get.
 
 use super::backup_folder::BackupFolder;
-use crate::cluster_keys::ClusterKeys;
-use crate::server_secrets::{AuthorityKey, SecretsFile};
 use bytes::Bytes;
 use ca::Authority;
+use metadata_core::ClusterKeys;
+use metadata_core::server_secrets::{AuthorityKey, SecretsFile};
 use rpc::AddressBook;
 use seal::RingKey;
 use types::ClusterId;

@@ -4,9 +4,9 @@ pub(crate) mod backup_folder;
 pub(crate) mod config;
 pub mod disk_copy;
 
-use crate::base::Core;
 use backup_folder::BackupFolder;
 use disk_copy::progress::CopyProgress;
+use metadata_core::Core;
 use metadata_raft::stored_backups;
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;

@@ -2,7 +2,7 @@
 
 use super::{Registrar, certificates};
 use crate::BootstrapError;
-use crate::rows::read_servers;
+use metadata_core::rows::read_servers;
 use metadata_raft::MembershipError;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;

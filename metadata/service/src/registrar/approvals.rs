@@ -1,8 +1,8 @@
 //! Approvals by two operators.
 
 use super::CallingOperator;
-use crate::errors::unexpected_reply;
 use crate::limits::bounded_label;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;

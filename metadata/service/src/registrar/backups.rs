@@ -176,7 +176,7 @@ impl Registrar {
         let folder = &self.require_config()?.backups;
         self.server.recovery.record_newest_backup(folder);
         let status = self.server.recovery.recovery().await?;
-        status.ok_or_else(crate::errors::unexpected_reply)
+        status.ok_or_else(metadata_core::errors::unexpected_reply)
     }
 
     /// Whether deletions are held since a restore, as far as this server has applied the log. True if it cannot tell.

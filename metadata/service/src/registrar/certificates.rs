@@ -1,9 +1,9 @@
 //! Which certificates count. They are registered in the log, every server learns them, and operators can list them.
 
 use super::{CallerEnrolment, Registrar};
-use crate::errors::unexpected_reply;
-use crate::rows::read_servers;
 use ca::{JoinToken, PeerCertificate, Role, TrustList, TrustStatus, registered_role};
+use metadata_core::errors::unexpected_reply;
+use metadata_core::rows::read_servers;
 use metadata_raft::RaftNode;
 use metadata_state::command::{CertificateCommand, CertificateEvidence, ClusterCommand};
 use metadata_state::feature_level;

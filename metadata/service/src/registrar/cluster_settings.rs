@@ -1,9 +1,9 @@
 //! How operators see and change the settings of the cluster.
 
 use super::Registrar;
-use crate::errors::unexpected_reply;
-use crate::peer_calls::SETTINGS_PATH;
 use futures::future::join_all;
+use metadata_core::errors::unexpected_reply;
+use metadata_core::peer_calls::SETTINGS_PATH;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;

@@ -6,9 +6,9 @@
 //! A server that is away does it later, since the state says from which version on ring keys are kept.
 
 use super::Registrar;
-use crate::errors::unavailable;
-use crate::peer_calls::{ERASED_PATH, RingErasure};
 use crate::recovery::config::RegistrarConfig;
+use metadata_core::errors::unavailable;
+use metadata_core::peer_calls::{ERASED_PATH, RingErasure};
 use metadata_raft::BackupDescription;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::DestructionCommand;

@@ -3,9 +3,9 @@
 use super::CallingOperator;
 use super::destruction::metadata_nodes;
 use crate::destruction::findings::waiting_objects;
-use crate::errors::unexpected_reply;
-use crate::keyring::targets::DestroyedTarget;
 use crate::keys::reseal_walk::resealing_walks;
+use metadata_core::errors::unexpected_reply;
+use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::DestructionCommand;
 use metadata_state::queries::copies::CopySearch;

@@ -1,7 +1,7 @@
 //! Shows cluster time to operators, and lets two of them add downtime to it.
 
 use super::CallingOperator;
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, DowntimeCommand};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};

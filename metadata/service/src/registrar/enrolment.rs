@@ -4,9 +4,9 @@
 //! a TLS connection between the two servers, and are in no log, store or snapshot.
 
 use super::Registrar;
-use crate::errors::unexpected_reply;
 use crate::recovery::config::RegistrarConfig;
 use ca::{AuthorityError, Identity, PeerCertificate, Role};
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::ClusterCommand;
 use metadata_state::reply::Reply;
 use rustls::pki_types::CertificateDer;

@@ -4,9 +4,9 @@
 //! order, so a backup that moves meanwhile is found twice, and never missed.
 
 use super::Registrar;
-use crate::peer_calls::BACKUPS_PATH;
 use crate::recoder::BackupCensus;
 use futures::future::{BoxFuture, try_join_all};
+use metadata_core::peer_calls::BACKUPS_PATH;
 use metadata_raft::StoredBackup;
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::Registrar;
 use super::admin_calls::membership_error;
-use crate::base::run_to_completion;
+use metadata_core::run_to_completion;
 use std::sync::Arc;
 use types::NodeId;
 use types::wire::metadata::MetadataError;

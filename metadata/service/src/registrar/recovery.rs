@@ -1,8 +1,8 @@
 //! Tells operators whether the cluster could be restored, and records what they keep for that.
 
 use super::{CallingOperator, Registrar};
-use crate::errors::unexpected_reply;
 use crate::recovery::disk_copy::disks::CopyDisks;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, RecoveryCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;

@@ -13,11 +13,11 @@
 
 use super::Registrar;
 use super::destruction::{RingKeyAge, RowRewrite};
-use crate::errors::unexpected_reply;
-use crate::peer_calls::send_ring_key;
 use crate::recovery::config::RegistrarConfig;
-use crate::server_secrets::{FIRST, SecretsError};
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::errors::unexpected_reply;
+use metadata_core::peer_calls::send_ring_key;
+use metadata_core::server_secrets::{FIRST, SecretsError};
 use metadata_state::apply::certificates_of;
 use metadata_state::command::{
     CertificateCommand, CertificateEvidence, ClusterCommand, RingCommand,

@@ -1,8 +1,8 @@
 //! Tokens, with which servers join the cluster.
 
 use super::Registrar;
-use crate::errors::unexpected_reply;
 use ca::{AuthorityError, MAX_LABEL_IDS};
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;

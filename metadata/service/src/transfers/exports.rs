@@ -3,8 +3,8 @@
 use super::choice::{Choice, choose_next, choose_version};
 use super::erasures::MAX_ERASURES;
 use super::{Transfers, refused};
-use crate::base::random;
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
+use metadata_core::random;
 use metadata_state::command::{NewExport, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{

@@ -1,9 +1,9 @@
 //! The receiver's calls. The state decides what may arrive; here it is proven who has sent it.
 
 use super::{Transfers, damaged, refused};
-use crate::base::random;
 use crate::limits::{bounded_attributes, bounded_label};
 use crate::objects::tags::{self, MAX_TAGS};
+use metadata_core::random;
 use metadata_state::command::{
     Command, IncomingTransfer, NamespaceCommand, SealedMirrorChange, TransferCommand,
 };

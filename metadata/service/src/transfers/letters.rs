@@ -2,7 +2,7 @@
 
 use super::outgoing_requests::counterparts;
 use super::{Transfers, refused};
-use crate::base::random;
+use metadata_core::random;
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{exports_of, site_of};
 use metadata_state::store::{Store, StoreError};

@@ -26,12 +26,12 @@ mod sites;
 mod state;
 mod upkeep;
 
-use crate::base::Core;
-use crate::errors::unopened;
 use crate::objects::Objects;
 use bytes::Bytes;
 use ca::{Role, TextSignature};
 use jobs::Schedule;
+use metadata_core::Core;
+use metadata_core::errors::unopened;
 use metadata_state::command::{Command, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::site_of;

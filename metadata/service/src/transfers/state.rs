@@ -1,7 +1,7 @@
 //! What a bucket has sent and received, and the earlier states of a mirror.
 
 use super::Transfers;
-use crate::errors::unexpected_reply;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::TransferCommand;
 use metadata_state::feature_level;
 use metadata_state::queries::changes::first_after;

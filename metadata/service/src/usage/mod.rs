@@ -3,7 +3,7 @@
 mod quotas;
 pub(crate) mod shares;
 
-use crate::base::Core;
+use metadata_core::Core;
 use shares::ShareReports;
 use std::sync::Arc;
 

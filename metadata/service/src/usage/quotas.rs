@@ -3,10 +3,10 @@
 //! Operators see the rows that `apply` keeps. Only the number of a tenant's buckets is counted here.
 
 use super::Usage;
-use crate::errors::unexpected_reply;
 use crate::keys::reseal_walk;
 use crate::keys::rotation::key_versions;
 use crate::reclaim::lifecycle;
+use metadata_core::errors::unexpected_reply;
 use metadata_state::apply;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::queries::buckets::buckets_named;

@@ -3,10 +3,10 @@
 use super::SealedSession;
 use crate::accounts::Accounts;
 use crate::accounts::users::cluster;
-use crate::keyring::KeyError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jobs::{Failure, Job, Outcome, Turn};
+use metadata_core::keyring::KeyError;
 use metadata_state::command::ClusterCommand;
 use metadata_state::queries::token_keys::{due_version, newest_key, valid_key};
 use seal::access_key::ring_key_version;

@@ -1,8 +1,8 @@
 //! The leader collects the records of all servers' jobs.
 
 use crate::health::Health;
-use crate::peer_calls::JOBS_PATH;
 use futures::future::join_all;
+use metadata_core::peer_calls::JOBS_PATH;
 use metadata_raft::RaftNode;
 use metadata_state::store::Store;
 use metadata_state::tables::NODES;

@@ -1,8 +1,8 @@
 //! Events for what operators change. Every call that is declared as a command becomes one, in the words of the audit.
 
-use crate::audit::{audit_kind, command_outcome};
 use crate::health::Health;
 use ca::{Identity, Role};
+use metadata_audit::{audit_kind, command_outcome};
 use types::LabelCatalogue;
 use types::wire::events::Event;
 use types::wire::service::CallSpec;

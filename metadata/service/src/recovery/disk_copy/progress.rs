@@ -1,8 +1,8 @@
 //! What the rest of the server knows of the copy: which shards may be reclaimed, whether a destruction may end, and the
 //! status.
 
-use crate::known_settings::KnownSettings;
 use crate::recovery::Recovery;
+use metadata_core::KnownSettings;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::RECOVERY;
 use parking_lot::Mutex;

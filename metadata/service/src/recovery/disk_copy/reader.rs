@@ -6,7 +6,7 @@
 //! names. If a newer state may be on disks that are missing, the result says so.
 
 use super::format::{Anchor, Catalogue, Tip};
-use crate::cluster_keys::ClusterKeys;
+use metadata_core::ClusterKeys;
 use metadata_raft::{BackupBuilder, BackupError, BlockPurpose, BlockSealer, LogPosition};
 use seal::RingKey;
 use seal::recovery::RecoveryKey;

@@ -13,8 +13,8 @@ mod ledger;
 mod traffic;
 
 use super::Usage;
-use crate::errors::unexpected_reply;
 use ledger::{Ledger, RuledReport};
+use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::recovery::disk_copy::format::AnchorTerms;
-use crate::server_secrets::AuthorityKey;
 use ca::{Authority, Identity, Role};
+use metadata_core::server_secrets::AuthorityKey;
 use metadata_raft::LogEntries;
 use types::NodeId;
 use types::wire::disk_copy::CopyEpoch;
