@@ -278,7 +278,7 @@ fn no_key_that_is_left_opens_an_old_one() {
         DESTROYED[0],
         DESTROYED[1],
         copies,
-        "below feature level 8",
+        "before the cluster kept records of copies",
     ] {
         assert!(receipt.contains(text), "{receipt}");
     }
