@@ -159,14 +159,14 @@ pub(crate) fn keyring() -> Keyring {
 
 async fn service_over(log: MemoryLog) -> (Arc<MetadataServer>, NodeId) {
     let server = MetadataServer::start(log, keyring(), ServerConfig::new(profile()));
-    let node = server.admit_node().await.expect("admitted");
+    let node = server.fleet.admit_node().await.expect("admitted");
     for _ in 0..profile().total_shards() {
-        let id = server.reserve_disk_id().await.expect("an id");
+        let id = server.fleet.reserve_disk_id().await.expect("an id");
         let class = DiskClass::Flash;
-        let admitted = server.admit_disk(Disk { id, node, class }).await;
+        let admitted = server.fleet.admit_disk(Disk { id, node, class }).await;
         admitted.expect("admitted");
     }
-    server.create_groups(profile()).await.expect("groups");
+    server.fleet.create_groups(profile()).await.expect("groups");
     (server, node)
 }
 

@@ -40,7 +40,7 @@ const KINDS: [Kind; 5] = [
 /// A gateway behind a proxy that ends TLS, with a bucket and the named key `k`.
 async fn world() -> World {
     let world = World::with(|config| config.behind_tls_proxy = true).await;
-    world.service.raise_level().await.expect("raised");
+    world.service.core.raise_level().await.expect("raised");
     assert_eq!(ask("PUT", "/bucket").send(world.address).await.status, 200);
     let key = NewNamedKey {
         name: "k".to_owned(),
@@ -628,7 +628,7 @@ async fn a_lowered_bucket_refuses_its_old_key() {
             to: Label::default(),
             reason: "declassified".to_owned(),
         };
-        world.service.relabel(by, change).await.expect("asked");
+        world.service.keys.relabel(by, change).await.expect("asked");
     }
     assert_eq!(ask("GET", "/lowered/key").send(at).await.text(), "bytes");
     let begin = ask("POST", "/lowered/key").query("uploads", "");

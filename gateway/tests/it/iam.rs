@@ -340,7 +340,7 @@ async fn only_own_keys_need_no_approval() {
         )
     };
     assert_eq!(create("neighbour").send(at).await.status, 200);
-    let log: &MemoryLog = world.service.log_as().expect("in memory");
+    let log: &MemoryLog = world.service.core.log_as().expect("in memory");
     let proposal = Proposal {
         wall: Default::default(),
         command: Command::Cluster(ClusterCommand::Approval(ApprovalCommand::RequireTwo)),

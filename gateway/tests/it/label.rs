@@ -292,7 +292,7 @@ async fn reads_say_the_label_by_name() {
         entry(LabelKind::Level, 1, "SECRET"),
         entry(LabelKind::Compartment, 7, "CRYPTO"),
     ];
-    world.service.load_labels(1, names).await.unwrap();
+    world.service.core.load_labels(1, names).await.unwrap();
     for (bucket, expected) in [("low", "OFFEN"), ("high", "SECRET//CRYPTO")] {
         for read in reads(bucket) {
             let what = format!("{} {} {:?}", read.method, read.path, read.query);

@@ -179,7 +179,7 @@ async fn open_world() -> World {
     let authority = Authority::load(&Authority::generate().expect("made")).expect("loaded");
     let server = Identity::server(ClusterId::new([1; 16]), Role::Metadata, NodeId::new(1));
     let credentials = authority.credentials(&server, &[]).expect("issued");
-    world.service.sign_with(credentials);
+    world.service.core.sign_with(credentials);
     allow(&world, "tester", ALL).await;
     world
 }

@@ -63,14 +63,14 @@ impl Pair {
     /// `bucket/key` exists, and everybody in its tenant may do everything. The watched gateway has seen that.
     async fn at_level(level: u32) -> Self {
         let world = World::new().await;
-        world.service.raise_level().await.expect("raised");
+        world.service.core.raise_level().await.expect("raised");
         let calls = Arc::<Mutex<_>>::default();
         let metadata = RemoteServices(WatchedCalls {
             service: world.service.clone(),
             calls: Arc::clone(&calls),
             level,
         });
-        let node = world.service.admit_node().await.expect("admitted");
+        let node = world.service.fleet.admit_node().await.expect("admitted");
         let client = Client::start(
             ClientConfig::new(node),
             Arc::new(metadata),

@@ -36,17 +36,21 @@ impl Lab {
     async fn with_spinning_disks() -> Self {
         let lab = Self::new().await;
         let service = &lab.world.service;
-        service.raise_level().await.expect("raised");
-        let (node, class) = (service.admit_node().await.expect("admitted"), Spinning);
+        service.core.raise_level().await.expect("raised");
+        let (node, class) = (
+            service.fleet.admit_node().await.expect("admitted"),
+            Spinning,
+        );
         for _ in 0..3 {
-            let id = service.reserve_disk_id().await.expect("an id");
+            let id = service.fleet.reserve_disk_id().await.expect("an id");
             service
+                .fleet
                 .admit_disk(Disk { id, node, class })
                 .await
                 .expect("admitted");
         }
         let profile = Profile::new(2, 1, class).expect("a profile");
-        service.create_groups(profile).await.expect("groups");
+        service.fleet.create_groups(profile).await.expect("groups");
         lab
     }
 
@@ -120,7 +124,12 @@ async fn the_class_of_an_object_chooses_its_disks() {
     let lab = Lab::with_spinning_disks().await;
     let bucket = lab.bucket("bucket").await.id;
     for own in [Flash, Spinning] {
-        let set = lab.world.service.set_bucket_class(bucket, own, false).await;
+        let set = lab
+            .world
+            .service
+            .recoder
+            .set_bucket_class(bucket, own, false)
+            .await;
         assert_eq!(set.expect("set").class(), own);
         for (asked, shown, disks) in [
             ("", "STANDARD", own),
@@ -181,7 +190,11 @@ async fn parts_and_copies_go_to_the_disks_of_their_class() {
 async fn a_fork_stays_on_the_disks_of_its_version() {
     let lab = Lab::with_spinning_disks().await;
     let bucket = lab.bucket("bucket").await.id;
-    let set = lab.world.service.set_bucket_class(bucket, Spinning, false);
+    let set = lab
+        .world
+        .service
+        .recoder
+        .set_bucket_class(bucket, Spinning, false);
     set.await.expect("set");
     lab.ok(put("bucket/a", "")).await;
     assert_eq!(
@@ -214,6 +227,7 @@ async fn a_transition_shows_in_every_answer() {
     let now = metadata::raft::time::wall_now();
     lab.world
         .service
+        .reclaimer
         .carry_out_lifecycles(now)
         .await
         .expect("carried out");
@@ -233,7 +247,7 @@ async fn a_class_without_disks_is_refused() {
         (World::older().await, "NotImplemented", "feature level 8"),
     ] {
         if code != "NotImplemented" {
-            world.service.raise_level().await.expect("raised");
+            world.service.core.raise_level().await.expect("raised");
         }
         let at = world.address;
         ask("PUT", "/bucket").send(at).await;

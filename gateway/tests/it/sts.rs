@@ -666,7 +666,7 @@ async fn a_transfer_of_an_expired_session_ends_with_its_key() {
             .expect("it begins");
         downloads.push((session, download));
     }
-    let log: &MemoryLog = world.service.log_as().expect("in memory");
+    let log: &MemoryLog = world.service.core.log_as().expect("in memory");
     log.set_clock_ahead(7_200_000);
     let answers = async |session: &Keys, code: &str| {
         let wait = async {

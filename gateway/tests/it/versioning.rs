@@ -109,7 +109,7 @@ async fn versioning_needs_a_feature_level() {
     let deleted = named("DELETE", KEY, "null").send(at).await;
     assert_eq!((deleted.status, version(&deleted).as_str()), (204, ""));
     assert_eq!(listed(at).await, []);
-    world.service.raise_level().await.expect("raised");
+    world.service.core.raise_level().await.expect("raised");
     set_versioning(at, "Enabled").await;
     assert_ne!(put(at, KEY, "x").await, "");
 }

@@ -89,7 +89,7 @@ impl Fleet {
     async fn carry_out_lifecycles(&self) -> Result<(), String> {
         let leader = self.leader().await;
         let wall = self.clocks.of(leader.raft().id().get()).now();
-        let walked = leader.carry_out_lifecycles(wall).await;
+        let walked = leader.reclaimer.carry_out_lifecycles(wall).await;
         walked.map_err(|error| format!("lifecycle rules: {error}"))
     }
 }

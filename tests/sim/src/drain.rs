@@ -28,7 +28,7 @@ impl World {
 
     async fn order(&self, disk: DiskId) -> Result<SimMetadataServer, MetadataError> {
         let leader = self.fleet.leader().await;
-        leader.drain_disk(disk, true).await.map(|()| leader)
+        leader.fleet.drain_disk(disk, true).await.map(|()| leader)
     }
 
     /// Waits until a drained disk is empty, and removes it.
@@ -45,7 +45,7 @@ impl World {
             };
             let left = self.node().slots(disk).map(|slots| slots.len());
             let removed = match self.order(disk).await {
-                Ok(leader) if left == Ok(0) => leader.remove_disk(disk).await,
+                Ok(leader) if left == Ok(0) => leader.fleet.remove_disk(disk).await,
                 Ok(_) => Err(MetadataError::DisksUnchanged("it holds shards".to_owned())),
                 Err(error) => Err(error),
             };

@@ -42,7 +42,7 @@ pub(crate) trait OverRaft {
 
 impl OverRaft for MetadataServer {
     fn raft(&self) -> &Arc<RaftNode> {
-        self.log_as().expect("it was started on Raft")
+        self.core.log_as().expect("it was started on Raft")
     }
 }
 
@@ -206,7 +206,9 @@ impl Fleet {
             let rings = config.map_or_else(|| self.rings.clone(), |it| it.secrets.rings());
             let keys = Keyring::new(seal::provider::default(), rings);
             let server = MetadataServer::start(Arc::new(node), keys, self.config.clone());
-            server.list_backups_by(Arc::clone(&self.backups) as _);
+            server
+                .recoder
+                .list_backups_by(Arc::clone(&self.backups) as _);
             if let Some((front, _)) = &door {
                 let trust = TrustList::default();
                 front.serve(Some(Registrar::start(
@@ -469,7 +471,7 @@ impl Fleet {
     /// Tells the leaders that the copy on the disks has every entry from before this cluster time.
     pub(crate) fn note_copied(&self, cluster_ms: u64) {
         for server in self.leading() {
-            server.note_copied(cluster_ms);
+            server.recovery.note_copied(cluster_ms);
         }
     }
 

@@ -49,7 +49,7 @@ impl Run {
         loop {
             self.world.fleet.revive().await;
             let leader = self.world.fleet.leader().await;
-            match leader.start_recoding(self.bucket.id, goal).await {
+            match leader.recoder.start_recoding(self.bucket.id, goal).await {
                 Ok(()) => return,
                 Err(_) => tokio::time::sleep(Duration::from_secs(1)).await,
             }
@@ -63,7 +63,15 @@ impl Run {
         let mut last = None;
         for _ in 0..RECODED_WITHIN {
             self.world.fleet.revive().await;
-            match self.world.fleet.leader().await.recoding_status().await {
+            match self
+                .world
+                .fleet
+                .leader()
+                .await
+                .recoder
+                .recoding_status()
+                .await
+            {
                 Ok(status) if holds(&status) => return Ok(status),
                 other => last = Some(other),
             }

@@ -110,7 +110,7 @@ impl World {
         let fleet =
             Fleet::begin(&mut dice, config, Arc::clone(&wires), clocks, doomed, plant).await;
         let leader = fleet.leader().await;
-        let server = leader.admit_node().await.expect("an id");
+        let server = leader.fleet.admit_node().await.expect("an id");
         let syncs = match plant {
             Some(Plant::SkippedSyncs) => Syncs::Skipped,
             _ => Syncs::Done,
@@ -126,7 +126,7 @@ impl World {
             *expected = Some(id);
             fleet.look().await;
         }
-        leader.create_groups(profile).await.expect("groups");
+        leader.fleet.create_groups(profile).await.expect("groups");
         fleet.look().await;
         if copy.is_some() {
             DiskCopy::turn_on(&fleet).await;

@@ -295,7 +295,11 @@ async fn owners_stay() {
     service.remove_key(made.key.id).await.unwrap();
     let remove = || service.remove_user("alice".into());
     assert_eq!(remove().await, Err(MetadataError::UserInUse));
-    let change = |from: &str, to: &str| service.change_owner(from.to_owned(), to.to_owned());
+    let change = |from: &str, to: &str| {
+        service
+            .accounts
+            .change_owner(from.to_owned(), to.to_owned())
+    };
     assert_eq!(change("nobody", "bob").await, Ok(0));
     assert_eq!(change(&made.user.id, "bob").await, Ok(1));
     assert_eq!(change(&made.user.id, "bob").await, Ok(0));

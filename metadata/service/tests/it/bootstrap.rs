@@ -14,7 +14,7 @@ async fn server(disks: usize) -> Arc<MetadataServer> {
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
     let config = ServerConfig::new(profile());
     let server = MetadataServer::start(MemoryLog(Machine::new(), Outage::default()), keys, config);
-    let node = server.admit_node().await.unwrap();
+    let node = server.fleet.admit_node().await.unwrap();
     for _ in 0..disks {
         admit(&server, node).await;
     }
@@ -22,9 +22,13 @@ async fn server(disks: usize) -> Arc<MetadataServer> {
 }
 
 async fn admit(server: &MetadataServer, node: types::NodeId) {
-    let id = server.reserve_disk_id().await.unwrap();
+    let id = server.fleet.reserve_disk_id().await.unwrap();
     let class = DiskClass::Flash;
-    server.admit_disk(Disk { id, node, class }).await.unwrap();
+    server
+        .fleet
+        .admit_disk(Disk { id, node, class })
+        .await
+        .unwrap();
 }
 
 /// How often each list of members occurs in groups and in the plan. Every group is known to commits.
@@ -55,14 +59,14 @@ async fn a_layout_that_was_cut_short_is_completed() {
     for proposals in 0..6 {
         let server = server(40).await;
         server.memory_log().1.after(proposals);
-        let cut = server.create_groups(profile()).await;
+        let cut = server.fleet.create_groups(profile()).await;
         let unavailable = matches!(
             cut,
             Err(BootstrapError::Service(MetadataError::Unavailable(_)))
         );
         assert!(unavailable, "{proposals}: {cut:?}");
         server.memory_log().1.ends();
-        server.create_groups(profile()).await.unwrap();
+        server.fleet.create_groups(profile()).await.unwrap();
         let [made, planned] = made_and_planned(&server);
         assert_eq!(made, planned, "{proposals}");
         server.shutdown().await;
@@ -73,12 +77,12 @@ async fn a_layout_that_was_cut_short_is_completed() {
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_comes_later_changes_no_layout() {
     let server = server(7).await;
-    server.create_groups(profile()).await.unwrap();
+    server.fleet.create_groups(profile()).await.unwrap();
     let [made, planned] = made_and_planned(&server);
     assert_eq!(made, planned);
     admit(&server, types::NodeId::new(1)).await;
     let before = server.memory_log().0.store.running_digest();
-    server.create_groups(profile()).await.unwrap();
+    server.fleet.create_groups(profile()).await.unwrap();
     assert_eq!(server.memory_log().0.store.running_digest(), before);
     server.shutdown().await;
 }

@@ -92,7 +92,7 @@ fn only_known_servers_get_names_and_only_valid_ones() {
 async fn events_are_read_in_pages() {
     let server = gateway().await.server;
     for text in ["a", "b", "c"] {
-        server.record_event(EventKind::Failure, text).await;
+        server.core.record_event(EventKind::Failure, text).await;
     }
     for (before, most, expected) in [
         (None, 2, "cb"),
@@ -100,11 +100,12 @@ async fn events_are_read_in_pages() {
         (Some(1), 9, ""),
         (Some(0), 9, ""),
     ] {
-        let page = server.events(before, most).await.unwrap();
+        let page = server.core.events(before, most).await.unwrap();
         let texts: String = page.into_iter().map(|logged| logged.event.text).collect();
         assert_eq!(texts, expected, "{before:?}");
     }
     server
+        .core
         .events(None, MAX_LISTED_EVENTS + 1)
         .await
         .unwrap_err();

@@ -71,7 +71,7 @@ async fn an_exact_erasure_waits_for_its_level() {
     assert_eq!(APPROVALS.scan(gateway.store(), &[]).count(), 0);
     assert_eq!(gateway.left_after_waiting().await, [true, true]);
 
-    gateway.server.raise_level().await.unwrap();
+    gateway.server.core.raise_level().await.unwrap();
     assert_eq!(gateway.both_ask(&exact), Reply::Done);
     assert_eq!(gateway.left_after_waiting().await, [false, true]);
 }
@@ -89,7 +89,7 @@ async fn an_erasure_by_key_stops_at_the_upgrade() {
     };
     let by_key = [other.clone(), gateway.record(&[])];
     assert_eq!(gateway.both_ask(&by_key), Reply::Done);
-    gateway.server.raise_level().await.unwrap();
+    gateway.server.core.raise_level().await.unwrap();
     assert_eq!(gateway.left_after_waiting().await, [true, true]);
     let first = number(machine);
     let row = DESTRUCTIONS.get(&machine.store, &first).unwrap().unwrap();
@@ -110,7 +110,7 @@ async fn a_late_command_erases_nothing_by_key() {
     let (gateway, _) = Gateway::before_exact_erasures().await;
     let machine = &gateway.server.memory_log().0;
     assert_eq!(gateway.both_ask(&[gateway.record(&[])]), Reply::Done);
-    gateway.server.raise_level().await.unwrap();
+    gateway.server.core.raise_level().await.unwrap();
     gateway.passes(2 * WAIT_SECONDS).await;
     let number = number(machine);
     assert_eq!(
@@ -124,7 +124,7 @@ async fn a_late_command_erases_nothing_by_key() {
 #[tokio::test(start_paused = true)]
 async fn a_record_with_damaged_attributes_is_erased() {
     let (gateway, version) = Gateway::before_exact_erasures().await;
-    gateway.server.raise_level().await.unwrap();
+    gateway.server.core.raise_level().await.unwrap();
     let object = (gateway.bucket.id, key("record"));
     let mut head = HEADS.get(gateway.store(), &object).unwrap().unwrap();
     let mut damaged = head.attributes.to_vec();

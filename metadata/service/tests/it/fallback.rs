@@ -94,11 +94,15 @@ pub(crate) async fn server(servers: &[u32], level: u32) -> std::sync::Arc<Metada
 }
 
 pub(crate) async fn add_server(server: &MetadataServer, disks: u32) -> Vec<DiskId> {
-    let (node, class) = (server.admit_node().await.unwrap(), DiskClass::Flash);
+    let (node, class) = (server.fleet.admit_node().await.unwrap(), DiskClass::Flash);
     let mut ids = Vec::new();
     for _ in 0..disks {
-        let id = server.reserve_disk_id().await.unwrap();
-        server.admit_disk(Disk { id, node, class }).await.unwrap();
+        let id = server.fleet.reserve_disk_id().await.unwrap();
+        server
+            .fleet
+            .admit_disk(Disk { id, node, class })
+            .await
+            .unwrap();
         ids.push(id);
     }
     ids
@@ -124,22 +128,22 @@ async fn groups_are_made_for_when_a_server_is_away() {
     ];
     for (servers, expected) in cases {
         let server = server(servers, feature_level::KNOWN).await;
-        let chosen = server.fitting_profiles().await.unwrap()[0];
+        let chosen = server.fleet.fitting_profiles().await.unwrap()[0];
         assert_eq!(chosen.to_string(), expected[0], "{servers:?}");
-        server.create_groups(chosen).await.unwrap();
+        server.fleet.create_groups(chosen).await.unwrap();
         assert_eq!(profiles(&server).await, expected, "{servers:?}");
         let before = server.memory_log().0.store.running_digest();
-        let again = server.fitting_profiles().await.unwrap()[0];
-        server.create_groups(again).await.unwrap();
+        let again = server.fleet.fitting_profiles().await.unwrap()[0];
+        server.fleet.create_groups(again).await.unwrap();
         assert_eq!(server.memory_log().0.store.running_digest(), before);
         server.shutdown().await;
     }
 
     let server = server(&[2, 2, 2], feature_level::FIRST).await;
-    server.create_groups(profile()).await.unwrap();
+    server.fleet.create_groups(profile()).await.unwrap();
     assert_eq!(profiles(&server).await, ["4+2"]);
-    server.raise_level().await.unwrap();
-    server.create_groups(profile()).await.unwrap();
+    server.core.raise_level().await.unwrap();
+    server.fleet.create_groups(profile()).await.unwrap();
     assert_eq!(profiles(&server).await, ["4+2", "2+2"]);
     server.shutdown().await;
 }

@@ -27,7 +27,7 @@ pub(crate) trait OverMemoryLog {
 
 impl OverMemoryLog for strongroom_metadata::MetadataServer {
     fn memory_log(&self) -> &MemoryLog {
-        self.log_as().expect("its log is in memory")
+        self.core.log_as().expect("its log is in memory")
     }
 }
 

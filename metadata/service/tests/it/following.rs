@@ -31,7 +31,7 @@ struct Cluster {
 impl Cluster {
     async fn new(servers: &[u32], level: u32) -> Self {
         let service = server(servers, level).await;
-        service.create_groups(profile()).await.unwrap();
+        service.fleet.create_groups(profile()).await.unwrap();
         Self {
             table: service.group_table(0).await.unwrap().unwrap(),
             service,
@@ -135,11 +135,11 @@ async fn uploads_go_on_without_a_new_server_with_larger_disks() {
 async fn the_last_resort_is_undone_by_itself() {
     let mut cluster = Cluster::new(&[2; 6], 8).await;
     for disk in [1, 2].map(DiskId::new) {
-        cluster.service.drain_disk(disk, true).await.unwrap();
+        cluster.service.fleet.drain_disk(disk, true).await.unwrap();
     }
     cluster.settle().await;
     for disk in [1, 2].map(DiskId::new) {
-        cluster.service.remove_disk(disk).await.unwrap();
+        cluster.service.fleet.remove_disk(disk).await.unwrap();
     }
     let shared = SharedServers::of(&cluster.table).unwrap();
     assert_eq!((shared.groups, shared.shards), (204, 2));
@@ -154,23 +154,35 @@ async fn the_last_resort_is_undone_by_itself() {
 async fn the_layout_waits_when_it_has_to() {
     let mut cluster = Cluster::new(&[2; 6], 7).await;
     let service = Arc::clone(&cluster.service);
-    service.drain_disk(DiskId::new(1), true).await.unwrap();
-    let refused = service.drain_disk(DiskId::new(2), true).await.unwrap_err();
+    service
+        .fleet
+        .drain_disk(DiskId::new(1), true)
+        .await
+        .unwrap();
+    let refused = service
+        .fleet
+        .drain_disk(DiskId::new(2), true)
+        .await
+        .unwrap_err();
     assert!(refused.to_string().contains("metadata raise"), "{refused}");
-    service.drain_disk(DiskId::new(1), false).await.unwrap();
+    service
+        .fleet
+        .drain_disk(DiskId::new(1), false)
+        .await
+        .unwrap();
     let new = add_server(&service, 2).await[0];
     let stays_empty = async |cluster: &mut Cluster| {
         cluster.run(100).await;
         cluster.slots_of(new) == 0
     };
     assert!(stays_empty(&mut cluster).await, "at level 7");
-    service.raise_level().await.unwrap();
-    service.balance(false).await.unwrap();
+    service.core.raise_level().await.unwrap();
+    service.fleet.balance(false).await.unwrap();
     assert!(stays_empty(&mut cluster).await, "stopped");
-    assert!(service.slots().await.unwrap().stopped);
-    service.balance(true).await.unwrap();
+    assert!(service.fleet.slots().await.unwrap().stopped);
+    service.fleet.balance(true).await.unwrap();
     cluster.settle().await;
-    let slots = service.slots().await.unwrap();
+    let slots = service.fleet.slots().await.unwrap();
     assert!(!slots.stopped && !slots.balancing && cluster.slots_of(new) > 80);
 
     cluster.silent = vec![new];
@@ -248,7 +260,11 @@ async fn each_class_is_balanced_on_its_own() {
         service.admit_disk(Disk { id, node, class }).await.unwrap();
         cluster.large.push(id);
     }
-    service.create_groups(profile().on(class)).await.unwrap();
+    service
+        .fleet
+        .create_groups(profile().on(class))
+        .await
+        .unwrap();
     cluster.silent = vec![cluster.large[0]];
     let new = add_server(&service, 1).await[0];
     cluster.settle().await;

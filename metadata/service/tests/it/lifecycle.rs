@@ -571,10 +571,20 @@ async fn a_leader_carries_out_sealed_rules() {
     };
     let late = WallTime(100_000 * DAY_MS);
     machine.write(|txn| DELETION_HOLD.put(txn, &(), &hold));
-    gateway.server.carry_out_lifecycles(late).await.unwrap();
+    gateway
+        .server
+        .reclaimer
+        .carry_out_lifecycles(late)
+        .await
+        .unwrap();
     assert_eq!(listed().await, 2);
     machine.write(|txn| DELETION_HOLD.delete(txn, &()));
-    gateway.server.carry_out_lifecycles(late).await.unwrap();
+    gateway
+        .server
+        .reclaimer
+        .carry_out_lifecycles(late)
+        .await
+        .unwrap();
     assert_eq!(listed().await, 1);
     let row = LIFECYCLES.get(gateway.store(), &gateway.bucket.id);
     let row = row.unwrap().unwrap();
@@ -617,7 +627,7 @@ async fn buckets_are_walked_side_by_side() {
         assert_eq!(u64::from(percent), shown.removed / 10);
     };
     let late = WallTime(100_000 * DAY_MS);
-    let (done, ()) = tokio::join!(gateway.server.carry_out_lifecycles(late), watch);
+    let (done, ()) = tokio::join!(gateway.server.reclaimer.carry_out_lifecycles(late), watch);
     done.unwrap();
     let shown = gateway.usage().await.lifecycle.unwrap();
     assert_eq!((shown.removed, shown.walk), (1000, None));

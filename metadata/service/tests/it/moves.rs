@@ -27,7 +27,7 @@ impl Gateway {
     }
 
     pub(crate) async fn drain(&self, disk: DiskId, drain: bool) -> Result<(), MetadataError> {
-        self.server.drain_disk(disk, drain).await
+        self.server.fleet.drain_disk(disk, drain).await
     }
 
     /// The slots that all disks have to take over now.
@@ -45,7 +45,7 @@ impl Gateway {
         let mut idle = 0;
         for _ in 0..1000 {
             let tasks = self.tasks().await;
-            let slots = self.server.slots().await.unwrap();
+            let slots = self.server.fleet.slots().await.unwrap();
             let is_idle = tasks.is_empty() && slots.moving == 0;
             idle = if is_idle { idle + 1 } else { 0 };
             if idle == 3 {
@@ -92,7 +92,7 @@ async fn a_drained_disk_can_be_removed() {
     assert!(matches!(refused, Err(MetadataError::DisksUnchanged(_))));
     let new = gateway.add_disk().await;
     gateway.drain(old.id, true).await.unwrap();
-    let refused = gateway.server.remove_disk(old.id).await;
+    let refused = gateway.server.fleet.remove_disk(old.id).await;
     assert!(matches!(refused, Err(MetadataError::DisksUnchanged(_))));
     gateway.settle().await;
     let after = gateway.table().await;
@@ -109,8 +109,8 @@ async fn a_drained_disk_can_be_removed() {
         let seen = GROUP_EPOCHS.get(gateway.store(), &group.id).unwrap();
         assert!(seen.unwrap().epoch >= group.epoch);
     }
-    gateway.server.remove_disk(old.id).await.unwrap();
-    gateway.server.remove_disk(old.id).await.unwrap();
+    gateway.server.fleet.remove_disk(old.id).await.unwrap();
+    gateway.server.fleet.remove_disk(old.id).await.unwrap();
     assert!(!gateway.table().await.disks.contains(&old));
     assert!(gateway.server.admit_disk(old).await.is_err());
 }
@@ -227,10 +227,10 @@ async fn disks_are_balanced() {
     tokio::time::sleep(SIZES_WITHIN).await;
     gateway.add_disk().await;
     gateway.add_disk().await;
-    gateway.server.balance(true).await.unwrap();
+    gateway.server.fleet.balance(true).await.unwrap();
     gateway.settle().await;
     gateway.pass().await;
-    let slots = gateway.server.slots().await.unwrap();
+    let slots = gateway.server.fleet.slots().await.unwrap();
     let counts = slots.disks.iter().map(|disk| disk.slots);
     assert!(counts.clone().max().unwrap() - counts.min().unwrap() <= 1);
     assert!(!slots.balancing);
@@ -318,9 +318,9 @@ async fn disks_are_balanced_by_size() {
     };
     let notes = disks.iter().enumerate().map(note).collect();
     gateway.server.note_disks(notes).await.unwrap();
-    gateway.server.balance(true).await.unwrap();
+    gateway.server.fleet.balance(true).await.unwrap();
     gateway.settle().await;
-    let slots = gateway.server.slots().await.unwrap().disks;
+    let slots = gateway.server.fleet.slots().await.unwrap().disks;
     let all: u64 = slots.iter().map(|disk| disk.slots).sum();
     for (at, disk) in slots.iter().enumerate() {
         assert_eq!(disk.capacity, Some(ByteCount::new(size(at) << 30)));
@@ -347,12 +347,12 @@ async fn a_dying_disk_is_emptied() {
         };
         gateway.server.note_disks(vec![note]).await.unwrap();
     };
-    let moving = async || gateway.server.slots().await.unwrap().moving;
+    let moving = async || gateway.server.fleet.slots().await.unwrap().moving;
     for (failing, moves) in [(Some(599), false), (Some(600), true), (None, false)] {
         note(failing).await;
         gateway.pass().await;
         assert_eq!(moving().await > 0, moves, "{failing:?}");
-        let told = gateway.server.slots().await.unwrap().disks[0];
+        let told = gateway.server.fleet.slots().await.unwrap().disks[0];
         assert_eq!((told.failing, told.draining), (failing.is_some(), false));
     }
     let before = count(&gateway.table().await, old);
@@ -378,11 +378,11 @@ async fn a_disk_that_cannot_take_slots_gets_none() {
     let old = gateway.table().await.disks[0].id;
     let target = gateway.add_disk().await;
     gateway.drain(old, true).await.unwrap();
-    let moving = async || gateway.server.slots().await.unwrap().moving;
+    let moving = async || gateway.server.fleet.slots().await.unwrap().moving;
     tokio::time::sleep(ROUND * 5).await;
     assert_eq!(moving().await, 0, "nobody has asked");
     let waits = async || {
-        let mut waiting = gateway.server.slots().await.unwrap().waiting;
+        let mut waiting = gateway.server.fleet.slots().await.unwrap().waiting;
         assert_eq!((waiting.len(), waiting[0].disk), (1, old));
         waiting.remove(0).why
     };

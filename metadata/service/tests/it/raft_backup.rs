@@ -77,7 +77,7 @@ async fn worked(belongings: &Belongings) -> (Arc<RaftNode>, SessionId) {
     let node = Arc::new(belongings.alone().await.unwrap());
     let keys = Keyring::new(seal::provider::default(), vec![ring()]);
     let server = MetadataServer::start(Arc::clone(&node), keys, ServerConfig::new(profile()));
-    let first = server.admit_node().await.unwrap();
+    let first = server.fleet.admit_node().await.unwrap();
     for _ in 0..6 {
         let id = server.reserve_disk_id().await.unwrap();
         let class = DiskClass::Flash;
@@ -88,7 +88,7 @@ async fn worked(belongings: &Belongings) -> (Arc<RaftNode>, SessionId) {
         };
         server.admit_disk(disk).await.unwrap();
     }
-    server.create_groups(profile()).await.unwrap();
+    server.fleet.create_groups(profile()).await.unwrap();
     server.shutdown().await;
     for number in 0..20 {
         node.propose(keep(number)).await.unwrap();
@@ -509,8 +509,8 @@ async fn who_was_shut_out_since_a_backup_stays_out() {
     for role in ["changed", "kept", "removed"] {
         server.change_policies(add_role(role)).await.unwrap();
     }
-    let stays = server.admit_node().await.unwrap();
-    let revoked = server.admit_node().await.unwrap();
+    let stays = server.fleet.admit_node().await.unwrap();
+    let revoked = server.fleet.admit_node().await.unwrap();
     backup(&node, folder.path(), "monday").await.unwrap();
 
     let disabled = AccessKeyState::Disabled;
@@ -537,10 +537,10 @@ async fn who_was_shut_out_since_a_backup_stays_out() {
     for change in [change, PolicyChange::RemoveRole { name }] {
         server.change_policies(change).await.unwrap();
     }
-    let unknown = server.admit_node().await.unwrap();
-    let joined = server.admit_node().await.unwrap();
+    let unknown = server.fleet.admit_node().await.unwrap();
+    let joined = server.fleet.admit_node().await.unwrap();
     for gone in [revoked, unknown] {
-        server.revoke_server(gone).await.unwrap();
+        server.fleet.revoke_server(gone).await.unwrap();
     }
     let noted = server.access(None).await.unwrap().unwrap();
     assert_eq!(server.access(Some(noted.version)).await.unwrap(), None);

@@ -30,7 +30,7 @@ impl Gateway {
             to,
             reason: "a test".to_owned(),
         };
-        self.server.relabel(by, change).await
+        self.server.keys.relabel(by, change).await
     }
 
     /// Two operators lower the bucket to level 0.
@@ -247,7 +247,7 @@ async fn requests_end_and_are_checked() {
             to: level(1),
             reason: reason.to_owned(),
         };
-        let refused = gateway.server.relabel(1, change).await;
+        let refused = gateway.server.keys.relabel(1, change).await;
         assert!(
             matches!(refused, Err(MetadataError::Malformed(_))),
             "{reason:?} {from}: {refused:?}"

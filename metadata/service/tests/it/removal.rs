@@ -21,7 +21,7 @@ impl Gateway {
     /// Moves this many of the six disks to other servers, so that every group has disks in both.
     async fn second_server(&self, disks: usize) -> (NodeId, Vec<DiskId>) {
         tokio::time::sleep(ROUND).await;
-        let node = self.server.admit_node().await.unwrap();
+        let node = self.server.fleet.admit_node().await.unwrap();
         let mut there = Vec::new();
         for lost in &self.table().await.disks[..disks] {
             let id = self.server.reserve_disk_id().await.unwrap();
@@ -35,7 +35,7 @@ impl Gateway {
 
     /// Another server with an empty disk, which can take over the slots of the second one.
     async fn third_server(&self) {
-        let node = self.server.admit_node().await.unwrap();
+        let node = self.server.fleet.admit_node().await.unwrap();
         let id = self.server.reserve_disk_id().await.unwrap();
         let class = DiskClass::Flash;
         let disk = Disk { id, node, class };
@@ -55,7 +55,7 @@ impl Gateway {
     }
 
     async fn unreadable(&self, without: Option<NodeId>) -> Vec<UnreadableObject> {
-        let found = self.server.unreadable(without, None).await.unwrap();
+        let found = self.server.fleet.unreadable(without, None).await.unwrap();
         assert_eq!(found.next, None);
         found.objects
     }
@@ -73,7 +73,7 @@ impl Gateway {
 async fn a_server_that_has_objects_is_not_removed() {
     let gateway = gateway().await;
     let (node, disks) = gateway.second_server(1).await;
-    let refused = gateway.server.remove_server(node).await;
+    let refused = gateway.server.fleet.remove_server(node).await;
     let Err(MetadataError::MembersUnchanged(why)) = refused else {
         panic!("{refused:?}")
     };
@@ -87,8 +87,8 @@ async fn a_server_that_has_objects_is_not_removed() {
     gateway.third_server().await;
     gateway.drain(disks[0], true).await.unwrap();
     gateway.settle().await;
-    gateway.server.remove_server(node).await.unwrap();
-    gateway.server.remove_server(node).await.unwrap();
+    gateway.server.fleet.remove_server(node).await.unwrap();
+    gateway.server.fleet.remove_server(node).await.unwrap();
     let left = gateway.table().await.disks;
     assert!(left.iter().all(|disk| disk.node != node), "{left:?}");
 }
@@ -117,8 +117,8 @@ async fn the_disks_of_a_revoked_server_are_out_of_reach() {
         std::slice::from_ref(&short)
     );
 
-    gateway.server.revoke_server(node).await.unwrap();
-    gateway.server.revoke_server(node).await.unwrap();
+    gateway.server.fleet.revoke_server(node).await.unwrap();
+    gateway.server.fleet.revoke_server(node).await.unwrap();
     assert_eq!(gateway.tolerates().await, Some(-1));
     gateway.pass().await;
     assert_eq!(gateway.unreadable(None).await, [short]);
@@ -129,13 +129,13 @@ async fn the_disks_of_a_revoked_server_are_out_of_reach() {
     let first = gateway.table().await.disks;
     let first = first.iter().find(|disk| disk.node != node).unwrap();
     let (home, lives) = (first.node, first.id);
-    let other = gateway.server.admit_node().await.unwrap();
+    let other = gateway.server.fleet.admit_node().await.unwrap();
     for (disk, into) in [(lives, other), (disks[0], node), (DiskId::new(999), home)] {
-        let refused = gateway.server.adopt_disk(disk, into).await;
+        let refused = gateway.server.fleet.adopt_disk(disk, into).await;
         assert!(refused.is_err(), "{disk} into {into}");
     }
     for disk in [disks[0], disks[0], disks[1]] {
-        gateway.server.adopt_disk(disk, home).await.unwrap();
+        gateway.server.fleet.adopt_disk(disk, home).await.unwrap();
     }
     assert_eq!(gateway.tolerates().await, Some(1));
     gateway.pass().await;
@@ -173,9 +173,18 @@ async fn all_unreadable_uploads_are_named() {
         gateway.server.commit_part(part).await.unwrap();
     }
     gateway.pass().await;
-    let first = gateway.server.unreadable(Some(node), None).await.unwrap();
+    let first = gateway
+        .server
+        .fleet
+        .unreadable(Some(node), None)
+        .await
+        .unwrap();
     assert!(first.next.is_some());
-    let rest = gateway.server.unreadable(Some(node), first.next).await;
+    let rest = gateway
+        .server
+        .fleet
+        .unreadable(Some(node), first.next)
+        .await;
     let rest = rest.unwrap();
     assert_eq!(rest.next, None);
     let found = first.objects.iter().chain(&rest.objects);
@@ -187,11 +196,11 @@ async fn all_unreadable_uploads_are_named() {
 async fn the_disks_of_a_revoked_server_are_drained() {
     let gateway = gateway().await;
     let (node, disks) = gateway.second_server(1).await;
-    gateway.server.revoke_server(node).await.unwrap();
+    gateway.server.fleet.revoke_server(node).await.unwrap();
     gateway.third_server().await;
     gateway.drain(disks[0], true).await.unwrap();
     gateway.settle().await;
-    gateway.server.remove_disk(disks[0]).await.unwrap();
+    gateway.server.fleet.remove_disk(disks[0]).await.unwrap();
     let left = gateway.table().await.disks;
     assert!(left.iter().all(|disk| disk.node != node), "{left:?}");
 }

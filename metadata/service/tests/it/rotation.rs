@@ -256,7 +256,7 @@ async fn a_worn_key_is_replaced_by_itself() {
     gateway.server.commit_object(object).await.unwrap();
     gateway.passes(60).await;
     assert_eq!(gateway.versions(), [1]);
-    gateway.server.raise_level().await.unwrap();
+    gateway.server.core.raise_level().await.unwrap();
     for present in [vec![1, 2], vec![2]] {
         let mut waited = 0;
         while gateway.versions() != present {

@@ -55,14 +55,18 @@ impl Gateway {
         let keys = Keyring::new(seal::provider::default(), vec![ring]);
         let log = MemoryLog(machine, Outage::default());
         let server = MetadataServer::start(log, keys, config);
-        let node = server.admit_node().await.unwrap();
+        let node = server.fleet.admit_node().await.unwrap();
         for _ in 0..6 {
-            let id = server.reserve_disk_id().await.unwrap();
+            let id = server.fleet.reserve_disk_id().await.unwrap();
             let class = DiskClass::Flash;
-            server.admit_disk(Disk { id, node, class }).await.unwrap();
+            server
+                .fleet
+                .admit_disk(Disk { id, node, class })
+                .await
+                .unwrap();
         }
-        server.create_groups(profile()).await.unwrap();
-        server.create_groups(profile()).await.unwrap();
+        server.fleet.create_groups(profile()).await.unwrap();
+        server.fleet.create_groups(profile()).await.unwrap();
         let session = server.open_session(node).await.unwrap().id;
         let lease = server.open_lease(session).await.unwrap();
         let table = server.group_table(0).await.unwrap().unwrap();
@@ -243,7 +247,7 @@ async fn later_checksums_wait_for_their_level() {
     }];
     let early = gateway.server.commit_object(commit.clone()).await;
     assert_eq!(early, Err(MetadataError::LevelTooLow(7)));
-    gateway.server.raise_level().await.unwrap();
+    gateway.server.core.raise_level().await.unwrap();
     gateway.server.commit_object(commit.clone()).await.unwrap();
     let found = gateway
         .lookup("object", LookupRange::Nothing)

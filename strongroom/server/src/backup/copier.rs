@@ -110,7 +110,7 @@ impl BackupCopier {
         let foreign = foreign_copies(&bucket.descriptions(&copies).await?, self.cluster);
         copies.retain(|name, _| !foreign.contains(name));
         let mut failure = None;
-        let keep = kept_backups(registrar.server().known_settings());
+        let keep = kept_backups(registrar.server().core.known_settings());
         let missing = missing(&local, &copies, keep);
         status.waiting = count(missing.len());
         status.newest = newest_copied(&local, &copies);

@@ -73,6 +73,7 @@ impl BackupSchedule {
         let status = registrar.look_at_backups().await;
         let hours = registrar
             .server()
+            .core
             .known_settings()
             .number(Setting::BACKUP_HOURS);
         let (Ok(status), Some(hours)) = (status, hours) else {
@@ -104,7 +105,7 @@ impl BackupSchedule {
 /// How many backups are kept, if older ones may go now. None go without a quorum, since the setting may have changed,
 /// or while deletions are held, since the restore may have to be repeated with another backup.
 pub(super) async fn kept_at_removal(registrar: &Registrar) -> Option<usize> {
-    let keep = kept_backups(registrar.server().current_settings().await.ok()?);
+    let keep = kept_backups(registrar.server().core.current_settings().await.ok()?);
     (!registrar.may_hold_deletions()).then_some(keep)
 }
 

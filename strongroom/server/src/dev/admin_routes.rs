@@ -41,7 +41,7 @@ impl ClusterSetup for AdminRoutes {
         async {
             let leader = self.servers.leader().await?;
             let leader = leader.context("another process leads; use `strongroom token create`")?;
-            Ok(leader.replica.server().admit_node().await?)
+            Ok(leader.replica.server().fleet.admit_node().await?)
         }
         .boxed()
     }

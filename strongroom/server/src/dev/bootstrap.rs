@@ -33,9 +33,9 @@ pub(super) async fn bootstrap(
             let leader = &leader.replica;
             // Servers that have joined may run another build.
             if servers.are_all_members_local(leader) {
-                let raised = leader.server().raise_level().await;
+                let raised = leader.server().core.raise_level().await;
                 raised.context("raising the feature level")?;
-                let begun = leader.server().begin_usage().await;
+                let begun = leader.server().reclaimer.begin_usage().await;
                 begun.context("beginning to count usage")?;
                 if !data.join("credentials").exists() {
                     let kept = leader.registrar().keep_copy_on_disks().await;
@@ -64,7 +64,7 @@ async fn make_groups(leader: &Replica, data: &Path, settings: &ClusterSettings) 
     let metadata = &**leader.server();
     // The ids of the metadata servers. The first is also that of the gateway and of the storage server.
     for _ in leader.registrar().servers().await?.len()..settings.metadata.into() {
-        let admitted = metadata.admit_node().await;
+        let admitted = metadata.fleet.admit_node().await;
         admitted.context("admitting this server")?;
     }
     if settings.disks == 0 {
@@ -82,7 +82,7 @@ async fn make_groups(leader: &Replica, data: &Path, settings: &ClusterSettings) 
         admitted.context("making the disks of a new cluster")?;
     }
     // Also if there are groups: an interrupted start may have left some of this undone.
-    let created = metadata.create_groups(settings.profile).await;
+    let created = metadata.fleet.create_groups(settings.profile).await;
     created.context("laying out the groups")
 }
 

@@ -32,7 +32,7 @@ pub(super) async fn ensure_root_user(
     }
     let (id, secret) = load_or_make(credentials)?;
     // Before there were users, a bucket was owned by the key that made it.
-    leader.change_owner(id.clone(), root.id).await?;
+    leader.accounts.change_owner(id.clone(), root.id).await?;
     let added = metadata.add_key(NewAccessKey {
         user: root.name,
         label: Label::default(),

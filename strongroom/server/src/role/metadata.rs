@@ -101,7 +101,7 @@ impl RunningMetadataServer {
         self.start_backups(config.backup_s3);
         self.start_renewal(config.renew_before_days);
         root_key::start_token_renewal(home, replica.server().jobs())?;
-        let is_audited = replica.server().known_settings().is_on(Setting::AUDIT);
+        let is_audited = replica.server().core.known_settings().is_on(Setting::AUDIT);
         if !is_audited && (config.syslog.is_some() || config.archive.is_some()) {
             tracing::warn!(
                 "audit_syslog and audit_archive get records only while the audit is on: strongroom settings set audit true"
@@ -111,7 +111,7 @@ impl RunningMetadataServer {
         self.start_archive(config.archive)?;
         if let Some(place) = &config.audit_s3 {
             let store = Arc::new(S3TrailStore::new(place));
-            replica.server().move_audit_files(store);
+            replica.server().audit.move_audit_files(store);
         }
         operator_certificates::start_reporting(home, &self.credentials, replica)
     }
@@ -215,7 +215,7 @@ impl RunningMetadataServer {
             let file = self.home.audit().join("syslog-arrived");
             let (server, node) = (self.replica.server(), self.replica.node().id());
             let sink = SyslogSink::new(&config, Arc::clone(server), node, file)?;
-            server.export_audit(Box::new(sink));
+            server.audit.export_audit(Box::new(sink));
         }
         Ok(())
     }
@@ -231,7 +231,7 @@ impl RunningMetadataServer {
                 self.replica.node().id(),
                 file,
             )?;
-            server.export_audit(Box::new(sink));
+            server.audit.export_audit(Box::new(sink));
         }
         Ok(())
     }

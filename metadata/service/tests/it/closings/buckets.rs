@@ -41,7 +41,7 @@ impl Gateway {
                 to: label(text),
                 reason: "a test".to_owned(),
             };
-            self.server.relabel(by, change).await.unwrap();
+            self.server.keys.relabel(by, change).await.unwrap();
         }
     }
 

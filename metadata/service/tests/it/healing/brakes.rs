@@ -21,7 +21,7 @@ async fn a_rack_that_is_away_is_not_healed() {
     let rack = "r0".to_owned();
     assert_eq!(waits(&hall, lost[0]).await, HealingState::RackAway { rack });
     for node in &hall.nodes[..2] {
-        hall.server.revoke_server(*node).await.unwrap();
+        hall.server.fleet.revoke_server(*node).await.unwrap();
     }
     hall.until_healed(lost[1]).await;
 }
@@ -60,7 +60,10 @@ async fn maintenance_has_a_scope_and_an_end() {
     let mut hall = Hall::new(8, 1, Some(2)).await;
     hall.copies = false;
     let set = async |hall: &Hall, scope: &MaintenanceScope, seconds| {
-        hall.server.set_maintenance(scope.clone(), seconds).await
+        hall.server
+            .fleet
+            .set_maintenance(scope.clone(), seconds)
+            .await
     };
     let rack = |name: &str| MaintenanceScope::Rack(name.to_owned());
     for (scope, seconds) in [
@@ -109,23 +112,24 @@ async fn a_pause_holds_healing_and_drains() {
     let limit = Some(ByteCount::new(5 << 20));
     assert!(
         hall.server
+            .fleet
             .limit_repairs(Some(ByteCount::new(5)))
             .await
             .is_err()
     );
-    hall.server.limit_repairs(limit).await.unwrap();
-    hall.server.pause_repairs(true).await.unwrap();
+    hall.server.fleet.limit_repairs(limit).await.unwrap();
+    hall.server.fleet.pause_repairs(true).await.unwrap();
     let (lost, drained) = (hall.lose_server(0), hall.disks[1].id);
-    hall.server.drain_disk(drained, true).await.unwrap();
+    hall.server.fleet.drain_disk(drained, true).await.unwrap();
     assert_eq!(waits(&hall, lost).await, HealingState::Paused);
     let orders = hall.server.note_progress(Vec::new()).await.unwrap();
     assert_eq!(
         (orders.pace.paused, orders.pace.limit, orders.away),
         (true, limit, vec![lost])
     );
-    let moves = hall.server.healing_status().await.unwrap().moves;
+    let moves = hall.server.health.healing_status().await.unwrap().moves;
     assert_eq!(moves.left, hall.slots_of(drained).await as u64);
-    hall.server.pause_repairs(false).await.unwrap();
+    hall.server.fleet.pause_repairs(false).await.unwrap();
     hall.until_healed(lost).await;
     assert!(hall.slots_of(drained).await > 0, "healing comes first");
     hall.until_healed(drained).await;

@@ -16,10 +16,11 @@ impl Hall {
     async fn add_spinning(&mut self, servers: usize) -> Vec<DiskId> {
         let mut added = Vec::new();
         for node in self.nodes[..servers].iter().copied() {
-            let id = self.server.reserve_disk_id().await.unwrap();
+            let id = self.server.fleet.reserve_disk_id().await.unwrap();
             let class = DiskClass::Spinning;
             self.disks.push(Disk { id, node, class });
             self.server
+                .fleet
                 .admit_disk(Disk { id, node, class })
                 .await
                 .unwrap();
@@ -29,9 +30,9 @@ impl Hall {
     }
 
     async fn lay_out_spinning(&self) {
-        let profiles = self.server.fitting_profiles().await.unwrap();
+        let profiles = self.server.fleet.fitting_profiles().await.unwrap();
         assert_eq!(profiles, DiskClass::ALL.map(|class| profile().on(class)));
-        self.server.create_groups(profiles[1]).await.unwrap();
+        self.server.fleet.create_groups(profiles[1]).await.unwrap();
         self.pass(2).await;
     }
 
@@ -83,6 +84,7 @@ async fn a_drain_does_not_wait_for_the_other_class() {
         Some(HealingState::Healing)
     );
     hall.server
+        .fleet
         .drain_disk(hall.disks[0].id, true)
         .await
         .unwrap();
@@ -129,16 +131,26 @@ async fn spinning_disks_alone_make_a_cluster() {
     machine.tick(1);
     let server = MetadataServer::start(MemoryLog(machine, Outage::default()), keys, config);
     for number in 0..12 {
-        let node = server.admit_node().await.unwrap();
-        let id = server.reserve_disk_id().await.unwrap();
+        let node = server.fleet.admit_node().await.unwrap();
+        let id = server.fleet.reserve_disk_id().await.unwrap();
         if number == 0 {
-            assert!(server.admit_disk(Disk { id, node, class }).await.is_err());
-            server.raise_level().await.unwrap();
+            assert!(
+                server
+                    .fleet
+                    .admit_disk(Disk { id, node, class })
+                    .await
+                    .is_err()
+            );
+            server.core.raise_level().await.unwrap();
         }
-        server.admit_disk(Disk { id, node, class }).await.unwrap();
+        server
+            .fleet
+            .admit_disk(Disk { id, node, class })
+            .await
+            .unwrap();
     }
-    assert_eq!(server.fitting_profiles().await.unwrap(), [wide]);
-    server.create_groups(wide).await.unwrap();
+    assert_eq!(server.fleet.fitting_profiles().await.unwrap(), [wide]);
+    server.fleet.create_groups(wide).await.unwrap();
     assert_eq!(server.class_profiles().await.unwrap(), [wide]);
 }
 
@@ -151,7 +163,7 @@ async fn new_groups_leave_out_a_healed_disk() {
     hall.pass(DUE).await;
     hall.until_healed(dead).await;
     let other: Profile = "3+2".parse().unwrap();
-    hall.server.create_groups(other).await.unwrap();
+    hall.server.fleet.create_groups(other).await.unwrap();
     let groups = hall.table().await.groups;
     assert!(groups.iter().any(|group| group.profile == other));
     assert!(!groups.iter().any(|group| group.contains_disk(dead)));

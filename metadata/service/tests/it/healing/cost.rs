@@ -38,6 +38,7 @@ async fn the_bytes_left_are_those_that_disks_have_counted() {
         hall.pass(DUE).await;
         let left = hall
             .server
+            .health
             .healing_status()
             .await
             .unwrap()

@@ -5,7 +5,7 @@ use types::wire::events::EventKind::{self, Action, Failure, Recovery};
 
 /// The events about healing, the oldest first.
 async fn events(hall: &Hall) -> Vec<(EventKind, String)> {
-    let events = hall.server.events(None, 100).await.unwrap();
+    let events = hall.server.core.events(None, 100).await.unwrap();
     let events = events
         .into_iter()
         .rev()
@@ -19,8 +19,8 @@ async fn events(hall: &Hall) -> Vec<(EventKind, String)> {
 #[tokio::test(start_paused = true)]
 async fn waiting_is_an_event_with_its_reason() {
     let mut hall = Hall::new(7, 1, None).await;
-    hall.server.start_events();
-    hall.server.pause_repairs(true).await.unwrap();
+    hall.server.health.start_events();
+    hall.server.fleet.pause_repairs(true).await.unwrap();
     (hall.copies, hall.used_gib) = (false, 80);
     let lost = hall.lose_server(0);
     hall.pass(DUE - 10).await;
@@ -28,7 +28,7 @@ async fn waiting_is_an_event_with_its_reason() {
     hall.pass(30).await;
     hall.change_leader().await;
     hall.pass(40).await;
-    hall.server.pause_repairs(false).await.unwrap();
+    hall.server.fleet.pause_repairs(false).await.unwrap();
     hall.pass(20).await;
     hall.used_gib = 10;
     hall.pass(20).await;

@@ -27,7 +27,7 @@ async fn remedies(hall: &Hall) -> Vec<(Part, FlappingRemedy)> {
 #[tokio::test(start_paused = true)]
 async fn a_flapping_server_is_flagged_and_healed() {
     let mut hall = Hall::new(7, 1, None).await;
-    hall.server.start_events();
+    hall.server.health.start_events();
     let disk = hall.disks[0].id;
     hall.copies = false;
     flap(&mut hall, &[0], 2).await;
@@ -49,7 +49,7 @@ async fn a_flapping_server_is_flagged_and_healed() {
         remedies(&hall).await,
         [(Part::Disk(disk), FlappingRemedy::Healed)]
     );
-    let events = hall.server.events(None, 1000).await.unwrap();
+    let events = hall.server.core.events(None, 1000).await.unwrap();
     assert_eq!(
         events
             .iter()
@@ -72,6 +72,7 @@ async fn flapping_obeys_brakes_and_maintenance() {
     let mut hall = Hall::new(7, 1, None).await;
     let planned = MaintenanceScope::Server(hall.nodes[2]);
     hall.server
+        .fleet
         .set_maintenance(planned, Some(3600))
         .await
         .unwrap();

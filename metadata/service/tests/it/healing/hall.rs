@@ -62,16 +62,16 @@ impl Hall {
             sole_copies: BTreeMap::new(),
         };
         for number in 0..servers {
-            let node = hall.server.admit_node().await.unwrap();
+            let node = hall.server.fleet.admit_node().await.unwrap();
             let rack = rack.map(|size| format!("r{}", number / size));
-            hall.server.set_rack(node, rack).await.unwrap();
+            hall.server.fleet.set_rack(node, rack).await.unwrap();
             hall.nodes.push(node);
             for _ in 0..disks {
                 let disk = hall.new_disk(node).await;
                 hall.server.admit_disk(disk).await.unwrap();
             }
         }
-        hall.server.create_groups(profile()).await.unwrap();
+        hall.server.fleet.create_groups(profile()).await.unwrap();
         hall.store_data().await;
         hall.pass(2).await;
         hall
@@ -173,7 +173,7 @@ impl Hall {
     }
 
     pub(super) async fn state_of(&self, disk: DiskId) -> Option<HealingState> {
-        let away = self.server.healing_status().await.unwrap().away;
+        let away = self.server.health.healing_status().await.unwrap().away;
         let found = away.into_iter().find(|it| it.disk == disk);
         found.map(|it| it.state)
     }

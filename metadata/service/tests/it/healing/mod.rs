@@ -56,19 +56,19 @@ async fn a_lost_server_is_healed_on_all_others() {
     assert!(is_worst.rev().is_sorted());
 
     // Two disks of 10 GiB, and eight that write a MiB a second.
-    let progress = hall.server.healing_status().await.unwrap().healing;
+    let progress = hall.server.health.healing_status().await.unwrap().healing;
     let bytes = progress.bytes_left.get();
     assert!(bytes.abs_diff(20 * GIB) < 2 * GIB, "{progress:?}");
     assert_eq!(progress.seconds_left, Some(bytes.div_ceil(8 << 20)));
 
-    assert!(hall.server.remove_disk(lost).await.is_err());
+    assert!(hall.server.fleet.remove_disk(lost).await.is_err());
     hall.copies = true;
     for disk in hall.away.clone() {
         hall.until_healed(disk).await;
     }
     assert_eq!(hall.state_of(lost).await, Some(HealingState::Healed));
     for disk in hall.away.clone() {
-        hall.server.remove_disk(disk).await.unwrap();
+        hall.server.fleet.remove_disk(disk).await.unwrap();
     }
     hall.pass(2).await;
     assert_eq!(hall.server.health(Vec::new()).await.unwrap().healing, None);
@@ -117,7 +117,7 @@ async fn a_new_leader_goes_on() {
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_heals_in_the_middle_of_automatic_moves() {
     let mut hall = Hall::new(8, 1, None).await;
-    let node = hall.server.admit_node().await.unwrap();
+    let node = hall.server.fleet.admit_node().await.unwrap();
     let new = hall.new_disk(node).await;
     hall.server.admit_disk(new.clone()).await.unwrap();
     hall.copies = false;
@@ -166,7 +166,11 @@ async fn a_disk_with_the_only_copies_gets_its_slot_back() {
     assert_eq!(state, Some(HealingState::Unreadable { slots: 1 }));
 
     let all = MaintenanceScope::Cluster;
-    hall.server.set_maintenance(all, Some(600)).await.unwrap();
+    hall.server
+        .fleet
+        .set_maintenance(all, Some(600))
+        .await
+        .unwrap();
     hall.away.remove(&first);
     let (slot, shards) = (Slot(0), 1);
     hall.sole_copies.insert(
@@ -200,7 +204,7 @@ async fn a_new_disk_takes_one_command() {
         hall.server.replace_disk(lost, new.clone()).await.unwrap();
         assert_eq!(hall.slots_of(new.id).await, 0);
         // An operator's balancing has no tolerance, and would move slots between all other disks too.
-        assert!(!hall.server.slots().await.unwrap().balancing);
+        assert!(!hall.server.fleet.slots().await.unwrap().balancing);
         hall.copies = true;
         hall.until_healed(lost).await;
         hall.count_slots(|_| 0).await;
@@ -228,7 +232,7 @@ async fn nothing_heals_during_an_upgrade() {
     hall.pass(DUE).await;
     assert_eq!(hall.table().await, before);
     assert_eq!(hall.state_of(lost).await, Some(HealingState::LevelTooLow));
-    let refused = hall.server.pause_repairs(true).await;
+    let refused = hall.server.fleet.pause_repairs(true).await;
     assert_eq!(refused, Err(MetadataError::LevelTooLow(8)));
     let raise = Command::Raise(RaiseLevel { level: 8 });
     hall.server.memory_log().0.apply(raise);

@@ -27,7 +27,7 @@ impl Site {
     async fn begin(&self) {
         let (bucket, goal) = (self.gateway.bucket.id, RecodeGoal::coding(narrow()));
         let server = &self.gateway.server;
-        server.start_recoding(bucket, goal).await.unwrap();
+        server.recoder.start_recoding(bucket, goal).await.unwrap();
     }
 
     async fn until_ended(&self) -> RecodingStatus {
@@ -201,7 +201,7 @@ async fn recoding_waits_and_keeps_its_pace() {
         assert_eq!(status.recodings[0].done.blobs, 0);
         assert_eq!(status.summary.progress.bytes_left.as_usize(), 36 * MIB - 66);
     };
-    server.pause_repairs(true).await.unwrap();
+    server.fleet.pause_repairs(true).await.unwrap();
     site.begin().await;
     waits(RecodingWait::Paused).await;
 
@@ -213,10 +213,11 @@ async fn recoding_waits_and_keeps_its_pace() {
     };
     set_capacity(10).await;
     sleep(Duration::from_secs(20)).await;
-    server.pause_repairs(false).await.unwrap();
+    server.fleet.pause_repairs(false).await.unwrap();
     waits(RecodingWait::WouldFill { percent: 85 }).await;
 
     server
+        .fleet
         .limit_repairs(Some(ByteCount::new(1 << 20)))
         .await
         .unwrap();
@@ -229,7 +230,13 @@ async fn recoding_waits_and_keeps_its_pace() {
         progress.bytes_a_second > 0 && progress.seconds_left.is_some(),
         "{progress:?}"
     );
-    let shown = server.healing_status().await.unwrap().recoding.unwrap();
+    let shown = server
+        .health
+        .healing_status()
+        .await
+        .unwrap()
+        .recoding
+        .unwrap();
     assert_eq!(shown.progress.bytes_left, progress.bytes_left);
     site.until_ended().await;
     // 60 MiB go to six disks. The first two seconds' worth was handed out at once.
@@ -271,6 +278,7 @@ async fn a_gateway_recodes_nothing_above_its_label() {
     };
     let tasks = async |label| {
         server
+            .recoder
             .recode_tasks_up_to(label, request.clone())
             .await
             .unwrap()
@@ -299,7 +307,11 @@ async fn a_gateway_recodes_nothing_above_its_label() {
             profile: narrow(),
             runs: vec![run],
         };
-        server.commit_recoded_up_to(label, recoded).await.unwrap();
+        server
+            .recoder
+            .commit_recoded_up_to(label, recoded)
+            .await
+            .unwrap();
         assert_eq!(site.location(MIB) != before, is_switched);
     }
 }
@@ -310,8 +322,8 @@ async fn a_gateway_recodes_nothing_above_its_label() {
 async fn a_coding_that_does_not_fit_is_refused() {
     let gateway = Gateway::new().await;
     let server = &gateway.server;
-    server.raise_level().await.unwrap();
-    let refusal = async |goal| match server.start_recoding(gateway.bucket.id, goal).await {
+    server.core.raise_level().await.unwrap();
+    let refusal = async |goal| match server.recoder.start_recoding(gateway.bucket.id, goal).await {
         Err(MetadataError::DisksUnchanged(why)) => why,
         other => panic!("{other:?}"),
     };
@@ -323,17 +335,24 @@ async fn a_coding_that_does_not_fit_is_refused() {
     );
     let spinning = refusal(RecodeGoal::class(DiskClass::Spinning)).await;
     assert!(spinning.contains("4+2 on spinning disks takes 6 disks, and there are 0"));
-    let (node, class) = (server.admit_node().await.unwrap(), DiskClass::Flash);
+    let (node, class) = (server.fleet.admit_node().await.unwrap(), DiskClass::Flash);
     for _ in 0..6 {
-        let id = server.reserve_disk_id().await.unwrap();
-        server.admit_disk(Disk { id, node, class }).await.unwrap();
+        let id = server.fleet.reserve_disk_id().await.unwrap();
+        server
+            .fleet
+            .admit_disk(Disk { id, node, class })
+            .await
+            .unwrap();
     }
     assert!(
         refusal(wide)
             .await
             .contains("at most 3 of them on one server")
     );
-    assert_eq!(server.recoding_of(gateway.bucket.id).await, Ok(None));
+    assert_eq!(
+        server.recoder.recoding_of(gateway.bucket.id).await,
+        Ok(None)
+    );
 }
 
 /// A class alone means the profile of its disks, which need not be the bucket's.
@@ -341,18 +360,30 @@ async fn a_coding_that_does_not_fit_is_refused() {
 async fn a_bucket_moves_to_fewer_disks_of_another_class() {
     let gateway = Gateway::new().await;
     let (server, class) = (&gateway.server, DiskClass::Spinning);
-    server.raise_level().await.unwrap();
+    server.core.raise_level().await.unwrap();
     for _ in 0..3 {
-        let node = server.admit_node().await.unwrap();
-        let id = server.reserve_disk_id().await.unwrap();
-        server.admit_disk(Disk { id, node, class }).await.unwrap();
+        let node = server.fleet.admit_node().await.unwrap();
+        let id = server.fleet.reserve_disk_id().await.unwrap();
+        server
+            .fleet
+            .admit_disk(Disk { id, node, class })
+            .await
+            .unwrap();
     }
     let narrow = types::Profile::new(2, 1, class).unwrap();
-    server.create_groups(narrow).await.unwrap();
+    server.fleet.create_groups(narrow).await.unwrap();
     let bucket = gateway.bucket.id;
-    let begun = server.start_recoding(bucket, RecodeGoal::class(class));
+    let begun = server
+        .recoder
+        .start_recoding(bucket, RecodeGoal::class(class));
     begun.await.unwrap();
-    let goal = server.recoding_of(bucket).await.unwrap().unwrap().goal;
+    let goal = server
+        .recoder
+        .recoding_of(bucket)
+        .await
+        .unwrap()
+        .unwrap()
+        .goal;
     assert_eq!(goal.applied_to(gateway.bucket.profile), narrow);
 }
 
@@ -364,7 +395,7 @@ async fn the_end_of_a_recoding_is_an_event() {
     site.begin().await;
     site.until(|status| status.recodings[0].has_ended).await;
     sleep(Duration::from_secs(30)).await;
-    let events = site.gateway.server.events(None, 100).await.unwrap();
+    let events = site.gateway.server.core.events(None, 100).await.unwrap();
     let ends = events
         .iter()
         .filter(|it| it.event.text.starts_with("the recoding of the bucket"));

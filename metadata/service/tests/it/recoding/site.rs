@@ -63,7 +63,7 @@ impl Site {
         let gateway = Gateway::with(config).await;
         let (service, table) = (&gateway.server, gateway.table().await);
         let backups = Arc::new(Backups(Mutex::new(Ok(Vec::new()))));
-        service.list_backups_by(backups.clone());
+        service.recoder.list_backups_by(backups.clone());
         let (node, disks) = storage_server_with_disks(&table).await;
         let own = Arc::new(BackgroundShardStore(Arc::clone(&node)));
         let config = UpkeepConfig::default();
@@ -130,7 +130,7 @@ impl Site {
     pub(super) async fn until(&self, holds: impl Fn(&RecodingStatus) -> bool) -> RecodingStatus {
         let mut status = RecodingStatus::default();
         for _ in 0..600 {
-            status = self.gateway.server.recoding_status().await.unwrap();
+            status = self.gateway.server.recoder.recoding_status().await.unwrap();
             if holds(&status) {
                 return status;
             }

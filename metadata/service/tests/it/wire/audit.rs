@@ -75,7 +75,12 @@ impl TrailStore for EmptyStore {
 pub(super) fn keep_trail_keys(world: &World) {
     for host in &world.hosts {
         let running = host.supervised.running().unwrap();
-        host.block_on(async { running.server().move_audit_files(Arc::new(EmptyStore)) });
+        host.block_on(async {
+            running
+                .server()
+                .audit
+                .move_audit_files(Arc::new(EmptyStore))
+        });
     }
     let first = operator(world, None);
     eventually("the keys of the trails are kept", || {

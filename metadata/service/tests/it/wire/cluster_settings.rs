@@ -100,13 +100,13 @@ fn new_buckets_get_the_profile_of_the_cluster() {
     host.block_on(async {
         for _ in 0..profile().total_shards() {
             let disk = Disk {
-                id: server.reserve_disk_id().await.unwrap(),
-                node: server.admit_node().await.unwrap(),
+                id: server.fleet.reserve_disk_id().await.unwrap(),
+                node: server.fleet.admit_node().await.unwrap(),
                 class: DiskClass::Flash,
             };
-            server.admit_disk(disk).await.unwrap();
+            server.fleet.admit_disk(disk).await.unwrap();
         }
-        server.create_groups(profile()).await.unwrap();
+        server.fleet.create_groups(profile()).await.unwrap();
     });
     let name = Setting::PROFILE.name;
     let refused = change(&world, 1, name, "8+3");

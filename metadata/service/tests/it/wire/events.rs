@@ -39,7 +39,7 @@ fn a_new_leader_knows_events_and_what_is_lost() {
     };
     let host = &world.hosts[world.leader()];
     let server = Arc::clone(host.supervised.running().unwrap().server());
-    let node = host.block_on(server.admit_node()).unwrap();
+    let node = host.block_on(server.fleet.admit_node()).unwrap();
     let storage = caller(&world, Role::Storage, node);
     let (shards, bytes) = (250, ByteCount::new(1 << 28));
     let held = DiskContent { shards, bytes };

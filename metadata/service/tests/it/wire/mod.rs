@@ -320,7 +320,12 @@ impl Host {
 
     /// How many lookups and listings it has been asked for.
     pub(crate) fn reads(&self) -> u64 {
-        self.supervised.running().unwrap().server().reads_asked()
+        self.supervised
+            .running()
+            .unwrap()
+            .server()
+            .core
+            .reads_asked()
     }
 
     pub(crate) fn why_stopped(&self) -> Option<String> {

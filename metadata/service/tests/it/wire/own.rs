@@ -25,7 +25,8 @@ fn admitted(world: &World) -> NodeId {
     let mut id = None;
     eventually("a node is admitted", || {
         let leader = world.hosts[world.leader()].supervised.running();
-        let admit = |leader: Arc<Replica>| world.outside.block_on(leader.server().admit_node());
+        let admit =
+            |leader: Arc<Replica>| world.outside.block_on(leader.server().fleet.admit_node());
         id = leader.and_then(|leader| admit(leader).ok());
         id.is_some()
     });

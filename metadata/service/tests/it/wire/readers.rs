@@ -252,7 +252,7 @@ fn a_relabelling_closes_a_bucket_on_all_members_at_once() {
     let holds_key = |host: &Host| {
         let replica = host.supervised.running().unwrap();
         host.block_on(replica.node().linearizable(|_| ())).unwrap();
-        replica.server().holds_bucket_key(bucket, 1)
+        replica.server().core.holds_bucket_key(bucket, 1)
     };
     assert!(behind.into_iter().all(holds_key));
     world.outside.block_on(async {

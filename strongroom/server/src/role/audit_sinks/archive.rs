@@ -181,7 +181,7 @@ impl ArchiveSink {
     async fn store(&self, gateway: &S3Endpoint, name: &str, file: Bytes) -> Result<()> {
         let bucket = self.config.bucket.as_str();
         let path = format!("{bucket}/{name}");
-        let settings = self.server.current_settings().await?;
+        let settings = self.server.core.current_settings().await?;
         let days = settings
             .number(Setting::AUDIT_DAYS)
             .unwrap_or(DEFAULT_LOCK_DAYS);
