@@ -190,7 +190,6 @@ mod tests {
         ),
         ("bench micro", MEASURES),
         ("bench disk", MEASURES),
-        ("bench hop", MEASURES),
         ("bench metadata", MEASURES),
         ("bench objects", MEASURES),
         ("bench import", MEASURES),

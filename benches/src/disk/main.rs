@@ -7,7 +7,6 @@
 //! fio.rs      fio with the same alignment, queue depth and syncs
 //! reads.rs    sequential shards, random blocks; `small`: 4 KiB             estimate: 0.9, 0.9; 0.8 of fio
 //! appends.rs  durable appends; records for each sync of 2 ms               estimate: 0.85 of fio; 0.4 for each writer
-//! extents.rs  appends over different contents                              estimate: over written data, syncs are three times faster
 //! http.rs     shards through the HTTP API, beside bare hyper               estimate: 0.8 of the slower of hyper and fio
 //! scale.rs    index and opening with 10 thousand to 2 million shards       estimate: 64 bytes for each shard; 2 s, 5 s
 //! ```
@@ -16,7 +15,6 @@
 //! measured in turns, because the speed of a disk changes with time.
 
 mod appends;
-mod extents;
 mod fio;
 mod http;
 mod reads;
@@ -45,11 +43,10 @@ pub(crate) struct Options {
 
 type Question = (&'static str, fn(&Options, &mut Report) -> Result<()>);
 
-const QUESTIONS: [Question; 6] = [
+const QUESTIONS: [Question; 5] = [
     ("reads", reads::measure),
     ("small", reads::measure_small),
     ("appends", appends::measure),
-    ("extents", extents::measure),
     ("http", http::measure),
     ("scale", scale::measure),
 ];

@@ -7,7 +7,6 @@
 
 use super::plaintext;
 use crate::measure::{Figure, throughput};
-use md5::Digest;
 use seal::md5::{Md5, update_together};
 use std::hint::black_box;
 
@@ -17,13 +16,6 @@ pub(crate) fn figures() -> Vec<Figure> {
     vec![
         throughput("aws-lc".to_owned(), Some(0.9), bytes, || {
             let mut md5 = Md5::new();
-            for segment in &segments {
-                md5.update(black_box(segment));
-            }
-            black_box(md5.finalize());
-        }),
-        throughput("md-5".to_owned(), Some(0.7), bytes, || {
-            let mut md5 = md5::Md5::new();
             for segment in &segments {
                 md5.update(black_box(segment));
             }

@@ -87,12 +87,6 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
-    /// Measure what it costs small reads to pass from a task to a ring's thread and back
-    Hop {
-        /// Options of `disk/examples/hop.rs`: --folder, --rounds
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
     /// Measure the metadata service with 10 million names: size, memory, start, LIST, lookups, commits, snapshots
     Metadata {
         /// Options of `benches/src/metadata`: --engine, --cache-mib, --level, --names, --rounds, --json, --folder, --keep, and which measurements
@@ -155,7 +149,6 @@ pub(crate) fn run(what: Bench) -> Result<()> {
             build("shards")?;
             program("disk", &options)
         }
-        Bench::Hop { options } => example("hop", &options),
         Bench::Metadata { options } => program("metadata", &options),
         Bench::Objects(options) => objects::run(&Workspace::read()?, &options),
         Bench::Transfer(options) => transfer::run(&Workspace::read()?, &options),
@@ -193,20 +186,6 @@ pub(crate) fn run(what: Bench) -> Result<()> {
 fn program(name: &str, options: &[String]) -> Result<()> {
     let mut run = command::cargo("run");
     run.args(["--release", "-p", "strongroom-benches", "--bin", name, "--"]);
-    command::run(run.args(options))
-}
-
-/// Runs an example of `disk`. It is there because only that crate may use `unsafe` system calls.
-fn example(name: &str, options: &[String]) -> Result<()> {
-    let mut run = command::cargo("run");
-    run.args([
-        "--release",
-        "-p",
-        "strongroom-disk",
-        "--example",
-        name,
-        "--",
-    ]);
     command::run(run.args(options))
 }
 
