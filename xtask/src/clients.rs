@@ -13,8 +13,7 @@
 use crate::python::{Python, quietly};
 use crate::s3_tests::kept;
 use crate::workspace::Workspace;
-use crate::{build, run};
-use crate::{go, npm, report};
+use crate::{build, go, npm, report, test_run};
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -115,10 +114,10 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
         .iter()
         .filter(|client| names.is_empty() || names.iter().any(|name| name == client.name));
     let mut scenario = pytest(&workspace, &suite, &cluster, chosen, "test_clients.py")?;
-    let (_, outcome) = run::run_counted(&mut scenario);
+    let (_, outcome) = test_run::run_counted(&mut scenario);
     let (_, operations) = if names.is_empty() {
         let none = [].into_iter();
-        run::run_counted(&mut pytest(
+        test_run::run_counted(&mut pytest(
             &workspace,
             &suite,
             &cluster,
@@ -126,7 +125,7 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
             "test_operations.py",
         )?)
     } else {
-        (run::Counts::default(), Ok(()))
+        (test_run::Counts::default(), Ok(()))
     };
     cluster.stop()?;
     if keep {

@@ -1,9 +1,10 @@
 //! `cargo xtask fips`: builds the program with AWS-LC's FIPS module, and stores and reads objects with it.
 
-use crate::python::Python;
-use crate::run::{cargo, run, run_counted};
+use crate::debian;
+use crate::python::{self, Python};
+use crate::run::{cargo, run};
+use crate::test_run::run_counted;
 use crate::workspace::Workspace;
-use crate::{debian, python};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use strongroom_tests::{Cluster, Shape};

@@ -5,17 +5,13 @@
 //! `target/`, nowhere else.
 
 mod bench;
-mod build;
 mod bundle;
 mod chart;
 mod clients;
-mod conda;
 mod console;
 mod corpus;
-mod debian;
 mod deny;
 mod faults;
-mod features;
 mod fips;
 mod full_disk;
 mod fuzz;
@@ -30,28 +26,27 @@ mod npm;
 mod panics;
 mod parts;
 mod programs;
-mod python;
 mod python_lint;
 mod python_package;
 mod release;
 mod report;
 mod root_keys;
-mod run;
 mod s3_tests;
 mod sanitize;
 mod soak;
 mod steps;
 mod suite;
+mod test_run;
 mod times;
 mod training;
 mod transfers;
 mod upgrade;
-mod workspace;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use parts::Part;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use xtask_tools::{build, conda, debian, features, python, pytorch, run, workspace};
 
 #[derive(Parser)]
 #[command(name = "cargo xtask", about = "What contributors of Strongroom run")]

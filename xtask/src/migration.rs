@@ -4,7 +4,7 @@ use crate::bench::minio::PACKAGE;
 use crate::programs::MINIO_CLIENT;
 use crate::python::{Python, pytest};
 use crate::workspace::Workspace;
-use crate::{build, conda, debian, run};
+use crate::{build, conda, debian, test_run};
 use anyhow::Result;
 use strongroom_tests::Cluster;
 
@@ -20,7 +20,7 @@ pub(crate) fn test() -> Result<()> {
     tests.env("STRONGROOM_BIN", strongroom_tests::program()?);
     tests.env("STRONGROOM_CLUSTER", cluster.data().join("profile.toml"));
     tests.env("MC", mc.join("bin/mc"));
-    let (_, outcome) = run::run_counted(tests.env("MINIO", minio.join("bin/minio")));
+    let (_, outcome) = test_run::run_counted(tests.env("MINIO", minio.join("bin/minio")));
     cluster.stop()?;
     outcome
 }

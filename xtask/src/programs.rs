@@ -14,7 +14,7 @@
 use crate::python::Python;
 use crate::s3_tests::kept;
 use crate::workspace::Workspace;
-use crate::{build, conda, report, run};
+use crate::{build, conda, report, run, test_run};
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -126,7 +126,7 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
         )
         .env("STRONGROOM_PROGRAMS", list)
         .env("STRONGROOM_RESULTS", folder.join(report::PROGRAMS));
-    let (_, outcome) = run::run_counted(&mut tests);
+    let (_, outcome) = test_run::run_counted(&mut tests);
     cluster.stop()?;
     public.stop()?;
     if keep {

@@ -1,24 +1,19 @@
 //! Tests of the Python package in `python/`.
 //!
 //! Most need only botocore and run in `cargo xtask test`. Those in `python/tests/extras/` need PyTorch and more, which
-//! come from conda-forge, because PyPI has no small build of PyTorch for Linux. Their core runs in `cargo xtask test`
+//! come from conda-forge. Their core runs in `cargo xtask test`
 //! too. All of them run with `cargo xtask python`, on the installed package. `cargo xtask wheel` installs it in the ways
 //! that the manual names, and runs the manual.
 
-use crate::python::Python;
+use crate::python::{self, Python};
 use crate::steps::Report;
 use crate::workspace::Workspace;
-use crate::{build, conda, python, run};
+use crate::{build, conda, pytorch, run, test_run};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 use strongroom_tests::Cluster;
-
-const PYTHON: &str = "python=3.12";
-const PYTORCH: &str = "pytorch-cpu=2.13";
-const TORCHDATA: &str = "torchdata=0.11";
-const HYPOTHESIS: &str = "hypothesis=6.170";
 
 /// The files in `extras/` that guard the promises of checkpoints and of the loader.
 const CORE_TESTS: [&str; 9] = [
@@ -40,33 +35,6 @@ const CORE_CASES: &str = "not (sent_to_the_process_of_async_save or older_than_t
 /// How many of the random runs of `test_checkpoint_property.py` belong to the core.
 const CORE_EXAMPLES: &str = "12";
 
-/// Everything that [`CORE_TESTS`] import.
-const CORE: [&str; 7] = [
-    PYTHON, PYTORCH, TORCHDATA, HYPOTHESIS, "botocore", "numpy", "pytest",
-];
-
-/// Everything that the tests in `extras/` and `examples/training/` import.
-const EXTRAS: [&str; 15] = [
-    PYTHON,
-    "pip",
-    PYTORCH,
-    // MosaicML Streaming imports it.
-    "torchvision",
-    // Without a version, an old one without pins of botocore is chosen.
-    "s3fs=2026.6",
-    "pandas",
-    "pyarrow",
-    "datasets=5",
-    TORCHDATA,
-    "lightning=2.6",
-    "accelerate=1.13",
-    "transformers=5.17",
-    HYPOTHESIS,
-    // For bsdtar.
-    "libarchive=3.8",
-    "pytest",
-];
-
 /// The tests that need no PyTorch.
 pub(crate) fn quick(workspace: &Workspace, python: &Python, cluster: &Cluster) -> Command {
     let package = workspace.root().join("python");
@@ -81,15 +49,7 @@ pub(crate) fn quick(workspace: &Workspace, python: &Python, cluster: &Cluster) -
     tests
 }
 
-/// Installs what [`torch_core`] needs. It compiles nothing, so it can run beside the build.
-pub(crate) fn torch_environment(workspace: &Workspace) -> Result<Python> {
-    let environment = conda::environment(workspace.target(), "pytorch", &CORE)
-        .context("installing PyTorch for the tests of checkpoints and of the loader")?;
-    let tests = workspace.root().join("python/tests");
-    Ok(Python::existing(environment, tests))
-}
-
-/// The step of the suite that tests checkpoints and the loader, in the environment of [`torch_environment`]. The
+/// The step of the suite that tests checkpoints and the loader, in the environment of [`pytorch::torch_environment`]. The
 /// program must be built. The step shows its output at the end, so it can run beside others.
 pub(crate) fn torch_core(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
     let mut cluster = Cluster::start("pytorch")?;
@@ -103,36 +63,13 @@ pub(crate) fn torch_core(report: &Report, workspace: &Workspace, python: &Python
     outcome.and(cluster.stop().map(drop))
 }
 
-/// Installs the package as users do, with PyTorch.
-pub(crate) fn installed(workspace: &Workspace) -> Result<Python> {
-    let package = workspace.root().join("python");
-    let environment = conda::environment(workspace.target(), "python-package", &EXTRAS)?;
-    let python = Python::existing(environment, package.join("tests"));
-    run::run(
-        python
-            .program("pip")
-            .args(["install", "--quiet", "--no-deps", "--force-reinstall"])
-            .arg(&package),
-    )?;
-    Ok(python)
-}
-
-/// The same, with the tools of the formats that the package reads.
-pub(crate) fn with_tools(workspace: &Workspace) -> Result<Python> {
-    let python = installed(workspace)?;
-    let mut pip = python.program("pip");
-    pip.args(["install", "--quiet", "--no-deps", "-r"]);
-    run::run(pip.arg(python.script("tools/requirements.txt")))?;
-    Ok(python)
-}
-
 /// Runs the tests in `extras/`, and those in `tools/`, which write each format with the tool of its makers.
 pub(crate) fn extras() -> Result<()> {
-    let python = with_tools(&Workspace::read()?)?;
+    let python = pytorch::with_tools(&Workspace::read()?)?;
     build::program()?;
     let mut cluster = Cluster::start("python-package")?;
     let mut tests = python::pytest(&python, &cluster, "extras");
-    let (_, outcome) = run::run_counted(tests.arg(python.script("tools")));
+    let (_, outcome) = test_run::run_counted(tests.arg(python.script("tools")));
     cluster.stop()?;
     outcome
 }
@@ -149,7 +86,7 @@ pub(crate) fn wheel() -> Result<()> {
 
 fn install_into(workspace: &Workspace, outside: &Path) -> Result<()> {
     let root = workspace.root().canonicalize()?;
-    let environment = conda::environment(workspace.target(), "python-package", &EXTRAS)?;
+    let environment = conda::environment(workspace.target(), "python-package", &pytorch::EXTRAS)?;
     let base = Python::existing(environment, root.join("python/tests"));
     // Otherwise pip would find the package installed.
     run::run(base.program("pip").args(["uninstall", "-qy", "strongroom"]))?;

@@ -2,9 +2,9 @@
 //!
 //! Vault comes from conda-forge, SoftHSM from Debian, and PyKMIP from PyPI.
 
-use crate::python::Python;
+use crate::python::{self, Python};
 use crate::workspace::Workspace;
-use crate::{build, conda, debian, python, run};
+use crate::{build, conda, debian, test_run};
 use anyhow::Result;
 
 const VAULT: &str = "vault=1.21";
@@ -26,5 +26,5 @@ pub(crate) fn test() -> Result<()> {
         .env("STRONGROOM", strongroom_tests::program()?)
         .env("VAULT", vault.join("bin/vault"))
         .env("SOFTHSM", SOFTHSM);
-    run::run_counted(&mut pytest).1
+    test_run::run_counted(&mut pytest).1
 }

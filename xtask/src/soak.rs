@@ -1,11 +1,10 @@
 //! Runs some whole-system tests for longer, and the tests of one disk with more seeds.
 
-use crate::features;
 use crate::many::{self, Proposed};
 use crate::python::Python;
-use crate::run::{self, cargo};
+use crate::run::cargo;
 use crate::workspace::Workspace;
-use crate::{Soak, build};
+use crate::{Soak, build, features, test_run};
 use anyhow::Result;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -50,7 +49,7 @@ pub(crate) fn run(
             let test = "processes::failover::commits_go_on_within_two_election_timeouts";
             let mut command = system(test)?;
             command.env("STRONGROOM_KILLS", "50");
-            return run::run_counted(&mut command).1;
+            return test_run::run_counted(&mut command).1;
         }
     };
     judged(test, minutes, seed)
@@ -68,7 +67,7 @@ fn seeded(mut command: Command, seed: Option<u64>) -> Result<()> {
     if let Some(seed) = seed {
         command.env("STRONGROOM_SEED", seed.to_string());
     }
-    let (_, outcome) = run::run_counted(&mut command);
+    let (_, outcome) = test_run::run_counted(&mut command);
     outcome
 }
 
@@ -93,10 +92,10 @@ fn listing(objects: u64) -> Result<()> {
     let python = Python::ready(&workspace)?;
     build::program()?;
     let mut cluster = Cluster::start("listing")?;
-    let (_, loaded) = run::run_counted(&mut many::through_s3(&python, &cluster, objects));
+    let (_, loaded) = test_run::run_counted(&mut many::through_s3(&python, &cluster, objects));
     cluster.stop()?;
     let proposed = Proposed::start(&workspace, objects)?;
-    let (_, listed) = run::run_counted(&mut proposed.listings(&python));
+    let (_, listed) = test_run::run_counted(&mut proposed.listings(&python));
     proposed.stop()?;
     loaded.and(listed)
 }
@@ -109,7 +108,7 @@ fn disk(minutes: f64, seed: u64) -> Result<()> {
         .args(["--lib", "--", "--nocapture", "flipped_payloads"])
         .env("STRONGROOM_SEED", seed.to_string())
         .env("STRONGROOM_FLIPS", FLIPS.to_string());
-    run::run_counted(&mut flips).1?;
+    test_run::run_counted(&mut flips).1?;
     let mut first = seed;
     loop {
         let mut cuts = cargo("test");
@@ -118,7 +117,7 @@ fn disk(minutes: f64, seed: u64) -> Result<()> {
             .env("STRONGROOM_SEED", first.to_string())
             .env("STRONGROOM_SEEDS", SEEDS.to_string())
             .env("PROPTEST_RNG_SEED", first.to_string());
-        run::run_counted(&mut cuts).1?;
+        test_run::run_counted(&mut cuts).1?;
         first += SEEDS;
         if began.elapsed() >= time {
             eprintln!("seeds {seed}..{first} at each cut in {:?}", began.elapsed());

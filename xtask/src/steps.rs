@@ -1,6 +1,6 @@
 //! The steps of a run: their times, their counts of tests, and their failures.
 
-use crate::run::{Counts, Output, count};
+use crate::test_run::{Counts, Output, count};
 use crate::times::{self, TestTimes};
 use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;

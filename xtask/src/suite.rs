@@ -21,7 +21,7 @@ use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{
     clients, console, deny, features, full_disk, half_broken, life, python_lint, python_package,
-    times, training, upgrade,
+    pytorch, times, training, upgrade,
 };
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
@@ -198,7 +198,7 @@ fn prepare(report: &Report, workspace: &Workspace) -> Environments {
     };
     Environments {
         python: installed("Python environment", Python::ready),
-        torch: installed("PyTorch environment", python_package::torch_environment),
+        torch: installed("PyTorch environment", pytorch::torch_environment),
     }
 }
 

@@ -7,7 +7,7 @@
 use crate::faults::{Disturbed, Log};
 use crate::python::Python;
 use crate::workspace::Workspace;
-use crate::{corpus, python_package, run};
+use crate::{corpus, pytorch, run};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::Path;
@@ -37,10 +37,7 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     if !corpus.join(PARTS[0]).exists() {
         corpus::pack(&corpus)?;
     }
-    let (aws, python) = (
-        Python::ready(workspace)?,
-        python_package::installed(workspace)?,
-    );
+    let (aws, python) = (Python::ready(workspace)?, pytorch::installed(workspace)?);
     let folder = workspace.target().join("training");
     if folder.exists() {
         fs::remove_dir_all(&folder).context("removing what an earlier run left")?;

@@ -2,7 +2,7 @@
 
 use crate::python::{Python, quietly};
 use crate::workspace::Workspace;
-use crate::{build, debian, run};
+use crate::{build, debian, test_run};
 use anyhow::Result;
 
 pub(crate) fn test() -> Result<()> {
@@ -14,5 +14,5 @@ pub(crate) fn test() -> Result<()> {
         .arg("-s")
         .arg(python.script("with_two_sites.py"));
     tests.env("PYTHONDONTWRITEBYTECODE", "1");
-    run::run_counted(tests.env("STRONGROOM_BIN", strongroom_tests::program()?)).1
+    test_run::run_counted(tests.env("STRONGROOM_BIN", strongroom_tests::program()?)).1
 }

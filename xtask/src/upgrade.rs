@@ -3,8 +3,9 @@
 //! from their commits.
 
 use crate::python::{self, Python};
-use crate::run::{cargo, run, run_counted};
+use crate::run::{cargo, run};
 use crate::steps::Report;
+use crate::test_run::run_counted;
 use crate::workspace::Workspace;
 use crate::{build, features};
 use anyhow::{Context, Result, ensure};

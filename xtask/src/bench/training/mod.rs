@@ -13,7 +13,7 @@ use super::{minio, seaweedfs};
 use crate::python::Python;
 use crate::run as command;
 use crate::workspace::Workspace;
-use crate::{conda, python_package};
+use crate::{conda, pytorch};
 use anyhow::{Context, Result, ensure};
 use rows::{ROWS, Row, Script};
 use serde::Deserialize;
@@ -113,7 +113,7 @@ pub(crate) fn run(workspace: &Workspace, options: Options) -> Result<()> {
             .iter()
             .any(|row| is_format(row) && bench.wants(row.name))
         {
-            bench.with_tools = Some(python_package::with_tools(workspace)?);
+            bench.with_tools = Some(pytorch::with_tools(workspace)?);
         }
         return bench.clients();
     }

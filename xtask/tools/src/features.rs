@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 /// The package that needs all features. Every command on a part of the workspace names it.
-pub(crate) const CARRIER: &str = "strongroom-features";
+pub const CARRIER: &str = "strongroom-features";
 
 /// Selects packages and [`CARRIER`]. The command must build tests, examples or benchmarks; otherwise cargo ignores
 /// dev-dependencies.
-pub(crate) fn select<'a>(command: &'a mut Command, packages: &[&str]) -> &'a mut Command {
+pub fn select<'a>(command: &'a mut Command, packages: &[&str]) -> &'a mut Command {
     for package in packages.iter().chain([&CARRIER]) {
         command.args(["--package", package]);
     }
@@ -22,7 +22,7 @@ pub(crate) fn select<'a>(command: &'a mut Command, packages: &[&str]) -> &'a mut
 }
 
 /// Checks that each of our packages, together with [`CARRIER`], gets the same features as in the whole workspace.
-pub(crate) fn check(workspace: &Workspace) -> Result<()> {
+pub fn check(workspace: &Workspace) -> Result<()> {
     eprintln!("\n$ cargo tree of each package, held against that of the workspace");
     let whole = workspace::resolved(&[])?;
     for member in workspace.members() {

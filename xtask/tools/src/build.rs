@@ -5,10 +5,10 @@ use crate::{features, run};
 use anyhow::Result;
 
 /// What is built and tested. Clippy alone checks the benchmarks here: `cargo xtask bench` builds them, in release mode.
-pub(crate) const BUILT: [&str; 3] = ["--workspace", "--exclude", "strongroom-benches"];
+pub const BUILT: [&str; 3] = ["--workspace", "--exclude", "strongroom-benches"];
 
 /// The programs that tests start.
-pub(crate) const PROGRAMS: [&str; 6] = [
+pub const PROGRAMS: [&str; 6] = [
     "--bin",
     "strongroom",
     "--example",
@@ -18,12 +18,12 @@ pub(crate) const PROGRAMS: [&str; 6] = [
 ];
 
 /// Builds the programs that tests start, and no tests.
-pub(crate) fn programs() -> Result<()> {
+pub fn programs() -> Result<()> {
     run::run(cargo("build").args(BUILT).args(PROGRAMS))
 }
 
 /// Builds `strongroom` with the features of the whole workspace.
-pub(crate) fn program() -> Result<()> {
+pub fn program() -> Result<()> {
     let mut build = cargo("build");
     // There is no example. The flag makes cargo resolve dev-dependencies, which carry the features.
     run::run(features::select(&mut build, &["strongroom"]).args(["--bins", "--examples"]))

@@ -11,34 +11,31 @@ use std::process::Command;
 use strongroom_tests::Cluster;
 
 /// An environment that is ready to use.
-pub(crate) struct Python {
+pub struct Python {
     environment: PathBuf,
     /// The folder that contains the requirements.
-    pub(crate) scripts: PathBuf,
+    pub scripts: PathBuf,
 }
 
 impl Python {
     /// The environment of `cargo xtask test`, with the scripts in `tests/python`.
-    pub(crate) fn ready(workspace: &Workspace) -> Result<Self> {
+    pub fn ready(workspace: &Workspace) -> Result<Self> {
         let requirements = workspace.root().join("tests/python/requirements.txt");
         Self::create(workspace.target().join("python"), &requirements)
     }
 
     /// Creates an environment unless it exists. The requirements name every package.
-    pub(crate) fn create(environment: PathBuf, requirements: &Path) -> Result<Self> {
+    pub fn create(environment: PathBuf, requirements: &Path) -> Result<Self> {
         Self::install(environment, requirements, &["--no-deps"])
     }
 
     /// The same for requirements of others, which leave it to pip to find further packages and their versions.
-    pub(crate) fn create_with_dependencies(
-        environment: PathBuf,
-        requirements: &Path,
-    ) -> Result<Self> {
+    pub fn create_with_dependencies(environment: PathBuf, requirements: &Path) -> Result<Self> {
         Self::install(environment, requirements, &[])
     }
 
     /// An environment that something else has created.
-    pub(crate) fn existing(environment: PathBuf, scripts: PathBuf) -> Self {
+    pub fn existing(environment: PathBuf, scripts: PathBuf) -> Self {
         Self {
             environment,
             scripts,
@@ -84,18 +81,18 @@ impl Python {
     }
 
     /// A program of the environment.
-    pub(crate) fn program(&self, name: &str) -> Command {
+    pub fn program(&self, name: &str) -> Command {
         Command::new(self.path_of(name))
     }
 
     /// The path of a program of the environment.
-    pub(crate) fn path_of(&self, name: &str) -> PathBuf {
+    pub fn path_of(&self, name: &str) -> PathBuf {
         self.environment.join("bin").join(name)
     }
 
     /// A program with the addresses of a cluster in its variables. They include the usual AWS variables, so clients
     /// need no further settings and do not use the AWS configuration of the person who runs them.
-    pub(crate) fn program_on(&self, name: &str, cluster: &Cluster) -> Command {
+    pub fn program_on(&self, name: &str, cluster: &Cluster) -> Command {
         let endpoints = cluster.endpoints();
         let mut command = self.program_at(name, endpoints.s3, cluster.data());
         command
@@ -105,7 +102,7 @@ impl Python {
     }
 
     /// The same with the address of S3 over http, and the folder that contains the credentials.
-    pub(crate) fn program_at(&self, name: &str, s3: SocketAddr, folder: &Path) -> Command {
+    pub fn program_at(&self, name: &str, s3: SocketAddr, folder: &Path) -> Command {
         let mut command = self.program(name);
         command
             .env("STRONGROOM_S3", format!("http://{s3}"))
@@ -135,20 +132,20 @@ impl Python {
     }
 
     /// A script beside the requirements.
-    pub(crate) fn script(&self, name: &str) -> PathBuf {
+    pub fn script(&self, name: &str) -> PathBuf {
         Path::new(&self.scripts).join(name)
     }
 }
 
 /// The Python tests in one file, or all of them if `file` is empty.
-pub(crate) fn pytest(python: &Python, cluster: &Cluster, file: &str) -> Command {
+pub fn pytest(python: &Python, cluster: &Cluster, file: &str) -> Command {
     let mut command = python.program_on("pytest", cluster);
     quietly(&mut command).arg(python.scripts.join(file));
     command
 }
 
-/// Has pytest print little, and leave no cache. It lists the time of each test, which [`run::count`] records and hides.
-pub(crate) fn quietly(pytest: &mut Command) -> &mut Command {
+/// Has pytest print little, and leave no cache. It lists the time of each test, which `cargo xtask test` records and hides.
+pub fn quietly(pytest: &mut Command) -> &mut Command {
     pytest
         .args(["-q", "-p", "no:cacheprovider"])
         .args(["--durations=0", "--durations-min=0"])

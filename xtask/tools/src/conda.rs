@@ -10,7 +10,7 @@ use std::process::Command;
 
 /// Creates an environment in `target/conda/NAME` unless it exists, and returns its folder. Packages are pinned, such as
 /// `restic=0.18.1`. The error contains what `micromamba` says about the missing package.
-pub(crate) fn environment(target: &Path, name: &str, packages: &[&str]) -> Result<PathBuf> {
+pub fn environment(target: &Path, name: &str, packages: &[&str]) -> Result<PathBuf> {
     let folder = target.join("conda");
     let environment = folder.join(name);
     let pinned = packages.join("\n");

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Where a program is. If it is missing, its packages are installed, which needs root.
-pub(crate) fn program(name: &str, packages: &[&str]) -> Result<PathBuf> {
+pub fn program(name: &str, packages: &[&str]) -> Result<PathBuf> {
     let find = || {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
@@ -33,7 +33,7 @@ pub(crate) fn program(name: &str, packages: &[&str]) -> Result<PathBuf> {
 
 /// Downloads packages and unpacks them into `folder/unpacked`, unless they are there. Returns that folder, which then has
 /// `usr`.
-pub(crate) fn unpacked(folder: &Path, wanted: &[&str]) -> Result<PathBuf> {
+pub fn unpacked(folder: &Path, wanted: &[&str]) -> Result<PathBuf> {
     let unpacked = folder.join("unpacked");
     let stamp = unpacked.join("installed.txt");
     let list = wanted.join("\n");

@@ -8,7 +8,7 @@ use std::process::Command;
 
 /// The parts of `cargo metadata` that are used here.
 #[derive(Deserialize)]
-pub(crate) struct Workspace {
+pub struct Workspace {
     packages: Vec<Package>,
     workspace_members: BTreeSet<String>,
     workspace_root: PathBuf,
@@ -17,34 +17,34 @@ pub(crate) struct Workspace {
 
 /// One version of a package.
 #[derive(Deserialize)]
-pub(crate) struct Package {
+pub struct Package {
     id: String,
-    pub(crate) name: String,
-    pub(crate) version: String,
+    pub name: String,
+    pub version: String,
     manifest_path: PathBuf,
 }
 
 impl Package {
     /// The folder that contains its `Cargo.toml`.
-    pub(crate) fn folder(&self) -> &Path {
+    pub fn folder(&self) -> &Path {
         self.manifest_path.parent().unwrap_or(Path::new("/"))
     }
 }
 
 impl Workspace {
     /// Runs `cargo metadata`.
-    pub(crate) fn read() -> Result<Self> {
+    pub fn read() -> Result<Self> {
         let output = run_cargo(&["metadata", "--format-version", "1"])?;
         serde_json::from_slice(&output).context("reading the output of cargo metadata")
     }
 
-    pub(crate) fn members(&self) -> impl Iterator<Item = &Package> {
+    pub fn members(&self) -> impl Iterator<Item = &Package> {
         let ours = |package: &&Package| self.workspace_members.contains(&package.id);
         self.packages.iter().filter(ours)
     }
 
     /// One of our packages, by its name, its name without `strongroom-`, or its folder.
-    pub(crate) fn member(&self, name: &str) -> Result<&Package> {
+    pub fn member(&self, name: &str) -> Result<&Package> {
         let name = name.trim_end_matches('/');
         let fits = |package: &&Package| {
             let folder = package
@@ -68,19 +68,19 @@ impl Workspace {
     }
 
     /// The folder that contains the workspace's `Cargo.toml`.
-    pub(crate) fn root(&self) -> &Path {
+    pub fn root(&self) -> &Path {
         &self.workspace_root
     }
 
     /// Cargo's target folder.
-    pub(crate) fn target(&self) -> &Path {
+    pub fn target(&self) -> &Path {
         &self.target_directory
     }
 }
 
 /// All packages that a command on `packages` builds for tests, with their features. Without `packages`: the whole
 /// workspace.
-pub(crate) fn resolved(packages: &[&str]) -> Result<BTreeSet<String>> {
+pub fn resolved(packages: &[&str]) -> Result<BTreeSet<String>> {
     let named = packages.iter().flat_map(|name| ["--package", name]);
     let arguments: Vec<&str> = if packages.is_empty() {
         vec!["--workspace"]
