@@ -4,7 +4,6 @@
 //! Each command prints the programs that it runs. Python tools and S3 clients are installed into environments under
 //! `target/`, nowhere else.
 
-mod bench;
 mod bundle;
 mod chart;
 mod clients;
@@ -72,7 +71,7 @@ enum Command {
     /// Measure speed
     Bench {
         #[command(subcommand)]
-        what: bench::Bench,
+        what: bench_drivers::Bench,
     },
     /// Run load and faults for minutes or hours
     Soak {
@@ -225,7 +224,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
             None if part.is_empty() => parts::run(Part::all()),
             None => parts::run(&part),
         },
-        Command::Bench { what } => bench::run(what),
+        Command::Bench { what } => bench_drivers::run(what, release::build),
         Command::Upgrade => upgrade::test(),
         Command::Install { optimised } => install::test(optimised),
         Command::Release => release::command(),

@@ -1,16 +1,16 @@
 //! `cargo xtask migration`: runs the commands of docs/stewarding/migrate.md against a real MinIO, from conda-forge.
 
-use crate::bench::minio::PACKAGE;
 use crate::programs::MINIO_CLIENT;
 use crate::python::{Python, pytest};
 use crate::workspace::Workspace;
 use crate::{build, conda, debian, test_run};
 use anyhow::Result;
+use bench_drivers::MINIO_PACKAGE;
 use strongroom_tests::Cluster;
 
 pub(crate) fn test() -> Result<()> {
     let workspace = Workspace::read()?;
-    let minio = conda::environment(workspace.target(), "minio", &PACKAGE)?;
+    let minio = conda::environment(workspace.target(), "minio", &MINIO_PACKAGE)?;
     let mc = conda::environment(workspace.target(), "mc", &[MINIO_CLIENT])?;
     debian::program("unzip", &["unzip"])?;
     let python = Python::ready(&workspace)?;

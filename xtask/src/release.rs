@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! target/guided/counting/         a build that counts which branches it takes
-//! target/guided/counts/           what it has counted under `bench/workload.rs`
+//! target/guided/counts/           what it has counted under `benches/drivers/src/s3/workload.rs`
 //! target/guided/counts.profdata   the same in one file
 //! target/guided/optimised/        the build that the counts have guided
 //! ```
@@ -10,7 +10,6 @@
 //! The counts only decide what the compiler inlines and where it puts code. They differ a little from run to run, so
 //! they are taken again only when the program has changed.
 
-use crate::bench::workload;
 use crate::debian;
 use crate::run::{cargo, run};
 use crate::workspace::Workspace;
@@ -44,7 +43,7 @@ pub(crate) fn build(workspace: &Workspace) -> Result<PathBuf> {
         if counts.exists() {
             fs::remove_dir_all(&counts).context("removing old counts")?;
         }
-        workload::exercise(workspace, &counting)?;
+        bench_drivers::exercise(workspace, &counting)?;
         run(Command::new(&compiler.profdata)
             .args(["merge", "--output"])
             .args([&merged, &counts]))?;

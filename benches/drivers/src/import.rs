@@ -1,0 +1,117 @@
+//! `strongroom dataset import` beside s5cmd, both at their defaults, and its memory with many files.
+//!
+//! Each upload gets a new cluster of processes. The import also verifies a list of SHA-256 sums, and s5cmd does not.
+
+use crate::delivery::{Delivery, SMALL_BYTES};
+use crate::programs::Given;
+use crate::servers::{Audit, Server};
+use anyhow::{Result, ensure};
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use xtask_tools::python::Python;
+use xtask_tools::workspace::Workspace;
+
+const BUCKET: &str = "s3://bench";
+const LARGE_BYTES: u64 = 256 << 20;
+
+#[derive(clap::Args)]
+pub struct Options {
+    /// How many files of 10 KiB
+    #[arg(long, default_value_t = 100_000)]
+    small: u64,
+    /// How many files of 256 MiB
+    #[arg(long, default_value_t = 8)]
+    large: u64,
+    /// How many empty files for the memory of a dry run; a tenth of them is measured, too
+    #[arg(long, default_value_t = 1_000_000)]
+    names: u64,
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
+    rounds: u16,
+    #[command(flatten)]
+    programs: Given,
+}
+
+pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
+    let program = options.programs.build()?.strongroom;
+    let s5cmd = Python::ready(workspace)?.path_of("s5cmd");
+    let folder = workspace.target().join("bench/import");
+    for (files, length) in [(options.small, SMALL_BYTES), (options.large, LARGE_BYTES)] {
+        if files > 0 {
+            let delivery = Delivery::write(&folder, files, length)?;
+            eprintln!("{files} files of {length} bytes");
+            compare(&program, &s5cmd, &delivery, options.rounds)?;
+        }
+    }
+    for names in [options.names / 10, options.names]
+        .into_iter()
+        .filter(|names| *names > 0)
+    {
+        let delivery = Delivery::write(&folder, names, 0)?;
+        let server = Server::deployed(&program, 0, Audit::Off)?;
+        let (seconds, memory) =
+            measure(delivery.import(&program, BUCKET).arg("--dry-run"), &server)?;
+        eprintln!("a dry run of {names} files: {seconds:.1} s, {memory} MB");
+    }
+    Ok(())
+}
+
+fn compare(program: &Path, s5cmd: &Path, delivery: &Delivery, rounds: u16) -> Result<()> {
+    let mut ratios = Vec::new();
+    for _ in 0..rounds {
+        let server = Server::deployed(program, 0, Audit::Off)?;
+        let (own, memory) = measure(&mut delivery.import(program, BUCKET), &server)?;
+        let own_work = server.processor_seconds()?;
+        let (again, _) = measure(&mut delivery.import(program, BUCKET), &server)?;
+        drop(server);
+        let server = Server::deployed(program, 0, Audit::Off)?;
+        measure(Command::new(s5cmd).args(["mb", BUCKET]), &server)?;
+        let mut copy = Command::new(s5cmd);
+        let (other, _) = measure(
+            copy.arg("cp")
+                .arg(delivery.files().join("*"))
+                .arg("s3://bench/"),
+            &server,
+        )?;
+        eprintln!(
+            "  import {own:.1} s with {memory} MB, and {again:.1} s when it is repeated; s5cmd {other:.1} s"
+        );
+        let other_work = server.processor_seconds()?;
+        eprintln!("  processor time of all servers: {own_work:.1} s; for s5cmd {other_work:.1} s");
+        ratios.push(other / own);
+    }
+    ratios.sort_by(f64::total_cmp);
+    eprintln!("  times as fast as s5cmd: {:.2}", ratios[ratios.len() / 2]);
+    Ok(())
+}
+
+/// Its seconds, and the most memory of its first process in MB.
+fn measure(client: &mut Command, server: &Server) -> Result<(f64, u64)> {
+    server.give_key(client)?.stdout(Stdio::null());
+    let (began, mut child, mut peak) = (Instant::now(), client.spawn()?, 0);
+    let status = loop {
+        if let Some(status) = child.try_wait()? {
+            break status;
+        }
+        peak = peak_kib(child.id()).unwrap_or(peak);
+        std::thread::sleep(Duration::from_millis(20));
+    };
+    ensure!(
+        status.success(),
+        "{:?} has ended with {status}",
+        client.get_program()
+    );
+    Ok((began.elapsed().as_secs_f64(), peak * 1024 / 1_000_000))
+}
+
+fn peak_kib(process: u32) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    status
+        .split_once("VmHWM:")?
+        .1
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()
+}

@@ -1,0 +1,131 @@
+//! The seven rows that stand for a deployed cluster, beside MinIO: as tables, as goals, and as a chart.
+
+use super::goals::{Bound, Goal};
+use super::rows::{Case, SECURE};
+use super::table::ratio;
+use crate::chart::{self, Group};
+use crate::figure::Figure;
+use crate::run::Run;
+use crate::sample::Sample;
+use crate::servers::minio::NAME as MINIO;
+use crate::servers::{EARLIER, ONE_PROCESS, STRONGROOM};
+use anyhow::Result;
+
+const SCHEMES: [(&str, &str); 2] = [
+    ("http", "http"),
+    (SECURE, "https, audit; MinIO with SSE-S3"),
+];
+
+/// A table for each scheme that was measured.
+pub(crate) fn tables(run: &Run) -> String {
+    let table = |(scheme, title)| {
+        let rows: String = measured(run, scheme).map(|case| row(run, case)).collect();
+        (!rows.is_empty()).then(|| {
+            format!(
+                "| {title} | one process | processes | MinIO | ÷ MinIO | processor: one process | processes | MinIO |\n\
+                 |---|---|---|---|---|---|---|---|\n{rows}"
+            )
+        })
+    };
+    SCHEMES
+        .into_iter()
+        .filter_map(table)
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+fn row(run: &Run, case: Case) -> String {
+    let (id, servers) = (case.id(), [ONE_PROCESS, STRONGROOM, MINIO]);
+    let speeds =
+        servers.map(
+            |server| match run.figure(&id, server, |sample| Some(sample.rate())) {
+                Some(rate) if case.is_small() => format!("{}/s", rate.text(0)),
+                _ => run
+                    .speed(&id, server)
+                    .map_or("–".into(), |speed| format!("{} GB/s", speed.text(2))),
+            },
+        );
+    let unit = if case.is_small() { "ms" } else { "s/GB" };
+    let costs = servers.map(|server| {
+        cpu(run, case, server).map_or("–".into(), |cpu| format!("{cpu:.2} {unit}"))
+    });
+    let times = ratio(run, &id, MINIO).map_or("–".into(), |times| format!("{times:.2}"));
+    let (speeds, costs) = (speeds.join(" | "), costs.join(" | "));
+    format!("| {} | {speeds} | {times} | {costs} |\n", title(case))
+}
+
+pub(crate) fn goals(run: &Run) -> Vec<Goal> {
+    let cases = SCHEMES
+        .into_iter()
+        .flat_map(|(scheme, _)| Case::headlines(scheme));
+    let speeds = cases.map(|(case, wanted)| speed_goal(run, case, wanted));
+    let reads = Case::headlines("http").filter(|(case, _)| !case.uploads());
+    let costs = reads.map(|(case, _)| Goal {
+        what: format!(
+            "{}: processor time ÷ the earlier build in one process",
+            title(case)
+        ),
+        bound: Bound::AtMost(if case.is_small() { 2.0 } else { 1.6 }),
+        value: cpu(run, case, STRONGROOM)
+            .zip(cpu(run, case, EARLIER))
+            .map(|(own, earlier)| own / earlier),
+    });
+    speeds.chain(costs).collect()
+}
+
+fn speed_goal(run: &Run, case: Case, wanted: f64) -> Goal {
+    Goal {
+        what: format!("{}, {} ÷ MinIO", title(case), case.scheme),
+        bound: Bound::AtLeast(wanted),
+        value: ratio(run, &case.id(), MINIO),
+    }
+}
+
+pub(crate) fn chart(run: &Run) -> Result<String> {
+    let bar = |case: Case| {
+        let minio = run.speed(&case.id(), MINIO)?.median;
+        run.figure(&case.id(), STRONGROOM, |sample| {
+            Some(sample.throughput() / minio)
+        })
+    };
+    let group = |((plain, _), (secure, _))| {
+        let bars: [Option<Figure>; 2] = [plain, secure].map(bar);
+        Group {
+            title: title(plain),
+            bars: (0..)
+                .zip(bars)
+                .filter_map(|(index, bar)| Some((index, bar?)))
+                .collect(),
+        }
+    };
+    let groups = Case::headlines("http")
+        .zip(Case::headlines(SECURE))
+        .map(group);
+    let groups: Vec<Group> = groups.filter(|group| !group.bars.is_empty()).collect();
+    chart::draw(
+        "speed as processes ÷ MinIO, more is better",
+        &SCHEMES.map(|(_, title)| title),
+        &groups,
+    )
+}
+
+fn measured(run: &Run, scheme: &'static str) -> impl Iterator<Item = Case> {
+    let cases = Case::headlines(scheme).map(|(case, _)| case);
+    cases.filter(|case| run.cases.contains_key(&case.id()))
+}
+
+fn title(case: Case) -> String {
+    format!("{} {}", case.cache, case.row.title)
+        .trim()
+        .to_owned()
+}
+
+/// The processor time of all of a server's processes: for each request if they are small, otherwise for each GB.
+fn cpu(run: &Run, case: Case, server: &str) -> Option<f64> {
+    let of = if case.is_small() {
+        Sample::cpu_a_request
+    } else {
+        Sample::cpu_a_gb
+    };
+    Some(run.figure(&case.id(), server, of)?.median)
+}

@@ -1,0 +1,116 @@
+//! A run as Markdown tables, which are also readable in a terminal.
+
+use super::rows::{Case, Kind};
+use crate::disk::{self, DISK};
+use crate::run::Run;
+use crate::sample::Sample;
+use crate::servers::{EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, garage, seaweedfs};
+use anyhow::Result;
+use std::fmt::Write;
+
+/// All measured cases: medians, lowest and highest values in parentheses, and the server's processor time below.
+pub(crate) fn of(run: &Run) -> Result<String> {
+    let servers = servers(run);
+    let mut out = String::from("| GB/s (least–most), CPU s/GB |");
+    for server in &servers {
+        let is_single = [seaweedfs::NAME, garage::NAME].contains(server);
+        write!(
+            out,
+            " {server}{} |",
+            if is_single { ", one process" } else { "" }
+        )?;
+    }
+    writeln!(out, " ÷ reference | ÷ fastest peer |")?;
+    writeln!(out, "|---|{}---|---|", "---|".repeat(servers.len()))?;
+    for case in Case::all().filter(|case| run.cases.contains_key(&case.id())) {
+        let id = case.id();
+        let how = [case.scheme, case.cache].join(" ");
+        write!(out, "| {}, {} |", case.row.title, how.trim())?;
+        for server in &servers {
+            write!(out, " {} |", cell(run, case, server))?;
+        }
+        for other in [Some(REFERENCE), run.fastest_peer(&id).map(|(peer, _)| peer)] {
+            let ratio = other.and_then(|other| ratio(run, &id, other));
+            let ratio = ratio.map_or("–".into(), |ratio| format!("{ratio:.2}"));
+            write!(out, " {ratio} |")?;
+        }
+        writeln!(out)?;
+    }
+    for (id, ..) in disk::CASES {
+        if let Some(speed) = run.speed(id, DISK) {
+            writeln!(out, "\n{id}: {} GB/s", speed.text(2))?;
+        }
+    }
+    for case in Case::all() {
+        if let Some(speed) = run.speed(&case.id(), DISK) {
+            let id = case.id();
+            writeln!(
+                out,
+                "\ndisk.read, in turns with {id}: {} GB/s",
+                speed.text(2)
+            )?;
+        }
+    }
+    Ok(out)
+}
+
+/// Strongroom's speed divided by another server's.
+pub(crate) fn ratio(run: &Run, case: &str, other: &str) -> Option<f64> {
+    Some(run.speed(case, STRONGROOM)?.median / run.speed(case, other)?.median)
+}
+
+/// Strongroom first, then the reference, SeaweedFS, and others.
+pub(crate) fn servers(run: &Run) -> Vec<&str> {
+    let known = [STRONGROOM, ONE_PROCESS, EARLIER, REFERENCE, seaweedfs::NAME];
+    let mut others: Vec<&str> = run
+        .cases
+        .values()
+        .flat_map(|servers| servers.keys().map(String::as_str))
+        .filter(|name| *name != DISK && !known.contains(name))
+        .collect();
+    others.sort_unstable();
+    others.dedup();
+    let is_measured = |name: &&str| {
+        run.cases
+            .values()
+            .any(|servers| servers.contains_key(*name))
+    };
+    known
+        .into_iter()
+        .filter(is_measured)
+        .chain(others)
+        .collect()
+}
+
+fn cell(run: &Run, case: Case, server: &str) -> String {
+    let id = case.id();
+    let figure = |of: fn(&Sample) -> Option<f64>| run.figure(&id, server, of);
+    let Some(speed) = run.speed(&id, server) else {
+        return "–".into();
+    };
+    let p50 = figure(|sample| Some(sample.p50)).map_or(0.0, |figure| figure.median);
+    let p99 = figure(|sample| Some(sample.p99)).map_or(0.0, |figure| figure.median);
+    match case.row.kind {
+        Kind::FirstLarge | Kind::FirstSmall => {
+            let first = figure(|sample| Some(sample.first));
+            return first.map_or("–".into(), |first| format!("{} ms", first.text(2)));
+        }
+        Kind::HeadSmall => return format!("{p50:.2} ms, p99 {p99:.2}"),
+        _ => {}
+    }
+    let mut cell = speed.text(2);
+    if let Some(cpu) = figure(Sample::cpu_a_gb) {
+        cell += &format!(", {:.2}", cpu.median);
+    }
+    if case.is_small() {
+        let rate = figure(|sample| Some(sample.rate())).map_or(0.0, |figure| figure.median);
+        cell += &format!("; {rate:.0}/s, p50 {p50:.1} p99 {p99:.1} ms");
+    }
+    if let Kind::Streams = case.row.kind
+        && let Some(growth) = figure(Sample::growth)
+    {
+        let mib = f64::from(1 << 20);
+        cell += &format!("; +{:.0} MiB", growth.median / mib);
+    }
+    cell
+}
