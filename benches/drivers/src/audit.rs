@@ -2,10 +2,10 @@
 //!
 //! Two clusters of processes run side by side, one with the audit and one without. They are measured in turns.
 
-use crate::figure::Figure;
-use crate::sample::{self, Sample, get, put};
+use crate::sample::{self, get, put};
 use crate::servers::Server;
 use anyhow::{Context, Result};
+use bench_report::{Figure, Sample};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Instant;

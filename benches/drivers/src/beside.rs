@@ -1,9 +1,9 @@
 //! This build beside another one: the processor time of the same requests, in pairs. It varies far less than speed does.
 
-use crate::figure::Figure;
 use crate::sample;
 use crate::servers::Server;
 use anyhow::{Context, Result};
+use bench_report::Figure;
 use serde_json::json;
 use std::path::Path;
 use xtask_tools::workspace::Workspace;

@@ -3,11 +3,9 @@
 //! Both runs contain the reference server. If its speed changed as well, the machine changed, and the other figures
 //! mean little.
 
-use crate::figure::{Change, Figure};
-use crate::run::Run;
-use crate::sample::Sample;
 use crate::servers::REFERENCE;
 use anyhow::{Result, ensure};
+use bench_report::{Change, Figure, Run, Sample};
 use std::path::Path;
 
 /// One quantity of one case in both runs.

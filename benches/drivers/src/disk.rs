@@ -1,7 +1,7 @@
 //! The disk alone: fio without the page cache, on the file system that the servers use.
 
-use crate::sample::Sample;
 use anyhow::{Context, Result, ensure};
+use bench_report::Sample;
 use serde_json::Value;
 use std::fs;
 use std::io::ErrorKind;

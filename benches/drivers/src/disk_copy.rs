@@ -3,11 +3,11 @@
 //! Two clusters of processes run side by side, both with a recovery key. One keeps the copy. They are measured in pairs, and
 //! take turns to be first. The copy has caught up before the other cluster is measured.
 
-use crate::figure::Figure;
 use crate::programs::{Given, Programs};
 use crate::sample;
 use crate::servers::{READY_WITHIN, Server};
 use anyhow::{Context, Result, ensure};
+use bench_report::Figure;
 use serde_json::{Value, json};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -1,11 +1,11 @@
 //! Writes the results of runs into `docs/reference/performance.md`, between marks, and draws the charts beside it. People
 //! write the rest of that file. A run replaces only the sections for which it has cases.
 
-use crate::run::Run;
+use crate::links;
 use crate::s3::rows::Case;
 use crate::s3::{headlines, table};
-use crate::{chart, links};
 use anyhow::{Context, Result, ensure};
+use bench_report::Run;
 use std::fs;
 use std::path::Path;
 
@@ -50,7 +50,7 @@ const SECTIONS: [Section; 3] = [
             Case::all().any(|case| run.cases.contains_key(&case.id()) && !case.is_headline())
         },
         tables: table::of,
-        chart: chart::of,
+        chart: table::chart,
     },
 ];
 

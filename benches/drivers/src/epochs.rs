@@ -1,9 +1,10 @@
 //! Reads data sets of several sizes again and again, as training does, and prints what the gateway's read cache serves.
 //! Then shows whether a scan of other data displaces what is in use.
 
-use crate::sample::{self, Sample};
+use crate::sample;
 use crate::servers::Server;
 use anyhow::Result;
+use bench_report::Sample;
 use serde_json::json;
 use std::path::PathBuf;
 use xtask_tools::workspace::Workspace;

@@ -15,7 +15,6 @@
 
 mod audit;
 mod beside;
-mod chart;
 mod compare;
 mod crowd;
 mod delivery;
@@ -23,13 +22,11 @@ mod disk;
 mod disk_copy;
 mod document;
 mod epochs;
-mod figure;
 mod import;
 mod links;
 mod objects;
 mod programs;
 mod repair;
-mod run;
 mod s3;
 mod sample;
 mod servers;

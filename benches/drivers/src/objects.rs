@@ -1,9 +1,10 @@
 //! Millions of small objects through S3, in Strongroom, SeaweedFS and MinIO. One server runs at a time.
 
 use crate::programs::{Given, Programs};
-use crate::sample::{self, Sample};
+use crate::sample;
 use crate::servers::{self, READY_WITHIN, Server, minio, seaweedfs};
 use anyhow::{Context, Result};
+use bench_report::Sample;
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};

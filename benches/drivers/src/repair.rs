@@ -1,10 +1,10 @@
 //! How fast a cluster of processes heals a lost server, and what readers notice of it.
 
-use crate::figure::Figure;
 use crate::programs::{Given, Programs};
 use crate::servers::Server;
 use crate::{disk, sample};
 use anyhow::{Context, Result, ensure};
+use bench_report::Figure;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 use strongroom_tests::{Joined, Layout, place};

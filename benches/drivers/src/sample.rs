@@ -2,66 +2,11 @@
 
 use crate::servers::{READY_WITHIN, Server};
 use anyhow::{Context, Result, ensure};
-use serde::{Deserialize, Serialize};
+use bench_report::Sample;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-
-/// The results of one measurement. `benches/src/load/job.rs` explains them.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Sample {
-    pub(crate) seconds: f64,
-    pub(crate) bytes: u64,
-    pub(crate) requests: u64,
-    pub(crate) p50: f64,
-    pub(crate) p99: f64,
-    #[serde(default)]
-    pub(crate) first: f64,
-    pub(crate) client_cpu: f64,
-    pub(crate) server_cpu: Option<f64>,
-    pub(crate) memory: Option<[u64; 2]>,
-    /// Mean milliseconds of a lookup, for servers that report it.
-    #[serde(default)]
-    pub(crate) lookup: Option<f64>,
-    /// Bytes on the narrowest links, for `bench links`.
-    #[serde(default)]
-    pub(crate) wire: Option<u64>,
-    /// Requests that failed, for `bench links`. In other benchmarks, a failure ends the run.
-    #[serde(default)]
-    pub(crate) failed: u64,
-    /// The share of the time in which the machine's cores were busy, for `bench links`.
-    #[serde(default)]
-    pub(crate) busy: Option<f64>,
-}
-
-impl Sample {
-    /// In GB/s, where a GB is 10⁹ bytes.
-    pub(crate) fn throughput(&self) -> f64 {
-        self.bytes as f64 / 1e9 / self.seconds
-    }
-
-    pub(crate) fn rate(&self) -> f64 {
-        self.requests as f64 / self.seconds
-    }
-
-    /// Seconds of the server's processor time per GB.
-    pub(crate) fn cpu_a_gb(&self) -> Option<f64> {
-        let cpu = self.server_cpu.filter(|_| self.bytes > 0)?;
-        Some(cpu / (self.bytes as f64 / 1e9))
-    }
-
-    /// Milliseconds of the server's processor time per request.
-    pub(crate) fn cpu_a_request(&self) -> Option<f64> {
-        Some(self.server_cpu? * 1e3 / self.requests as f64)
-    }
-
-    /// Bytes by which the server's memory grew.
-    pub(crate) fn growth(&self) -> Option<f64> {
-        self.memory
-            .map(|[before, peak]| peak.saturating_sub(before) as f64)
-    }
-}
 
 /// The work of uploading the first objects of a length.
 pub(crate) fn put(length: u64, objects: u64) -> Value {

@@ -5,9 +5,9 @@ use super::cases::{Case, Direction, HOSTS, LARGE, Load, Network, SHARD, SMALL, S
 use super::site::Site;
 use super::window::{Counters, Sender, Streams, Work};
 use crate::programs::Programs;
-use crate::sample::Sample;
 use crate::servers::{STRONGROOM, Server};
 use anyhow::{Context, Result, ensure};
+use bench_report::Sample;
 use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};

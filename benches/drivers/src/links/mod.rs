@@ -22,9 +22,9 @@ mod site;
 mod window;
 
 use crate::programs::Given;
-use crate::run::Run;
-use crate::s3::{begins, goals};
+use crate::s3::begins;
 use anyhow::{Context, Result, ensure};
+use bench_report::{Run, goal};
 use cases::Case;
 use measure::Bench;
 use std::os::unix::process::CommandExt;
@@ -114,7 +114,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let picture = out.with_extension("svg");
     fs::write(&picture, results::chart(&run)?).context("writing the chart")?;
     eprintln!("\n{}", results::tables(&run));
-    eprintln!("{}", goals::table(&results::goals(&run)));
+    eprintln!("{}", goal::table(&results::goals(&run)));
     eprintln!(
         "all samples are in {}, the chart in {}",
         out.display(),

@@ -2,14 +2,12 @@
 
 use super::cases::{self, Case, Fault, Load, SHARD};
 use super::measure::{ALONE, BESIDE, BESIDE_TCP, STORMS, TCP};
-use crate::chart::{self, Group};
-use crate::figure::{Figure, NOTICED};
-use crate::run::Run;
-use crate::s3::goals::Bound::{AtLeast, AtMost};
-use crate::s3::goals::Goal;
-use crate::sample::Sample;
 use crate::servers::STRONGROOM;
 use anyhow::Result;
+use bench_report::chart::{self, Group};
+use bench_report::goal::Bound::{AtLeast, AtMost};
+use bench_report::goal::Goal;
+use bench_report::{Figure, NOTICED, Run, Sample};
 
 const STEADY: f64 = 0.95;
 const LINKS: &str = "| | MB/s | plain TCP | share of the links | sent for each byte | failed | cores busy |\n\

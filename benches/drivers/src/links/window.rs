@@ -3,9 +3,9 @@
 
 use super::cases::Direction;
 use super::site::Site;
-use crate::sample::Sample;
 use crate::servers::Server;
 use anyhow::{Context, Result, ensure};
+use bench_report::Sample;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -2,34 +2,9 @@
 
 use super::rows::STREAMS;
 use crate::disk::DISK;
-use crate::run::Run;
-use crate::sample::Sample;
 use crate::servers::{REFERENCE, STRONGROOM};
-use std::fmt::Write;
-
-/// A quantity with its bound.
-pub(crate) struct Goal {
-    pub(crate) what: String,
-    pub(crate) bound: Bound,
-    /// `None`: not measured.
-    pub(crate) value: Option<f64>,
-}
-
-#[derive(Clone, Copy)]
-pub(crate) enum Bound {
-    AtLeast(f64),
-    AtMost(f64),
-}
-
-impl Goal {
-    /// `None`: not measured.
-    pub(crate) fn met(&self) -> Option<bool> {
-        self.value.map(|value| match self.bound {
-            Bound::AtLeast(bound) => value >= bound,
-            Bound::AtMost(bound) => value <= bound,
-        })
-    }
-}
+use bench_report::goal::{Bound, Goal};
+use bench_report::{Run, Sample};
 
 /// All goals, with the medians of a run.
 pub(crate) fn all(run: &Run) -> Vec<Goal> {
@@ -39,7 +14,7 @@ pub(crate) fn all(run: &Run) -> Vec<Goal> {
     let speed = |case: &str, server: &str| run.speed(case, server).map(|figure| figure.median);
     let own = |case: &str| speed(case, STRONGROOM);
     let reference = |case: &str| speed(case, REFERENCE);
-    let fastest_peer = |case: &str| run.fastest_peer(case).map(|(_, speed)| speed);
+    let fastest_peer = |case: &str| super::table::fastest_peer(run, case).map(|(_, speed)| speed);
     let ratio = |of: Option<f64>, to: Option<f64>| Some(of? / to?);
     let mut goals = super::headlines::goals(run);
     let mut goal = |what: &str, bound: Bound, value: Option<f64>| {
@@ -160,47 +135,4 @@ pub(crate) fn all(run: &Run) -> Vec<Goal> {
         grown.map(|bytes| bytes / STREAMS as f64 / f64::from(1 << 20)),
     );
     goals
-}
-
-/// A Markdown table, which is also readable in a terminal.
-pub(crate) fn table(goals: &[Goal]) -> String {
-    let mut out = String::from("| goal | wanted | measured | |\n|---|---|---|---|\n");
-    for goal in goals {
-        let (sign, bound) = match goal.bound {
-            Bound::AtLeast(bound) => ("≥", bound),
-            Bound::AtMost(bound) => ("≤", bound),
-        };
-        let value = goal.value.map_or("–".into(), |value| format!("{value:.2}"));
-        let verdict = match goal.met() {
-            Some(true) => "met",
-            Some(false) => "**missed**",
-            None => "not measured",
-        };
-        let _ = writeln!(
-            out,
-            "| {} | {sign} {bound} | {value} | {verdict} |",
-            goal.what
-        );
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A value equal to the bound meets the goal. A goal without a value is neither met nor missed.
-    #[test]
-    fn bounds_are_inclusive() {
-        for (bound, value, met) in [
-            (Bound::AtLeast(0.8), Some(0.8), Some(true)),
-            (Bound::AtLeast(0.8), Some(0.79), Some(false)),
-            (Bound::AtMost(2.0), Some(2.0), Some(true)),
-            (Bound::AtMost(2.0), Some(2.1), Some(false)),
-            (Bound::AtMost(2.0), None, None),
-        ] {
-            let what = String::new();
-            assert_eq!(Goal { what, bound, value }.met(), met, "{value:?}");
-        }
-    }
 }

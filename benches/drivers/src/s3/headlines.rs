@@ -1,15 +1,13 @@
 //! The seven rows that stand for a deployed cluster, beside MinIO: as tables, as goals, and as a chart.
 
-use super::goals::{Bound, Goal};
 use super::rows::{Case, SECURE};
 use super::table::ratio;
-use crate::chart::{self, Group};
-use crate::figure::Figure;
-use crate::run::Run;
-use crate::sample::Sample;
 use crate::servers::minio::NAME as MINIO;
 use crate::servers::{EARLIER, ONE_PROCESS, STRONGROOM};
 use anyhow::Result;
+use bench_report::chart::{self, Group};
+use bench_report::goal::{Bound, Goal};
+use bench_report::{Figure, Run, Sample};
 
 const SCHEMES: [(&str, &str); 2] = [
     ("http", "http"),

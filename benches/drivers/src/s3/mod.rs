@@ -10,7 +10,7 @@
 //! workload.rs   the same cases, to guide the optimiser of a release
 //! ```
 
-pub(crate) mod goals;
+mod goals;
 pub(crate) mod headlines;
 pub(crate) mod ratios;
 pub(crate) mod rows;
@@ -21,12 +21,12 @@ pub(crate) mod workload;
 use crate::GuidedBuild;
 use crate::disk::{self, DISK};
 use crate::programs::{Given, Programs};
-use crate::run::Run;
 use crate::servers::{
     Audit, EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, Server, default_cache_mib, garage, minio,
     seaweedfs,
 };
 use anyhow::{Result, ensure};
+use bench_report::{Run, goal};
 use rows::{Case, FULL, IN_SHORT, Kind, SECURE, SHORT};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -122,7 +122,7 @@ pub(crate) fn run(
     eprintln!();
     eprintln!("{}", table::of(&bench.run)?);
     eprintln!("{}", headlines::tables(&bench.run));
-    eprintln!("{}", goals::table(&goals));
+    eprintln!("{}", goal::table(&goals));
     eprintln!("all samples are in {}", out.display());
     Ok(())
 }

@@ -3,10 +3,9 @@
 //! The ratios are speeds relative to the reference in the same run, because a slower machine slows both. They apply to
 //! the dev profile, not to a release.
 
-use crate::figure::{Change, Figure};
-use crate::run::Run;
 use crate::servers::{REFERENCE, STRONGROOM};
 use anyhow::{Context, Result};
+use bench_report::{Change, Figure, Run};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;

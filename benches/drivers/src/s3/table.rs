@@ -1,11 +1,11 @@
-//! A run as Markdown tables, which are also readable in a terminal.
+//! A run as a table, and as a chart.
 
 use super::rows::{Case, Kind};
 use crate::disk::{self, DISK};
-use crate::run::Run;
-use crate::sample::Sample;
 use crate::servers::{EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, garage, seaweedfs};
 use anyhow::Result;
+use bench_report::chart::{self, Group};
+use bench_report::{Run, Sample};
 use std::fmt::Write;
 
 /// All measured cases: medians, lowest and highest values in parentheses, and the server's processor time below.
@@ -29,7 +29,10 @@ pub(crate) fn of(run: &Run) -> Result<String> {
         for server in &servers {
             write!(out, " {} |", cell(run, case, server))?;
         }
-        for other in [Some(REFERENCE), run.fastest_peer(&id).map(|(peer, _)| peer)] {
+        for other in [
+            Some(REFERENCE),
+            fastest_peer(run, &id).map(|(peer, _)| peer),
+        ] {
             let ratio = other.and_then(|other| ratio(run, &id, other));
             let ratio = ratio.map_or("–".into(), |ratio| format!("{ratio:.2}"));
             write!(out, " {ratio} |")?;
@@ -52,6 +55,43 @@ pub(crate) fn of(run: &Run) -> Result<String> {
         }
     }
     Ok(out)
+}
+
+/// The chart of a run of `bench s3`.
+pub(crate) fn chart(run: &Run) -> Result<String> {
+    let servers = servers(run);
+    let drawn = |case: &Case| {
+        let kinds = [
+            Kind::Get,
+            Kind::Ranges,
+            Kind::GetSmall,
+            Kind::Put,
+            Kind::Parts,
+            Kind::PutSmall,
+        ];
+        kinds.contains(&case.row.kind) && case.cache != "warm" && run.cases.contains_key(&case.id())
+    };
+    let group = |case: Case| {
+        let title = format!("{}, {} {}", case.row.title, case.scheme, case.cache);
+        let found = servers.iter().enumerate();
+        let bars =
+            found.filter_map(|(index, server)| Some((index, run.speed(&case.id(), server)?)));
+        Group {
+            title: title.trim().into(),
+            bars: bars.collect(),
+        }
+    };
+    let groups: Vec<Group> = Case::all().filter(drawn).map(group).collect();
+    chart::draw("GB/s, more is better", &servers, &groups)
+}
+
+/// The fastest other store in a case, and its speed.
+pub(crate) fn fastest_peer<'r>(run: &'r Run, case: &str) -> Option<(&'r str, f64)> {
+    let peers = run.cases.get(case)?.keys().map(String::as_str);
+    let peers =
+        peers.filter(|name| ![STRONGROOM, ONE_PROCESS, EARLIER, REFERENCE, DISK].contains(name));
+    let speeds = peers.filter_map(|name| Some((name, run.speed(case, name)?.median)));
+    speeds.max_by(|(_, one), (_, other)| one.total_cmp(other))
 }
 
 /// Strongroom's speed divided by another server's.

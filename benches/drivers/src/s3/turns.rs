@@ -7,11 +7,11 @@
 use super::rows::{self, Case, Kind, Sizes};
 use crate::disk::{self, DISK, DiskCase};
 use crate::programs::Programs;
-use crate::run::Run;
-use crate::sample::{self, Sample};
+use crate::sample;
 use crate::servers::lost::Lost;
 use crate::servers::{REFERENCE, Server};
 use anyhow::{Context, Result, ensure};
+use bench_report::{Run, Sample};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;

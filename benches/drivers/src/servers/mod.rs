@@ -7,8 +7,8 @@ pub(crate) mod minio;
 pub(crate) mod seaweedfs;
 
 use anyhow::{Context, Result, bail, ensure};
+use bench_report::memory_mib;
 use guarded::Guarded;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -354,12 +354,4 @@ pub(crate) fn enter(child: &Guarded, command: &Command) -> Command {
 /// The read cache that a gateway has unless it is configured.
 pub(crate) fn default_cache_mib() -> u64 {
     memory_mib() / 8
-}
-
-/// The memory of this machine.
-pub(crate) fn memory_mib() -> u64 {
-    let info = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let total = info.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let kib = total.and_then(|text| text.trim().trim_end_matches(" kB").parse().ok());
-    kib.unwrap_or(0u64) >> 10
 }

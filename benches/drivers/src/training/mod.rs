@@ -5,11 +5,11 @@
 
 mod rows;
 
-use crate::figure::Figure;
 use crate::programs::Given;
 use crate::servers::lost::Lost;
 use crate::servers::{Audit, Server, default_cache_mib, minio, seaweedfs};
 use anyhow::{Context, Result, ensure};
+use bench_report::Figure;
 use rows::{ROWS, Row, Script};
 use serde::Deserialize;
 use std::collections::BTreeMap;

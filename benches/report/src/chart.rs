@@ -1,9 +1,6 @@
-//! A run as an SVG chart: a bar for each case and server, with the spread as a line.
+//! Figures as an SVG chart: a bar for each case and series, with the spread as a line.
 
 use crate::figure::Figure;
-use crate::run::Run;
-use crate::s3::rows::{Case, Kind};
-use crate::s3::table;
 use anyhow::Result;
 use std::fmt::Write;
 
@@ -20,41 +17,13 @@ const COLOURS: [&str; 7] = [
 ];
 
 /// The bars of one case, each with the index of its series.
-pub(crate) struct Group {
-    pub(crate) title: String,
-    pub(crate) bars: Vec<(usize, Figure)>,
-}
-
-/// The chart of a run of `bench s3`.
-pub(crate) fn of(run: &Run) -> Result<String> {
-    let servers = table::servers(run);
-    let drawn = |case: &Case| {
-        let kinds = [
-            Kind::Get,
-            Kind::Ranges,
-            Kind::GetSmall,
-            Kind::Put,
-            Kind::Parts,
-            Kind::PutSmall,
-        ];
-        kinds.contains(&case.row.kind) && case.cache != "warm" && run.cases.contains_key(&case.id())
-    };
-    let group = |case: Case| {
-        let title = format!("{}, {} {}", case.row.title, case.scheme, case.cache);
-        let found = servers.iter().enumerate();
-        let bars =
-            found.filter_map(|(index, server)| Some((index, run.speed(&case.id(), server)?)));
-        Group {
-            title: title.trim().into(),
-            bars: bars.collect(),
-        }
-    };
-    let groups: Vec<Group> = Case::all().filter(drawn).map(group).collect();
-    draw("GB/s, more is better", &servers, &groups)
+pub struct Group {
+    pub title: String,
+    pub bars: Vec<(usize, Figure)>,
 }
 
 /// Draws a chart that is readable on light and dark pages.
-pub(crate) fn draw(caption: &str, series: &[&str], groups: &[Group]) -> Result<String> {
+pub fn draw(caption: &str, series: &[&str], groups: &[Group]) -> Result<String> {
     let most = groups
         .iter()
         .flat_map(|group| &group.bars)

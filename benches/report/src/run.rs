@@ -1,9 +1,7 @@
 //! A run: all samples, and the machine. It is kept as JSON under `target/bench/`.
 
-use crate::disk::DISK;
 use crate::figure::Figure;
 use crate::sample::Sample;
-use crate::servers::{EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, memory_mib};
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -12,32 +10,32 @@ use std::path::Path;
 use std::process::Command;
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Run {
+pub struct Run {
     /// `guided release`, `release` or `dev`.
-    pub(crate) profile: String,
+    pub profile: String,
     /// The commit that was measured.
-    pub(crate) commit: String,
-    pub(crate) machine: Machine,
+    pub commit: String,
+    pub machine: Machine,
     /// Bytes of a large object.
-    pub(crate) large: u64,
+    pub large: u64,
     /// Mbit/s of a storage server's link, in a run of `bench links`.
     #[serde(default)]
-    pub(crate) link_mbit: Option<u64>,
+    pub link_mbit: Option<u64>,
     /// Samples by case and server.
-    pub(crate) cases: BTreeMap<String, BTreeMap<String, Vec<Sample>>>,
+    pub cases: BTreeMap<String, BTreeMap<String, Vec<Sample>>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Machine {
-    pub(crate) processor: String,
-    pub(crate) cores: usize,
-    pub(crate) memory_gib: u64,
-    pub(crate) kernel: String,
-    pub(crate) file_system: String,
+pub struct Machine {
+    pub processor: String,
+    pub cores: usize,
+    pub memory_gib: u64,
+    pub kernel: String,
+    pub file_system: String,
 }
 
 impl Run {
-    pub(crate) fn new(profile: &str, large: u64, folder: &Path) -> Self {
+    pub fn new(profile: &str, large: u64, folder: &Path) -> Self {
         Self {
             profile: profile.into(),
             commit: output_of("git", &["describe", "--always", "--dirty"]),
@@ -48,13 +46,13 @@ impl Run {
         }
     }
 
-    pub(crate) fn read(path: &Path) -> Result<Self> {
+    pub fn read(path: &Path) -> Result<Self> {
         let text = fs::read(path).with_context(|| format!("reading {}", path.display()))?;
         serde_json::from_slice(&text).with_context(|| format!("in {}", path.display()))
     }
 
     /// Adds the cases of an earlier run that are missing in this one.
-    pub(crate) fn add(&mut self, earlier: Self) -> Result<()> {
+    pub fn add(&mut self, earlier: Self) -> Result<()> {
         ensure!(
             (
                 &earlier.profile,
@@ -71,22 +69,22 @@ impl Run {
     }
 
     /// Removes the cases that are measured again.
-    pub(crate) fn without(mut self, again: impl Fn(&String) -> bool) -> Self {
+    pub fn without(mut self, again: impl Fn(&String) -> bool) -> Self {
         self.cases.retain(|case, _| !again(case));
         self
     }
 
-    pub(crate) fn write(&self, path: &Path) -> Result<()> {
+    pub fn write(&self, path: &Path) -> Result<()> {
         let text = serde_json::to_string_pretty(self)?;
         fs::write(path, text).with_context(|| format!("writing {}", path.display()))
     }
 
-    pub(crate) fn note(&mut self, case: &str, server: &str, sample: Sample) {
+    pub fn note(&mut self, case: &str, server: &str, sample: Sample) {
         let servers = self.cases.entry(case.into()).or_default();
         servers.entry(server.into()).or_default().push(sample);
     }
 
-    pub(crate) fn samples(&self, case: &str, server: &str) -> &[Sample] {
+    pub fn samples(&self, case: &str, server: &str) -> &[Sample] {
         let servers = self.cases.get(case);
         servers
             .and_then(|servers| servers.get(server))
@@ -94,7 +92,7 @@ impl Run {
     }
 
     /// A quantity of a case.
-    pub(crate) fn figure(
+    pub fn figure(
         &self,
         case: &str,
         server: &str,
@@ -104,7 +102,7 @@ impl Run {
     }
 
     /// In GB/s. For cases that transfer nothing: requests per second of a single client.
-    pub(crate) fn speed(&self, case: &str, server: &str) -> Option<Figure> {
+    pub fn speed(&self, case: &str, server: &str) -> Option<Figure> {
         self.figure(case, server, |sample| {
             Some(if sample.bytes > 0 {
                 sample.throughput()
@@ -112,15 +110,6 @@ impl Run {
                 1e3 / sample.p50
             })
         })
-    }
-
-    /// The fastest other store in a case, and its speed.
-    pub(crate) fn fastest_peer(&self, case: &str) -> Option<(&str, f64)> {
-        let peers = self.cases.get(case)?.keys().map(String::as_str);
-        let peers = peers
-            .filter(|name| ![STRONGROOM, ONE_PROCESS, EARLIER, REFERENCE, DISK].contains(name));
-        let speeds = peers.filter_map(|name| Some((name, self.speed(case, name)?.median)));
-        speeds.max_by(|(_, one), (_, other)| one.total_cmp(other))
     }
 }
 
@@ -139,6 +128,14 @@ impl Machine {
             file_system: file_system(folder),
         }
     }
+}
+
+/// The memory of this machine.
+pub fn memory_mib() -> u64 {
+    let info = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let total = info.lines().find_map(|line| line.strip_prefix("MemTotal:"));
+    let kib = total.and_then(|text| text.trim().trim_end_matches(" kB").parse().ok());
+    kib.unwrap_or(0u64) >> 10
 }
 
 /// Such as `ext4`.

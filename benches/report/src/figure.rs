@@ -2,15 +2,15 @@
 
 /// Median and spread of several measurements.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Figure {
-    pub(crate) median: f64,
-    pub(crate) least: f64,
-    pub(crate) most: f64,
+pub struct Figure {
+    pub median: f64,
+    pub least: f64,
+    pub most: f64,
 }
 
 /// How a figure differs from an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub enum Change {
     /// The difference can be chance.
     Noise,
     More,
@@ -18,11 +18,11 @@ pub(crate) enum Change {
 }
 
 /// Smaller differences do not matter, however steady the machine is.
-pub(crate) const NOTICED: f64 = 0.02;
+pub const NOTICED: f64 = 0.02;
 
 impl Figure {
     /// `None` without measurements.
-    pub(crate) fn of(values: impl IntoIterator<Item = f64>) -> Option<Self> {
+    pub fn of(values: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut values: Vec<f64> = values.into_iter().collect();
         values.sort_by(f64::total_cmp);
         let (least, most) = (*values.first()?, *values.last()?);
@@ -40,7 +40,7 @@ impl Figure {
     }
 
     /// A change counts if the medians differ by more than half of both spreads together.
-    pub(crate) fn change_to(self, new: Self) -> Change {
+    pub fn change_to(self, new: Self) -> Change {
         let noise = f64::midpoint(self.most - self.least, new.most - new.least);
         let by = new.median - self.median;
         if by.abs() <= noise.max(self.median.abs() * NOTICED) {
@@ -53,7 +53,7 @@ impl Figure {
     }
 
     /// The median, and the least and the most in parentheses.
-    pub(crate) fn text(self, digits: usize) -> String {
+    pub fn text(self, digits: usize) -> String {
         let Self {
             median,
             least,
